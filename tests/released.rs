@@ -74,7 +74,7 @@ impl Release {
         }
         let root = cli.dir("work").parent().unwrap().display().to_string();
         holds(&fixture(&self.file("alone.txt")), |asked| {
-            let mut ended = Finished::from(cli.program_at(&program()).args(&asked.words).output().unwrap());
+            let mut ended = Finished::from(cli.command_at(&program()).args(&asked.words).output().unwrap());
             ended.stdout = ended.stdout.replace(&root, "$ROOT");
             ended
         });
@@ -186,7 +186,7 @@ fn what_scripts_read_without_a_cluster_is_as_it_was() {
     fs::set_permissions(&secret, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     let root = cli.dir("work").parent().unwrap().display().to_string();
     holds(&fixture("alone.txt"), |asked| {
-        let mut command = cli.program_at(&program());
+        let mut command = cli.command_at(&program());
         let ended = command.envs(asked.variables.iter().copied()).args(&asked.words).output().unwrap();
         let mut ended = Finished::from(ended);
         ended.stdout = ended.stdout.replace(&root, "$ROOT");

@@ -78,8 +78,8 @@ fn guards() -> Vec<(String, String)> {
 }
 
 fn topics() -> Vec<(String, String)> {
-    let program = super::command();
-    let commands = program.get_subcommands().filter(|command| !command.is_hide_set()).map(|command| {
+    let root = super::command();
+    let commands = root.get_subcommands().filter(|command| !command.is_hide_set()).map(|command| {
         (command.get_name().to_owned(), command.get_about().map(ToString::to_string).unwrap_or_default())
     });
     commands.chain(super::help::TOPICS.map(|(name, about)| (name.to_owned(), about.to_owned()))).collect()

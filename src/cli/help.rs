@@ -71,14 +71,14 @@ pub(super) struct HelpArgs {
 }
 
 /// `etcdops help`. `root` must be built.
-pub(super) fn run(ui: &Ui, args: &HelpArgs, program: &Command) -> Result<Exit, Failure> {
+pub(super) fn run(ui: &Ui, args: &HelpArgs, root: &Command) -> Result<Exit, Failure> {
     let style = Style::of_stdout(ui);
     let text = match args.topic.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["exit-codes"] => style.preformatted(EXIT_CODES),
-        ["flags"] => style.global_flags(program),
+        ["flags"] => style.global_flags(root),
         ref words => {
             let line: Vec<OsString> = ["etcdops"].iter().chain(words).map(OsString::from).collect();
-            let scan = Scan::new(program, &spellings::translate(program, &line)?);
+            let scan = Scan::new(root, &spellings::translate(root, &line)?);
             if let Some((_, unknown)) = scan.positionals.get(scan.path.len()) {
                 let topics = TOPICS.map(|(name, _)| name);
                 return Err(mistakes::unknown_command(
@@ -87,7 +87,7 @@ pub(super) fn run(ui: &Ui, args: &HelpArgs, program: &Command) -> Result<Exit, F
                     if scan.path.is_empty() { &topics } else { &[] },
                 ));
             }
-            style.page(program, &scan)
+            style.page(root, &scan)
         }
     };
     ui.data(&text);
@@ -127,13 +127,13 @@ impl Style {
     }
 
     /// The help of the scanned command.
-    pub(super) fn page(self, program: &Command, scan: &Scan<'_>) -> String {
+    pub(super) fn page(self, root: &Command, scan: &Scan<'_>) -> String {
         let command = scan.command;
         let about = command.get_long_about().or(command.get_about()).map(ToString::to_string).unwrap_or_default();
         let mut blocks = vec![self.prose(&about), format!("{} {}", self.paint.bold("Usage:"), usage(scan))];
         if scan.path.is_empty() {
             let rows = |names: Vec<&str>| -> Vec<Row> {
-                names.into_iter().filter_map(|name| program.find_subcommand(name)).map(command_row).collect()
+                names.into_iter().filter_map(|name| root.find_subcommand(name)).map(command_row).collect()
             };
             let sections: Vec<Section<'_>> = groups().into_iter().map(|(title, names)| (title, rows(names))).collect();
             blocks.extend(self.sections(&sections));
@@ -142,15 +142,15 @@ impl Style {
             let commands = command.get_subcommands().filter(|inner| !inner.is_hide_set()).map(command_row).collect();
             blocks.extend(self.sections(&[("Commands", commands)]));
             blocks.extend(self.sections(&argument_sections(command, |arg| !arg.is_global_set())));
-            blocks.extend(examples(program, scan).map(|examples| self.preformatted(&examples)));
+            blocks.extend(examples(root, scan).map(|examples| self.preformatted(&examples)));
             blocks.push(self.prose(COMMAND_FOOTER));
         }
         blocks.join("\n\n")
     }
 
-    fn global_flags(self, program: &Command) -> String {
+    fn global_flags(self, root: &Command) -> String {
         let mut blocks = vec![self.prose("All commands accept these flags, before or after the command's name.")];
-        blocks.extend(self.sections(&argument_sections(program, Arg::is_global_set)));
+        blocks.extend(self.sections(&argument_sections(root, Arg::is_global_set)));
         blocks.push(self.preformatted(VARIABLES));
         blocks.join("\n\n")
     }
@@ -236,11 +236,11 @@ fn argument_row(arg: &Arg) -> Row {
 }
 
 /// The command's own examples, or those of its parent that use it.
-fn examples(program: &Command, scan: &Scan<'_>) -> Option<String> {
+fn examples(root: &Command, scan: &Scan<'_>) -> Option<String> {
     if let Some(own) = scan.command.get_after_help() {
         return Some(own.to_string());
     }
-    let inherited = program.find_subcommand(scan.path.first()?)?.get_after_help()?.to_string();
+    let inherited = root.find_subcommand(scan.path.first()?)?.get_after_help()?.to_string();
     let uses_command =
         |line: &&str| line.split_whitespace().skip(1).take(scan.path.len()).eq(scan.path.iter().copied());
     let lines: Vec<&str> = inherited.lines().filter(uses_command).collect();
@@ -253,8 +253,8 @@ mod tests {
 
     #[test]
     fn every_command_is_in_exactly_one_group() {
-        let program = crate::cli::command();
-        let visible = program.get_subcommands().filter(|command| !command.is_hide_set());
+        let root = crate::cli::command();
+        let visible = root.get_subcommands().filter(|command| !command.is_hide_set());
         let mut commands: Vec<&str> = visible.map(Command::get_name).collect();
         let mut grouped: Vec<&str> = groups().into_iter().flat_map(|(_, names)| names).collect();
         commands.sort_unstable();

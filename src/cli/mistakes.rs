@@ -84,11 +84,11 @@ mod tests {
 
     #[test]
     fn the_hint_for_a_typo_is_a_help_command() {
-        let program = crate::cli::built();
+        let root = crate::cli::built();
         for (typed, meant) in
             [("statr", "start"), ("stpo", "stop"), ("recovr", "recover"), ("backu", "backup"), ("helth", "health")]
         {
-            let failure = unknown_command(&Scan::new(&program, &[]), typed, &[]);
+            let failure = unknown_command(&Scan::new(&root, &[]), typed, &[]);
             assert_eq!(failure.hint, Some(format!("etcdops help {meant}")));
         }
     }

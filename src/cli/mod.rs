@@ -8,10 +8,10 @@ mod missing;
 mod mistakes;
 mod nagios;
 mod no_ssh;
-mod program;
 mod scan;
 mod simulation;
 mod spellings;
+mod subcommands;
 mod values;
 
 use std::ffi::OsString;
@@ -28,9 +28,9 @@ use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::error_view::ErrorView;
 use crate::ui::{Format, OutputOptions, Ui};
-use program::{ProgramCommand, dispatch};
 use scan::Scan;
 pub use simulation::{Simulated, simulate};
+use subcommands::{CliCommand, dispatch};
 
 /// Run etcd maintenance and recovery procedures over SSH
 #[derive(Debug, Parser)]
@@ -41,7 +41,7 @@ struct Cli {
     global: GlobalOptions,
     // Without a subcommand, etcdops shows the status of the default cluster.
     #[command(subcommand)]
-    command: Option<ProgramCommand>,
+    command: Option<CliCommand>,
 }
 
 /// The clap command tree, for completion, man pages and tests.
@@ -77,9 +77,9 @@ pub fn run(argv: impl IntoIterator<Item = OsString>) -> u8 {
 
 /// The command tree with global flags and defaults propagated to all subcommands.
 fn built() -> clap::Command {
-    let mut program = command();
-    program.build();
-    program
+    let mut root = command();
+    root.build();
+    root
 }
 
 /// Why a command line does not run a command.
@@ -104,15 +104,15 @@ fn parse(argv: &mut Vec<OsString>) -> Result<Cli, Rejected> {
 /// Prints help, the version or a usage error, or prompts for a missing argument and runs the command.
 fn handle_rejected(argv: &[OsString], rejected: Rejected, for_monitoring: bool) -> Exit {
     let ui = Ui::new(OutputOptions::default());
-    let program = built();
-    let scan = Scan::new(&program, argv);
+    let root = built();
+    let scan = Scan::new(&root, argv);
     let failure = match rejected {
         Rejected::Spelling(failure) => failure,
         Rejected::Parser(error) => match (missing::ask(argv, &error, scan.command), error.kind()) {
             (Some(Ok(whole)), _) => return parse_and_run(whole, for_monitoring),
             (Some(Err(exit)), _) => return exit,
             (None, ErrorKind::DisplayHelp) => {
-                ui.data(&help::Style::of_stdout(&ui).page(&program, &scan));
+                ui.data(&help::Style::of_stdout(&ui).page(&root, &scan));
                 return Exit::Done;
             }
             (None, ErrorKind::DisplayVersion) => {
@@ -120,7 +120,7 @@ fn handle_rejected(argv: &[OsString], rejected: Rejected, for_monitoring: bool) 
                 return Exit::Done;
             }
             (None, ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) => {
-                ui.talk(&help::Style::of_stderr(&ui).page(&program, &scan));
+                ui.talk(&help::Style::of_stderr(&ui).page(&root, &scan));
                 return Exit::Usage;
             }
             (None, _) => mistakes::explain(&scan, &error),
@@ -161,12 +161,12 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
 }
 
 /// Returns an error if the command does not support the output format.
-fn unsupported_format(format: Format, command: Option<&ProgramCommand>) -> Option<Failure> {
+fn unsupported_format(format: Format, command: Option<&CliCommand>) -> Option<Failure> {
     match format {
-        Format::Prometheus if !matches!(command, Some(ProgramCommand::Health(_))) => {
+        Format::Prometheus if !matches!(command, Some(CliCommand::Health(_))) => {
             Some(Failure::usage("only `health` supports -o prometheus").hint("etcdops health -o prometheus"))
         }
-        Format::Yaml if !matches!(command, Some(ProgramCommand::Backups(BackupsCommand::Get(_)))) => {
+        Format::Yaml if !matches!(command, Some(CliCommand::Backups(BackupsCommand::Get(_)))) => {
             Some(Failure::usage("only `backups get` supports -o yaml").hint("use -o json"))
         }
         _ => None,
@@ -178,7 +178,7 @@ fn subcommands() -> Vec<String> {
 }
 
 /// Runs the command, or shows the cluster's status if there is none.
-fn execute(context: &Context, command: Option<&ProgramCommand>) -> Result<FollowUp, Failure> {
+fn execute(context: &Context, command: Option<&CliCommand>) -> Result<FollowUp, Failure> {
     if context.global.no_ssh {
         no_ssh::check(command)?;
     }

@@ -1,22 +1,22 @@
 //! The commands that accept `--no-ssh`. All others refuse it, so the flag is never ignored.
 
-use super::ProgramCommand;
+use super::CliCommand;
 use crate::commands::runs::RunsCommand;
 use crate::session::Failure;
 
 /// Refuses a command that needs the hosts or changes something. `None` is bare `etcdops`.
-pub(super) fn check(command: Option<&ProgramCommand>) -> Result<(), Failure> {
+pub(super) fn check(command: Option<&CliCommand>) -> Result<(), Failure> {
     let Some(command) = command else { return Ok(()) };
     let is_supported = match command {
-        ProgramCommand::Health(_)
-        | ProgramCommand::Diagnose(_)
-        | ProgramCommand::Members
-        | ProgramCommand::Top(_)
-        | ProgramCommand::History(_)
-        | ProgramCommand::Config(_)
-        | ProgramCommand::Help(_) => true,
-        ProgramCommand::Alarms(args) => args.what.is_none(),
-        ProgramCommand::Runs(what) => {
+        CliCommand::Health(_)
+        | CliCommand::Diagnose(_)
+        | CliCommand::Members
+        | CliCommand::Top(_)
+        | CliCommand::History(_)
+        | CliCommand::Config(_)
+        | CliCommand::Help(_) => true,
+        CliCommand::Alarms(args) => args.what.is_none(),
+        CliCommand::Runs(what) => {
             matches!(what, RunsCommand::List | RunsCommand::Show { .. } | RunsCommand::Report { .. })
         }
         _ => false,

@@ -30,8 +30,8 @@ pub(super) struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     /// `root` must be built. `line[0]` is the binary name.
-    pub(super) fn new(program: &'a Command, line: &[OsString]) -> Self {
-        let mut scan = Self { command: program, path: Vec::new(), positionals: Vec::new(), flags: Vec::new() };
+    pub(super) fn new(root: &'a Command, line: &[OsString]) -> Self {
+        let mut scan = Self { command: root, path: Vec::new(), positionals: Vec::new(), flags: Vec::new() };
         let texts = line.iter().map(|word| word.to_string_lossy().into_owned());
         let mut rest = texts.enumerate().skip(1).take_while(|(_, word)| word != "--").peekable();
         while let Some((index, word)) = rest.next() {

@@ -154,9 +154,9 @@ fn starts_with(scan: &Scan<'_>, words: &[&str]) -> bool {
 }
 
 /// Translates a command line to the spelling of etcdops. `root` must be built.
-pub(super) fn translate(program: &Command, line: &[OsString]) -> Result<Vec<OsString>, Failure> {
-    let line = translate_command(&Scan::new(program, line), line)?;
-    translate_flags(&Scan::new(program, &line), &line)
+pub(super) fn translate(root: &Command, line: &[OsString]) -> Result<Vec<OsString>, Failure> {
+    let line = translate_command(&Scan::new(root, line), line)?;
+    translate_flags(&Scan::new(root, &line), &line)
 }
 
 fn translate_command(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>, Failure> {
@@ -333,12 +333,12 @@ mod tests {
 
     #[test]
     fn no_pattern_hides_a_command_and_every_hint_is_valid() {
-        let program = built();
+        let root = built();
         for (pattern, meaning) in patterns() {
-            assert!(program.clone().try_get_matches_from(split_argv(pattern)).is_err(), "{pattern}");
+            assert!(root.clone().try_get_matches_from(split_argv(pattern)).is_err(), "{pattern}");
             let Differs(_, hint) = meaning else { continue };
             for (_, command) in hint.lines().filter_map(|line| line.split_once("etcdops ")) {
-                assert!(program.clone().try_get_matches_from(split_argv(command)).is_ok(), "{command}");
+                assert!(root.clone().try_get_matches_from(split_argv(command)).is_ok(), "{command}");
             }
         }
     }

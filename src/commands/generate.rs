@@ -25,13 +25,13 @@ pub enum GenerateCommand {
 }
 
 /// `root` is the command tree, for the man pages.
-pub fn run(what: &GenerateCommand, program: clap::Command) -> Result<Exit, Failure> {
+pub fn run(what: &GenerateCommand, root: clap::Command) -> Result<Exit, Failure> {
     let (dir, files) = match what {
         GenerateCommand::Completions { folder: dir } => {
             let shells = CompletedShell::value_variants().iter();
             (dir, shells.map(|shell| (shell.file().to_owned(), script(*shell).as_bytes().to_vec())).collect())
         }
-        GenerateCommand::Man { folder: dir } => (dir, pages(program)),
+        GenerateCommand::Man { folder: dir } => (dir, pages(root)),
     };
     for (name, content) in files {
         write_public(&dir.join(name), &content).map_err(|error| Failure::of(Exit::Refused, &error))?;
@@ -40,11 +40,11 @@ pub fn run(what: &GenerateCommand, program: clap::Command) -> Result<Exit, Failu
 }
 
 /// `etcdops.1`, `etcdops-health.1`, `etcdops-backups-list.1`, …
-fn pages(program: clap::Command) -> Vec<(String, Vec<u8>)> {
-    let mut program = program.disable_help_subcommand(true);
-    program.build();
+fn pages(root: clap::Command) -> Vec<(String, Vec<u8>)> {
+    let mut root = root.disable_help_subcommand(true);
+    root.build();
     let mut found = Vec::new();
-    let mut left = vec![program];
+    let mut left = vec![root];
     while let Some(command) = left.pop() {
         let shown = command.get_subcommands().filter(|inner| !inner.is_hide_set());
         left.extend(shown.cloned());

@@ -102,29 +102,29 @@ fn value(matches: &ArgMatches, name: &str, parameter: &Parameter) -> Value {
 }
 
 impl Subcommand for PlainCommand {
-    fn augment_subcommands(mut program: Command) -> Command {
+    fn augment_subcommands(mut root: Command) -> Command {
         for command in COMMANDS.iter() {
-            program = match command.split_name() {
-                (name, None) => program.subcommand(described(name, command).after_help(examples([command]))),
+            root = match command.split_name() {
+                (name, None) => root.subcommand(described(name, command).after_help(examples([command]))),
                 (group, Some(name)) => {
-                    if program.find_subcommand(group).is_none() {
+                    if root.find_subcommand(group).is_none() {
                         let empty = Command::new(group).subcommand_required(true).arg_required_else_help(true);
                         let help = examples(COMMANDS.iter().filter(|other| other.split_name().0 == group));
                         let about = GROUPS
                             .iter()
                             .find(|(name, _)| *name == group)
                             .map_or(command.header.about.as_str(), |(_, about)| *about);
-                        program = program.subcommand(empty.about(about).after_help(help));
+                        root = root.subcommand(empty.about(about).after_help(help));
                     }
-                    program.mut_subcommand(group, |group| group.subcommand(described(name, command)))
+                    root.mut_subcommand(group, |group| group.subcommand(described(name, command)))
                 }
             };
         }
-        program
+        root
     }
 
-    fn augment_subcommands_for_update(program: Command) -> Command {
-        Self::augment_subcommands(program)
+    fn augment_subcommands_for_update(root: Command) -> Command {
+        Self::augment_subcommands(root)
     }
 
     fn has_subcommand(name: &str) -> bool {
@@ -133,9 +133,9 @@ impl Subcommand for PlainCommand {
 }
 
 impl FromArgMatches for PlainCommand {
-    fn from_arg_matches(program: &ArgMatches) -> Result<Self, clap::Error> {
+    fn from_arg_matches(root: &ArgMatches) -> Result<Self, clap::Error> {
         let unknown = || clap::Error::new(ErrorKind::MissingSubcommand);
-        let (first, matches) = program.subcommand().ok_or_else(unknown)?;
+        let (first, matches) = root.subcommand().ok_or_else(unknown)?;
         let command_path = (first, matches.subcommand_name());
         let matches = matches.subcommand().map_or(matches, |(_, inner)| inner);
         let command = COMMANDS.iter().find(|command| command.split_name() == command_path).ok_or_else(unknown)?;
@@ -147,8 +147,8 @@ impl FromArgMatches for PlainCommand {
         })
     }
 
-    fn update_from_arg_matches(&mut self, program: &ArgMatches) -> Result<(), clap::Error> {
-        Self::from_arg_matches(program).map(|typed| *self = typed)
+    fn update_from_arg_matches(&mut self, root: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(root).map(|typed| *self = typed)
     }
 }
 
@@ -157,8 +157,8 @@ mod tests {
     use super::*;
 
     fn typed(line: &str) -> Result<PlainCommand, clap::Error> {
-        let program = PlainCommand::augment_subcommands(Command::new("etcdops").no_binary_name(true));
-        PlainCommand::from_arg_matches(&program.try_get_matches_from(line.split(' '))?)
+        let root = PlainCommand::augment_subcommands(Command::new("etcdops").no_binary_name(true));
+        PlainCommand::from_arg_matches(&root.try_get_matches_from(line.split(' '))?)
     }
 
     #[test]

@@ -231,7 +231,7 @@ fn status_json(root: &Path, status: &Status, responses: &[(String, MemberRespons
 fn failure(error: &PlaygroundError) -> Failure {
     let exit = match error {
         PlaygroundError::Members { .. }
-        | PlaygroundError::NoProgram { .. }
+        | PlaygroundError::NotExecutable { .. }
         | PlaygroundError::NotEtcd { .. }
         | PlaygroundError::TooOld { .. } => Exit::Usage,
         error if error.after_changes() => Exit::Failed,

@@ -1,10 +1,10 @@
 //! `etcdops rehearse`: a recovery from the newest backup, on a temporary cluster of this machine that only its user can read.
 
+mod binaries;
 mod choice;
 mod differences;
 mod drill;
 mod place;
-mod programs;
 
 use std::path::PathBuf;
 
@@ -90,7 +90,7 @@ fn headline(context: &Context, settings: &Settings, chosen: &Rehearsed) -> Strin
         manifest.name,
         manifest.age(context.now()),
         counted(chosen.members as u64, "member", "members"),
-        chosen.programs.version,
+        chosen.binaries.version,
         settings.cluster.name,
     )
 }
@@ -112,7 +112,7 @@ fn plan(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
         lines.push(wrap(&format!("  {}. ", place + 1), step, width));
     }
     lines.extend([String::new(), "Differences in a real recovery:".to_owned()]);
-    let differs = differences::all(&settings.cluster, &chosen.kept.manifest, chosen.programs.version);
+    let differs = differences::all(&settings.cluster, &chosen.kept.manifest, chosen.binaries.version);
     lines.extend(differs.iter().map(|text| wrap("  - ", text, width)));
     lines.join("\n")
 }
@@ -140,11 +140,11 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
         backup: manifest.name.clone(),
         backup_taken: manifest.taken,
         members: chosen.members,
-        etcd: chosen.programs.version,
+        etcd: chosen.binaries.version,
         took_ms: ended.took_ms,
         without_service_ms: ended.without_service_ms,
         failure: ended.failure,
-        differs: differences::all(&settings.cluster, manifest, chosen.programs.version),
+        differs: differences::all(&settings.cluster, manifest, chosen.binaries.version),
     };
     if let Err(error) = rehearsal.write(&dirs::rehearsals()) {
         ui.warn(&format!("failed to record the rehearsal for `health`: {error}"));

@@ -19,34 +19,34 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// An etcd to run, and its version: `given` (a file, or a directory that holds `etcd`), else the first `etcd` on `$PATH`.
 pub async fn find(given: Option<&Path>) -> Result<(PathBuf, Version), PlaygroundError> {
-    let program = locate(given)?;
-    let printed = match process::run(&[&program.display().to_string(), "--version"], &[ALLOW_ARM64], TIMEOUT).await {
+    let binary = locate(given)?;
+    let printed = match process::run(&[&binary.display().to_string(), "--version"], &[ALLOW_ARM64], TIMEOUT).await {
         Ok(ended) => ended.stdout + &ended.stderr,
         Err(error) => error.to_string(),
     };
-    let version = version_in(&printed, &program)?;
-    Ok((program, version))
+    let version = version_in(&printed, &binary)?;
+    Ok((binary, version))
 }
 
 pub(super) fn locate(given: Option<&Path>) -> Result<PathBuf, PlaygroundError> {
     let Some(given) = given else {
         return on_path(env::var_os("PATH").as_deref()).ok_or(PlaygroundError::NoEtcd);
     };
-    let program = if given.is_dir() { given.join("etcd") } else { given.to_owned() };
-    if !is_program(&program) {
-        return Err(PlaygroundError::NoProgram { path: program });
+    let binary = if given.is_dir() { given.join("etcd") } else { given.to_owned() };
+    if !is_executable(&binary) {
+        return Err(PlaygroundError::NotExecutable { path: binary });
     }
-    std::path::absolute(&program).map_err(failed("find the absolute path of", &program))
+    std::path::absolute(&binary).map_err(failed("find the absolute path of", &binary))
 }
 
 fn on_path(path: Option<&OsStr>) -> Option<PathBuf> {
     env::split_paths(path?)
         .filter(|dir| dir.is_absolute())
         .map(|dir| dir.join("etcd"))
-        .find(|program| is_program(program))
+        .find(|binary| is_executable(binary))
 }
 
-fn is_program(path: &Path) -> bool {
+fn is_executable(path: &Path) -> bool {
     path.metadata().is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
 }
 
@@ -75,15 +75,15 @@ mod tests {
     #[test]
     fn a_file_a_dir_and_the_path_are_searched() {
         let root = tempfile::tempdir().unwrap();
-        let program = root.path().join("etcd");
-        File::create(&program).unwrap();
+        let binary = root.path().join("etcd");
+        File::create(&binary).unwrap();
         let missing = locate(Some(root.path())).unwrap_err().to_string();
         assert!(missing.contains("/etcd"), "not executable yet: {missing}");
-        set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
-        assert_eq!(locate(Some(root.path())).unwrap(), program);
-        assert_eq!(locate(Some(&program)).unwrap(), program);
+        set_permissions(&binary, Permissions::from_mode(0o755)).unwrap();
+        assert_eq!(locate(Some(root.path())).unwrap(), binary);
+        assert_eq!(locate(Some(&binary)).unwrap(), binary);
         let path = env::join_paths([Path::new("/nowhere"), Path::new("."), root.path()]).unwrap();
-        assert_eq!(on_path(Some(&path)), Some(program));
+        assert_eq!(on_path(Some(&path)), Some(binary));
         assert_eq!(on_path(Some(OsStr::new("/nowhere"))), None);
         assert_eq!(on_path(None), None);
     }

@@ -35,7 +35,7 @@ pub enum PlaygroundError {
     #[error("cannot start the playground: etcd not found on PATH")]
     NoEtcd,
     #[error("{} is not executable", path.display())]
-    NoProgram { path: PathBuf },
+    NotExecutable { path: PathBuf },
     #[error("{} is not etcd: --version printed `{printed}`", path.display())]
     NotEtcd { path: PathBuf, printed: String },
     #[error("{} is etcd {version}; etcdops works with {} and newer", path.display(), binary::OLDEST)]
@@ -80,7 +80,7 @@ impl PlaygroundError {
                 "install etcd 3.3 or newer: sudo apt-get install etcd-server\n\
                  or use another binary: etcdops playground up --etcd /path/to/etcd"
             }
-            Self::NoProgram { .. } | Self::NotEtcd { .. } | Self::TooOld { .. } => {
+            Self::NotExecutable { .. } | Self::NotEtcd { .. } | Self::TooOld { .. } => {
                 "give --etcd the etcd binary or its directory, or omit it to use etcd from PATH"
             }
             Self::BrokenState { path, .. } => {

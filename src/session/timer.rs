@@ -181,7 +181,7 @@ fn job(
     (every, args): (Span, Vec<String>),
     of_user: bool,
 ) -> Result<Job, Failure> {
-    let program = std::env::current_exe()
+    let binary = std::env::current_exe()
         .map_err(|error| Failure::refused("cannot find the etcdops binary").cause(error.to_string()))?;
     let global = &context.global;
     let path = |given: Option<&Path>| given.map(absolute).transpose().map(|path| path.map(PathBuf::from));
@@ -196,7 +196,7 @@ fn job(
         identity: path(global.identity.as_deref())?,
         ..global.clone()
     };
-    let mut argv = vec![absolute(&program)?];
+    let mut argv = vec![absolute(&binary)?];
     argv.extend(flags.argv_groups().into_iter().flatten());
     if let Some(timeout) = global.timeout {
         argv.extend(["--timeout".to_owned(), timeout.to_string()]);

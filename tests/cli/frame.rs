@@ -55,7 +55,7 @@ fn a_wrong_word_gets_the_nearest_right_one() {
 #[test]
 fn a_reader_that_goes_away_is_a_quiet_success() {
     let mut child = Cli::new()
-        .program()
+        .command()
         .args(["completions", "bash"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -72,7 +72,7 @@ fn a_reader_that_goes_away_is_a_quiet_success() {
 fn results_that_a_full_disk_does_not_take_are_no_success() {
     let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
     let cli = Cli::new();
-    let mut program = cli.program();
+    let mut program = cli.command();
     let ended = program.args(["runbooks", "schema"]).stdout(full).output().unwrap();
     let message = String::from_utf8_lossy(&ended.stderr).into_owned();
     assert_eq!(ended.status.code(), Some(3), "{message}");

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Write;
 use std::path::Path;
 
-use crate::support::cli::{Cli, program_path};
+use crate::support::cli::{Cli, binary_path};
 
 const INVENTORY: &str = "clusters:\n  c:\n    endpoints: [http://127.0.0.1:1]\n    backups: {store: library}\n";
 
@@ -12,10 +12,10 @@ const INVENTORY: &str = "clusters:\n  c:\n    endpoints: [http://127.0.0.1:1]\n 
 #[track_caller]
 fn refused(cli: &Cli, arguments: &[&str], code: i32, words: &str) {
     let limits = "ulimit -d 200000; ulimit -t 20; ulimit -f 200000; exec \"$0\" \"$@\"";
-    let mut shell = cli.program_at(Path::new("/bin/sh"));
+    let mut shell = cli.command_at(Path::new("/bin/sh"));
     // Each thread of the runtime counts with its whole stack.
     shell.env("TOKIO_WORKER_THREADS", "2").env("MALLOC_ARENA_MAX", "1");
-    let ended = shell.args(["-c", limits]).arg(program_path()).args(arguments).output().unwrap();
+    let ended = shell.args(["-c", limits]).arg(binary_path()).args(arguments).output().unwrap();
     let message = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
     assert!(message.len() < 20_000, "{arguments:?}: {} bytes of output", message.len());
     let message = message.split_whitespace().collect::<Vec<_>>().join(" ");

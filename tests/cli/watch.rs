@@ -7,7 +7,7 @@ use std::time::Duration;
 use expectrl::{Expect, Session};
 use serde_json::Value;
 
-use crate::support::cli::{Cli, program_path};
+use crate::support::cli::{Cli, binary_path};
 use crate::support::terminal::Terminal;
 
 /// Nothing listens there: each look ends at once.
@@ -16,7 +16,7 @@ const NOBODY: [&str; 4] = ["health", "--endpoints", "http://127.0.0.1:1", "--wat
 #[test]
 fn without_a_terminal_each_look_is_a_block_with_its_time_and_ends_with_its_reader() {
     let cli = Cli::new();
-    let mut child = cli.program().args(NOBODY).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = cli.command().args(NOBODY).stdout(Stdio::piped()).spawn().unwrap();
     let mut times = Vec::new();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     while times.len() < 3 {
@@ -31,7 +31,7 @@ fn without_a_terminal_each_look_is_a_block_with_its_time_and_ends_with_its_reade
 #[test]
 fn as_json_each_look_is_one_line() {
     let cli = Cli::new();
-    let mut program = cli.program();
+    let mut program = cli.command();
     let mut child = program.args(NOBODY).args(["-o", "json"]).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     for _ in 0..2 {
@@ -47,7 +47,7 @@ fn as_json_each_look_is_one_line() {
 fn on_a_terminal_each_look_takes_the_place_of_the_one_before() {
     let cli = Cli::new();
     #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
-    let mut command = std::process::Command::new(program_path());
+    let mut command = std::process::Command::new(binary_path());
     command.args(NOBODY).env_clear().envs(cli.environment()).env("TERM", "xterm").current_dir(cli.work());
     let mut session = Session::spawn(command).unwrap();
     session.set_expect_timeout(Some(Duration::from_secs(60)));
@@ -67,7 +67,7 @@ fn watching(cli: &Cli, endpoint: &str) -> Terminal {
         [ "$before" = "$(stty -g)" ] && echo restored; echo "code=$code.""#;
     #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
     let mut command = std::process::Command::new("sh");
-    command.args(["-c", &format!("stty echo; {script}"), "sh"]).arg(program_path());
+    command.args(["-c", &format!("stty echo; {script}"), "sh"]).arg(binary_path());
     command.args(["health", "--endpoints", endpoint, "--watch=100ms", "--timeout", "60s"]);
     command.env_clear().envs(cli.environment()).env("TERM", "xterm").current_dir(cli.work());
     Terminal::of(command)

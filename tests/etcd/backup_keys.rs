@@ -15,7 +15,7 @@ pub fn add(cli: &Cli, etcds: &Etcds, name: &str) {
 
 /// The words that a command shows on a terminal, with one space between them.
 pub fn on_terminal(cli: &Cli, command: &str) -> String {
-    let mut program = cli.program();
+    let mut program = cli.command();
     program.args(command.split(' ')).env("TERM", "dumb");
     Terminal::with_columns(program, 80).rest().split_whitespace().collect::<Vec<_>>().join(" ")
 }

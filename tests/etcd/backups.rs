@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use etcdops::base::files::replace;
 use serde_json::Value;
 
-use crate::support::cli::{Cli, program_path};
-use crate::support::etcd::{Etcds, USUAL, programs};
+use crate::support::cli::{Cli, binary_path};
+use crate::support::etcd::{Etcds, USUAL, binary_dir};
 use crate::support::wait_until;
 
 const INVENTORY: &str =
@@ -28,7 +28,7 @@ fn what_others_made_is_taken_in_proved_by_boot_and_copied_and_a_changed_byte_is_
     let mut cli = Cli::new();
     cli.write("etcdops.yaml", INVENTORY);
     let system = std::env::var("PATH").unwrap_or_default();
-    cli.set("PATH", &format!("{}:{system}", programs(USUAL).display()));
+    cli.set("PATH", &format!("{}:{system}", binary_dir(USUAL).display()));
     let file = path.to_string_lossy().into_owned();
     let added = cli.run(["backups", "add", &file]);
     assert_eq!(added.code, 0, "{added:?}");
@@ -88,7 +88,7 @@ fn damage_is_told_where_it_cannot_be_recorded(cli: &Cli) {
     let verified = |name: &str| {
         let line = "trap '' XFSZ; ulimit -f 0; exec \"$0\" \"$@\"";
         let mut command = std::process::Command::new("bash");
-        command.args(["-c", line]).arg(program_path()).args(["backups", "verify", name]);
+        command.args(["-c", line]).arg(binary_path()).args(["backups", "verify", name]);
         let output = command.env_clear().envs(cli.environment()).current_dir(cli.work()).output().unwrap();
         let message = String::from_utf8_lossy(&output.stderr).split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(output.status.code(), Some(1), "{message}");

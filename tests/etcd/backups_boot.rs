@@ -10,7 +10,7 @@ use std::process::Stdio;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, programs};
+use crate::support::etcd::{Etcds, USUAL, binary_dir};
 use crate::support::wait_until;
 
 const INVENTORY: &str = "clusters:\n  c:\n    endpoints: [http://127.0.0.1:1]\n    backups: {store: library}\n";
@@ -27,14 +27,14 @@ pub fn cli_with(version: &str) -> Cli {
     cli.write("etcdops.yaml", INVENTORY);
     let system = std::env::var("PATH").unwrap_or_default();
     let first = cli.work().join("bin");
-    let path = format!("{}:{}:{system}", first.display(), programs(version).display());
+    let path = format!("{}:{}:{system}", first.display(), binary_dir(version).display());
     cli.set("PATH", &path);
     cli
 }
 
 /// A program of this name that comes before the real one, which is `$REAL`.
 fn pretend(cli: &Cli, name: &str, script: &str) {
-    let real = programs(USUAL).join(name);
+    let real = binary_dir(USUAL).join(name);
     let path = cli.write(&format!("bin/{name}"), &format!("#!/bin/sh\nREAL={}\n{script}\n", real.display()));
     fs::set_permissions(path, fs::Permissions::from_mode(0o755)).unwrap();
 }
@@ -101,7 +101,7 @@ fn the_programs_that_the_inventory_names_boot_the_backup() {
     let mut cli = cli_with(USUAL);
     cli.set("PATH", "/usr/bin:/bin");
     let inventory = fs::read_to_string(cli.work().join("etcdops.yaml")).unwrap();
-    let named = inventory.replacen("  c:\n", &format!("  c:\n    tools: {}\n", programs(USUAL).display()), 1);
+    let named = inventory.replacen("  c:\n", &format!("  c:\n    tools: {}\n", binary_dir(USUAL).display()), 1);
     assert_ne!(named, inventory);
     cli.write("etcdops.yaml", &named);
     let file = snapshot_of(&etcds, "b.db");
@@ -130,7 +130,7 @@ fn a_boot_that_is_cut_off_leaves_nothing() {
     for (signal, code) in
         [(Signal::INT, Some(4)), (Signal::TERM, Some(4)), (Signal::HUP, Some(4)), (Signal::KILL, None)]
     {
-        let mut command = cli.program();
+        let mut command = cli.command();
         command.args(["backups", "verify", "b", "--boot"]);
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_until("etcd is started", || started.exists());
@@ -266,7 +266,7 @@ fn a_cold_copy_is_booted_too() {
 /// Its output, with etcd's old API if requested.
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
 fn old_backup(version: &str, from: &str, to: &std::path::Path, more: &[&str]) {
-    let mut command = std::process::Command::new(programs(version).join("etcdctl"));
+    let mut command = std::process::Command::new(binary_dir(version).join("etcdctl"));
     command.env("ETCDCTL_API", "2").args(["backup", "--data-dir", from, "--backup-dir"]);
     let output = command.arg(to).args(more).output().unwrap();
     assert!(output.status.success(), "{output:?}");

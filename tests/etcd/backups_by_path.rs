@@ -11,7 +11,7 @@ use crate::etcd::backups_packed::{gzip, tar, zip};
 use crate::etcd::history::{json, undo};
 use crate::etcd::restore_keys::{cli_for, value};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, programs};
+use crate::support::etcd::{Etcds, USUAL, binary_dir};
 use crate::support::keys::key;
 
 /// A cluster in which `/app/b` was deleted after `old.db` and before `new.db`.
@@ -28,7 +28,7 @@ fn saved() -> Etcds {
 }
 
 fn files_below(cli: &Cli) -> String {
-    let mut find = cli.program_at("/usr/bin/find".as_ref());
+    let mut find = cli.command_at("/usr/bin/find".as_ref());
     String::from_utf8(find.arg("..").args(["-printf", "%p %s\n"]).output().unwrap().stdout).unwrap()
 }
 
@@ -54,7 +54,7 @@ fn every_form_is_read_without_an_inventory() {
     let (work, bytes) = (cli.work(), fs::read(&snapshot).unwrap());
     fs::create_dir(work.join("tmp")).unwrap();
     cli.set("TMPDIR", &work.join("tmp").to_string_lossy());
-    cli.set("PATH", &format!("{}:/usr/bin:/bin", programs(USUAL).display()));
+    cli.set("PATH", &format!("{}:/usr/bin:/bin", binary_dir(USUAL).display()));
     cli.set("ETCDOPS_AGE_IDENTITY", "key");
     fs::copy(&snapshot, work.join("new.db")).unwrap();
     fs::copy(etcds.path("old.db"), work.join("old.db")).unwrap();

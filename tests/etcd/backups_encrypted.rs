@@ -7,7 +7,7 @@ use etcdops::base::files::write_private;
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, programs};
+use crate::support::etcd::{Etcds, USUAL, binary_dir};
 use crate::support::keys::key;
 use crate::support::wait_until;
 
@@ -25,7 +25,7 @@ impl World {
         wait_until("etcd serves", || etcds.etcdctl(0, &["put", "secret", SECRET]).status.success());
         let mut cli = Cli::new();
         let system = std::env::var("PATH").unwrap_or_default();
-        cli.set("PATH", &format!("{}:{system}", programs(USUAL).display()));
+        cli.set("PATH", &format!("{}:{system}", binary_dir(USUAL).display()));
         Self { etcds, cli }
     }
 

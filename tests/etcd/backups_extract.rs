@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::etcd::backups_boot::{cli_with, manifest, put_v2, serving};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, programs};
+use crate::support::etcd::{Etcds, USUAL, binary_dir};
 use crate::support::wait_until;
 
 /// The whole data directory of the first member, which does not run.
@@ -187,7 +187,7 @@ fn of_a_mixed_copy_the_v3_part_is_taken_and_of_a_v2_copy_nothing() {
     let dir = old.path("by-etcdctl").to_string_lossy().into_owned();
     let data = old.nodes[0].dir.join("data").to_string_lossy().into_owned();
     #[expect(clippy::disallowed_methods, reason = "tests use etcdctl as users do")]
-    let made = std::process::Command::new(programs("3.4.23").join("etcdctl"))
+    let made = std::process::Command::new(binary_dir("3.4.23").join("etcdctl"))
         .env("ETCDCTL_API", "2")
         .args(["backup", "--data-dir", &data, "--backup-dir", &dir, "--with-v3"])
         .output()

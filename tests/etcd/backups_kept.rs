@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::cli::{Cli, program_path};
+use crate::support::cli::{Cli, binary_path};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::terminal::Terminal;
 use crate::support::wait_until;
@@ -93,7 +93,7 @@ fn pruning_is_shown_and_agreed_to_and_the_newest_verified_backup_stays() {
 fn declined(cli: &Cli) {
     #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
     let mut command = std::process::Command::new("bash");
-    let line = format!("{} backups prune; echo \"code=$?.\"", program_path().display());
+    let line = format!("{} backups prune; echo \"code=$?.\"", binary_path().display());
     command
         .args(["--norc", "-c", &line])
         .env_clear()

@@ -6,7 +6,7 @@ use std::path::Path;
 use etcd_client::Client;
 use serde_json::Value;
 
-use crate::support::cli::{Cli, program_path};
+use crate::support::cli::{Cli, binary_path};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::keys::key;
 use crate::support::wait_until;
@@ -30,7 +30,7 @@ print(ended, resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss)";
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
 pub fn most(cli: &Cli, words: &[&str]) -> u64 {
     let mut command = std::process::Command::new("python3");
-    command.args(["-c", MEASURE]).arg(program_path()).args(words);
+    command.args(["-c", MEASURE]).arg(binary_path()).args(words);
     let output = command.env_clear().envs(cli.environment()).current_dir(cli.work()).output().unwrap();
     let told = String::from_utf8(output.stdout.clone()).unwrap();
     let (code, most) = told.trim().split_once(' ').unwrap_or_else(|| panic!("{output:?}"));

@@ -21,7 +21,7 @@ use tokio::runtime::Runtime;
 
 use crate::etcd::backups_boot::serving;
 use crate::etcd::salvage::{Keys, keys};
-use crate::support::etcd::{Etcds, USUAL, programs};
+use crate::support::etcd::{Etcds, USUAL, binary_dir};
 use crate::support::wait_until;
 
 const BUMP: u64 = 1_000_000_000;
@@ -109,7 +109,7 @@ fn restore(etcds: &mut Etcds, file: &Path, by: By, bump: u64) {
     host.service.kind = ServiceKind::Process;
     host.service.process_dir = Some(scratch.path().to_owned());
     let cluster = Arc::new(ClusterConfig { hosts: vec![host], ..ClusterEntry::empty("c").config });
-    let tools = ["etcdutl", "etcdctl"].map(|name| programs(&etcds.version).join(name));
+    let tools = ["etcdutl", "etcdctl"].map(|name| binary_dir(&etcds.version).join(name));
     let text = |path: &Path| path.to_str().unwrap().to_owned();
     for index in 0..etcds.nodes.len() {
         etcds.kill(index);
@@ -202,7 +202,7 @@ fn compare(version: &str) {
 
 #[test]
 fn every_version_serves_the_same_as_after_a_restore_with_its_own_tool() {
-    let installed = fs::read_dir(programs(USUAL).parent().unwrap()).unwrap();
+    let installed = fs::read_dir(binary_dir(USUAL).parent().unwrap()).unwrap();
     let names = installed.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let versions: Vec<String> = names.filter(|name| name.parse::<Version>().is_ok()).collect();
     assert!(versions.len() >= 5, "{versions:?}");

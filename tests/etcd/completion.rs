@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::cli::{Cli, program_path};
+use crate::support::cli::{Cli, binary_path};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::terminal::Terminal;
 
@@ -42,7 +42,7 @@ fn world() -> Cli {
     cli.write("../state/etcdops/runs/2026-11-20-1304-k3f9/journal.jsonl", "{}\n");
     cli.write("bin/empty", "");
     let bin = cli.work().join("bin");
-    std::os::unix::fs::symlink(program_path(), bin.join("etcdops")).unwrap();
+    std::os::unix::fs::symlink(binary_path(), bin.join("etcdops")).unwrap();
     cli.set("PATH", &format!("{}:/usr/local/bin:/usr/bin:/bin", bin.display()));
     cli.set("TERM", "xterm");
     cli
@@ -166,7 +166,7 @@ fn nothing_is_ever_printed_on_the_prompt() {
 
 /// The candidates for a line, in the way of zsh and fish.
 fn offered(cli: &Cli, words: &[&str]) -> Vec<String> {
-    let output = cli.program().env("ETCDOPS_COMPLETE", "fish").args(["--", "etcdops"]).args(words).output().unwrap();
+    let output = cli.command().env("ETCDOPS_COMPLETE", "fish").args(["--", "etcdops"]).args(words).output().unwrap();
     assert_eq!(output.status.code(), Some(0));
     assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).unwrap();

@@ -10,7 +10,7 @@ use etcdops::host::settings::writer::WantedSettings;
 use etcdops::host::settings::{ConfigState, Setting, SettingFrom, file_keys, renamed};
 use etcdops::op::host::check_flags;
 
-use crate::support::etcd::{USUAL, programs};
+use crate::support::etcd::{USUAL, binary_dir};
 
 /// Flags that no `--help` lists.
 const HIDDEN: [&str; 1] = ["--next-cluster-version-compatible"];
@@ -35,7 +35,7 @@ impl Etcd {
             let version = directory.file_name()?.to_str()?.parse().ok()?;
             Some(Self { version, path: directory.join("etcd").display().to_string() })
         };
-        let directories = programs(USUAL).parent().unwrap().read_dir().unwrap();
+        let directories = binary_dir(USUAL).parent().unwrap().read_dir().unwrap();
         let mut all: Vec<Self> = directories.filter_map(|entry| read(&entry.unwrap().path())).collect();
         all.sort_by_key(|etcd| etcd.version);
         let series: BTreeSet<u16> = all.iter().map(|etcd| etcd.version.minor).collect();
@@ -129,7 +129,7 @@ fn the_table_agrees_with_every_etcd_version() {
 fn the_parser_decides_and_not_the_help_text() {
     let accepts = |version: &str, flag: &str| {
         let etcd =
-            Etcd { version: version.parse().unwrap(), path: programs(version).join("etcd").display().to_string() };
+            Etcd { version: version.parse().unwrap(), path: binary_dir(version).join("etcd").display().to_string() };
         let is_accepted = !etcd.accepted(&[flag.to_owned()].into()).is_empty();
         (etcd.documented().iter().any(|listed| listed == flag), is_accepted)
     };

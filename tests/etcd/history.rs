@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::etcd::backups_boot::serving;
 use crate::etcd::restore_keys::cli_for;
 use crate::support::cli::Cli;
-use crate::support::etcd::{etcdctl, programs};
+use crate::support::etcd::{binary_dir, etcdctl};
 
 /// Keys with their values.
 pub type State = BTreeMap<String, String>;
@@ -77,7 +77,7 @@ async fn write_history(client: &mut Client, random: &mut Random, requests: u64) 
 /// The result of `etcdctl get --rev`. Revision 0 is the current one.
 pub fn state_at(version: &str, endpoint: &str, revision: u64) -> State {
     let words = ["get", "--prefix", "", &format!("--rev={revision}"), "--write-out=json"];
-    let response: Value = serde_json::from_str(&etcdctl(&programs(version), endpoint, &words)).unwrap();
+    let response: Value = serde_json::from_str(&etcdctl(&binary_dir(version), endpoint, &words)).unwrap();
     let text = |value: &Value| String::from_utf8(STANDARD.decode(value.as_str().unwrap_or_default()).unwrap()).unwrap();
     response["kvs"].as_array().into_iter().flatten().map(|found| (text(&found["key"]), text(&found["value"]))).collect()
 }

@@ -9,7 +9,7 @@ use tokio::runtime::Runtime;
 use crate::etcd::backups_boot::serving;
 use crate::etcd::history::{Random, State, json, state_at, undo};
 use crate::etcd::restore_keys::{cli_for, suggested, value};
-use crate::support::cli::{Cli, program_path};
+use crate::support::cli::{Cli, binary_path};
 use crate::support::etcd::{Etcds, USUAL};
 
 /// A client that also applies its intended writes to a model.
@@ -184,7 +184,7 @@ fn paste(cli: &Cli, output: &str) -> String {
     let start = output.find("  etcdops ").unwrap_or_else(|| panic!("no command in {output}"));
     let line = output[start..].replace("\\\n", "").lines().next().unwrap().to_owned();
     let script = format!("etcdops() {{ c=$1; shift; \"$0\" \"$c\" --yes \"$@\"; }}; {line}");
-    let ended = cli.program_at(Path::new("/bin/sh")).args(["-c", &script]).arg(program_path()).output().unwrap();
+    let ended = cli.command_at(Path::new("/bin/sh")).args(["-c", &script]).arg(binary_path()).output().unwrap();
     assert!(ended.status.success(), "{line}: {ended:?}");
     line
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::PathBuf;
 
 use crate::support::certificates::CertificateAuthority;
-use crate::support::cli::{Cli, program_path};
+use crate::support::cli::{Cli, binary_path};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::terminal::{Terminal, keys};
 use crate::support::wait_until;
@@ -29,7 +29,7 @@ fn inventory(cli: &Cli) -> PathBuf {
 
 fn terminal(cli: &Cli, words: &str) -> Terminal {
     let mut command = std::process::Command::new("/bin/bash");
-    let line = format!("{} {words}; echo \"code=$?.\"", program_path().display());
+    let line = format!("{} {words}; echo \"code=$?.\"", binary_path().display());
     command.args(["--norc", "-c", &line]).env_clear().envs(cli.environment()).current_dir(cli.work());
     Terminal::with_columns(command, 100)
 }

@@ -17,7 +17,7 @@ struct World(Cli);
 impl World {
     fn new() -> Self {
         let world = Self(Cli::new());
-        let etcd = etcd::programs(etcd::USUAL);
+        let etcd = etcd::binary_dir(etcd::USUAL);
         let up = ["playground", "up", "--spare", "1", "--etcd", etcd.to_str().unwrap()];
         let _ = world.0.run(up).code(0);
         world
@@ -42,7 +42,7 @@ impl World {
     fn answering(&self, words: &str, response: &str) -> String {
         #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
         let mut command = std::process::Command::new("bash");
-        let line = format!("{} {words}; echo \"code=$?.\"", crate::support::cli::program_path().display());
+        let line = format!("{} {words}; echo \"code=$?.\"", crate::support::cli::binary_path().display());
         command.args(["--norc", "-c", &line]).env_clear().envs(self.0.environment()).current_dir(self.0.work());
         let mut terminal = Terminal::with_columns(command, 200);
         terminal.sees(PROCEED);
@@ -71,7 +71,7 @@ impl World {
 
     /// Carries something out until this step begins, then is killed.
     fn killed_at(&self, words: &[&str], step: &str) {
-        let mut child = self.0.program().args(words).stdout(Stdio::piped()).spawn().unwrap();
+        let mut child = self.0.command().args(words).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
         assert!(lines.any(|line| line.unwrap().contains(step)), "{step} never came");
         child.kill().unwrap();

@@ -204,7 +204,7 @@ fn a_large_backup_goes_up_in_parts_and_half_of_it_is_no_backup() {
     let _ = world.cli.run(["backup", "--yes"]).code(1);
     world.storage.up();
 
-    let mut upload = world.cli.program().args(["backups", "sync"]).spawn().unwrap();
+    let mut upload = world.cli.command().args(["backups", "sync"]).spawn().unwrap();
     wait_until("the first part has arrived", || world.storage.has_parts());
     world.storage.freeze();
     upload.kill().unwrap();

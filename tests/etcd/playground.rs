@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::support::cli::{Cli, Ran};
-use crate::support::etcd::programs;
+use crate::support::etcd::binary_dir;
 
 /// A world with a playground that is taken down at the end, also of a test that fails.
 struct Play {
@@ -35,7 +35,7 @@ impl Play {
     }
 
     fn up(&self, version: &str) -> Ran {
-        let etcd = programs(version);
+        let etcd = binary_dir(version);
         self.run(&["playground", "up", "--etcd", etcd.to_str().unwrap()])
     }
 
@@ -150,7 +150,7 @@ fn what_waits_to_undo_something_later_ends_too() {
 #[test]
 fn every_version_one_member_and_a_spare() {
     for version in ["3.3.25", "3.4.23", "3.5.16", "3.6.16", "3.7.3"] {
-        let dir = programs(version);
+        let dir = binary_dir(version);
         let play = Play::new();
         let program = dir.join("etcd");
         let words = ["playground", "up", "--members", "1", "--spare", "1", "--etcd", program.to_str().unwrap()];

@@ -42,7 +42,7 @@ impl World {
         cli.set("TERM", "xterm");
         cli.write("never.yaml", NEVER);
         let world = Self(cli);
-        let etcd = etcd::programs(etcd::USUAL);
+        let etcd = etcd::binary_dir(etcd::USUAL);
         let _ = world.0.run(["playground", "up", "--etcd", etcd.to_str().unwrap()]).code(0);
         world
     }
@@ -67,7 +67,7 @@ impl World {
     fn terminal_of(&self, columns: u16, settings: &str, words: &str) -> Terminal {
         #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
         let mut command = std::process::Command::new("bash");
-        let program = crate::support::cli::program_path().display();
+        let program = crate::support::cli::binary_path().display();
         command
             .args(["--norc", "-c", &format!("env {settings} {program} {words}; echo \"code=$?.\"")])
             .env_clear()

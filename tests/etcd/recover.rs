@@ -16,8 +16,8 @@ use expectrl::{Expect, Session};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
-use crate::support::cli::{Cli, Ran, program_path};
-use crate::support::etcd::{Etcds, USUAL, etcdctl, programs};
+use crate::support::cli::{Cli, Ran, binary_path};
+use crate::support::etcd::{Etcds, USUAL, binary_dir, etcdctl};
 use crate::support::keys::key;
 use crate::support::s3::{SECRET, Storage, credentials};
 use crate::support::terminal::{ESC, MENU, keys};
@@ -34,9 +34,9 @@ impl Play {
         let mut cli = Cli::new();
         cli.set("TERM", "xterm");
         let system = std::env::var("PATH").unwrap_or_default();
-        cli.set("PATH", &format!("{}:{system}", programs(USUAL).display()));
+        cli.set("PATH", &format!("{}:{system}", binary_dir(USUAL).display()));
         let play = Self(cli);
-        let etcd = programs(USUAL);
+        let etcd = binary_dir(USUAL);
         let _ = play.run(&["playground", "up", "--etcd", etcd.to_str().unwrap()]).code(0);
         play
     }
@@ -53,7 +53,7 @@ impl Play {
     fn control(&self, words: &[&str]) -> String {
         let health = self.json(&["health"]);
         let endpoint = health["members"][0]["endpoint"].as_str().unwrap();
-        etcdctl(&programs(USUAL), endpoint, words)
+        etcdctl(&binary_dir(USUAL), endpoint, words)
     }
 
     fn dir(&self, host: &str) -> PathBuf {
@@ -106,7 +106,7 @@ impl Play {
     fn answering(&self, words: &str, responses: &[(&str, &str)], code: u8) -> String {
         #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
         let mut command = std::process::Command::new("bash");
-        let line = format!("{} {words}; echo \"code=$?.\"", program_path().display());
+        let line = format!("{} {words}; echo \"code=$?.\"", binary_path().display());
         command.args(["--norc", "-c", &line]).env_clear().envs(self.0.environment()).current_dir(self.0.work());
         let mut session = Session::spawn(command).unwrap();
         session.set_expect_timeout(Some(MINUTE));

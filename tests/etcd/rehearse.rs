@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::etcd::backups_boot::{cli_with, serving};
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, programs};
+use crate::support::etcd::{Etcds, USUAL, binary_dir};
 use crate::support::keys::key;
 use crate::support::wait_until;
 
@@ -87,7 +87,7 @@ fn a_rehearsal_shows_the_times_and_leaves_nothing() {
 /// etcd's programs, one of which does something else than to show its version.
 fn tools(cli: &Cli, odd: &str, instead: &str) -> String {
     for name in ["etcd", "etcdutl"] {
-        let real = programs(USUAL).join(name).display().to_string();
+        let real = binary_dir(USUAL).join(name).display().to_string();
         let otherwise = if name == odd { instead } else { "exec \"$REAL\" \"$@\"" };
         let script =
             format!("#!/bin/sh\nREAL={real}\ncase $1 in --version | version) exec $REAL \"$@\" ;; esac\n{otherwise}\n");
@@ -113,7 +113,7 @@ fn however_a_rehearsal_ends_nothing_of_it_stays() {
         let began = cli.work().join(format!("began-{round}"));
         let waits = format!("echo >{}; exec sleep 600", began.display());
         let dir = tools(&cli, odd, &waits);
-        let mut command = cli.program();
+        let mut command = cli.command();
         command.args(["rehearse", "--etcd", &dir]);
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         wait_until("it waits", || began.exists());
@@ -132,7 +132,7 @@ fn its_cluster_answers_only_with_its_own_certificate() {
     // Its lock tells other rehearsals, of tests beside this one, that the cluster is in use.
     let place = DirDraft::begin(parent.path(), "rehearsal").unwrap();
     let root = place.dir().join("cluster");
-    let options = Options { members: Some(1), spare: None, etcd: Some(programs(USUAL)), tls: true, timeout: SOON };
+    let options = Options { members: Some(1), spare: None, etcd: Some(binary_dir(USUAL)), tls: true, timeout: SOON };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let made = runtime.block_on(playground::up(&root, &options, &|_: &str| ())).unwrap();
     let url = made.state.hosts[0].client_url();
@@ -147,7 +147,7 @@ fn its_cluster_answers_only_with_its_own_certificate() {
 
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
 fn ask(url: &str, pki: &Path, with: &[&str]) -> bool {
-    let mut command = std::process::Command::new(programs(USUAL).join("etcdctl"));
+    let mut command = std::process::Command::new(binary_dir(USUAL).join("etcdctl"));
     let words = ["--endpoints", url, "--dial-timeout=1s", "--command-timeout=1s", "--cacert", "ca.crt"];
     command.current_dir(pki).args(words).args(with).args(["get", "x"]);
     command.output().unwrap().status.success()
@@ -161,7 +161,7 @@ fn what_is_missing_is_said_before_anything_is_started() {
         .run(["rehearse", "nightly"])
         .code(3)
         .stderr_contains(&["there is no backup nightly", "etcdops backups list"]);
-    let other = std::env::join_paths([programs("3.4.23"), "/usr/sbin".into(), "/usr/bin".into(), "/bin".into()]);
+    let other = std::env::join_paths([binary_dir("3.4.23"), "/usr/sbin".into(), "/usr/bin".into(), "/bin".into()]);
     cli.set("PATH", other.unwrap().to_str().unwrap());
     let _ = cli.run(["rehearse"]).code(3).stderr_contains(&[
         "c runs etcd 3.5.35",

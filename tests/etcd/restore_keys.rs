@@ -86,7 +86,7 @@ Keys
         let found = std::fs::read_dir(cli.work().join("library/c")).unwrap();
         let hidden = found.filter(|entry| entry.as_ref().unwrap().file_name().to_string_lossy().starts_with('.'));
         assert_eq!(hidden.count(), 0);
-        let records = cli.program_at("grep".as_ref()).args(["-r", "SECRET"]).arg(cli.dir("state")).output();
+        let records = cli.command_at("grep".as_ref()).args(["-r", "SECRET"]).arg(cli.dir("state")).output();
         assert!(records.unwrap().stdout.is_empty());
         let _ = cli.run(words.iter().chain(&["--plan"])).code(0).shows(&["Nothing differs"]);
     }
@@ -259,7 +259,7 @@ fn cold_copies_and_encrypted_backups_are_read_as_well() {
     etcds.start_again(0);
     wait_until("etcd serves", || etcds.etcdctl(0, &["del", "--prefix", "/app/"]).status.success());
     let words = ["restore-keys", "/app/a", "--from", "cold"];
-    let mut asked = cli.program();
+    let mut asked = cli.command();
     asked.args(words);
     let mut terminal = Terminal::of(asked);
     let shown = terminal.sees(crate::support::terminal::PROCEED);

@@ -37,7 +37,7 @@ async fn kill_while_restoring(etcds: &Etcds, cli: &Cli, source: [&str; 2]) {
     let next = count_and_revision(etcds).1.cast_signed() + 1;
     let options = WatchOptions::new().with_prefix().with_start_revision(next);
     let mut changes = client.watch("/many/010/", Some(options)).await.unwrap();
-    let mut command = cli.program();
+    let mut command = cli.command();
     command.args(["restore-keys", "--prefix", "/many/", "--yes"]).args(source);
     let mut run = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     let reached = async { while changes.message().await.unwrap().unwrap().events().is_empty() {} };

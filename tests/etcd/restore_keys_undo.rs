@@ -26,7 +26,7 @@ fn a_run_without_a_backup_is_undone_and_later_changes_are_kept() {
     let words = ["restore-keys", "--prefix", "/app/", "--from", "before", "--delete-extra", "--no-backup", "--yes"];
     let undo = suggested(&cli.run(words).code(0), "To undo");
     assert_eq!(values(), ["1", "1", "1", ""]);
-    let found = cli.program_at("grep".as_ref()).args(["-r", "SECRET", "library"]).output().unwrap();
+    let found = cli.command_at("grep".as_ref()).args(["-r", "SECRET", "library"]).output().unwrap();
     assert_eq!(found.status.code(), Some(1), "the undo record must be encrypted");
 
     etcds.control(0, &["put", "/app/edited", "later"]);
@@ -60,7 +60,7 @@ fn a_killed_run_resumes_reports_deleted_objects_and_is_undone() {
     etcds.control(0, &["del", "--prefix", "/registry/"]);
 
     let words = ["restore-keys", "--namespace", "shop", "--from", "before", "--yes"];
-    let mut run = cli.program().args(words).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let mut run = cli.command().args(words).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     wait_until("the StatefulSet is written", || !value(&etcds, set).is_empty());
     run.kill().unwrap();
     run.wait().unwrap();

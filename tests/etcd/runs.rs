@@ -51,7 +51,7 @@ impl Slow {
 
     /// A run of it, without a terminal.
     fn begun(&self) -> Child {
-        let mut command = self.0.0.program();
+        let mut command = self.0.0.command();
         command.args(["run", "./slow.yaml", "--yes"]);
         let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
         self.has_begun();

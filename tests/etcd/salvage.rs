@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::etcd::backups_boot::{cli_with, manifest, serving};
 use crate::etcd::questions::World as Playground;
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, programs};
+use crate::support::etcd::{Etcds, binary_dir};
 use crate::support::lab::Lab;
 use crate::support::wait_until;
 
@@ -96,7 +96,7 @@ pub fn salvaged(cli: &Cli, path: &Path, name: &str) -> Value {
 pub fn restored(etcds: &mut Etcds, version: &str, file: &Path) -> Keys {
     let data = etcds.nodes[0].dir.join("data");
     fs::remove_dir_all(&data).unwrap();
-    let dir = programs(version);
+    let dir = binary_dir(version);
     let tool = if dir.join("etcdutl").exists() { "etcdutl" } else { "etcdctl" };
     let output = Command::new(dir.join(tool))
         .env("ETCDCTL_API", "3")

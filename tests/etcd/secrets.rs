@@ -69,7 +69,7 @@ fn a_secret_reaches_its_command_and_nothing_else() {
     let cli = &world.0;
     let got = || fs::read_to_string(cli.work().join("got")).unwrap_or_default();
     let run = |words: &[&str]| {
-        let ended = cli.program().env("API_TOKEN", TOKEN).args(words).output().unwrap();
+        let ended = cli.command().env("API_TOKEN", TOKEN).args(words).output().unwrap();
         let message = String::from_utf8_lossy(&[ended.stdout, ended.stderr].concat()).into_owned();
         assert!(!message.contains("Tok3n"), "{words:?}: {message}");
         (ended.status.code().unwrap(), message)

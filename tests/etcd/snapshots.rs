@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, programs};
+use crate::support::etcd::{Etcds, USUAL, binary_dir};
 
 const VERSIONS: [&str; 7] = ["3.3.25", "3.4.23", "3.5.16", "3.5.30", "3.5.35", "3.6.16", "3.7.3"];
 
@@ -65,8 +65,8 @@ fn read(path: &Path) -> Result<Inspected, Damage> {
 /// The output of etcd's own tool of this version.
 #[expect(clippy::disallowed_methods, reason = "tests use etcd's tools as users do")]
 fn status(version: &str, path: &Path) -> Value {
-    let tool = if programs(version).join("etcdutl").exists() { "etcdutl" } else { "etcdctl" };
-    let mut command = Command::new(programs(version).join(tool));
+    let tool = if binary_dir(version).join("etcdutl").exists() { "etcdutl" } else { "etcdctl" };
+    let mut command = Command::new(binary_dir(version).join(tool));
     command.env_clear();
     if tool == "etcdctl" {
         command.env("ETCDCTL_API", "3");

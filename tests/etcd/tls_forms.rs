@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, programs};
+use crate::support::etcd::{Etcds, USUAL, binary_dir};
 use crate::support::wait_until;
 
 /// What both tools do with a case.
@@ -126,7 +126,7 @@ impl Bench {
     }
 
     fn etcdctl(&self, flags: &[String], timeout: &str) -> bool {
-        let mut command = self.cli.program_at(&programs(USUAL).join("etcdctl"));
+        let mut command = self.cli.command_at(&binary_dir(USUAL).join("etcdctl"));
         command.args(flags).args(["--command-timeout", timeout, "member", "list"]);
         command.output().unwrap().status.success()
     }
@@ -173,7 +173,7 @@ fn serve(cli: &Cli, name: &str) {
 fn etcdops_accepts_and_rejects_what_etcdctl_does() {
     let cli = Cli::new();
     let script = cli.write("make.sh", include_str!("tls_forms.sh"));
-    let made = cli.program_at(Path::new("/bin/sh")).arg(script).output().unwrap();
+    let made = cli.command_at(Path::new("/bin/sh")).arg(script).output().unwrap();
     assert!(made.status.success(), "{made:?}");
     let bench = Bench::new(cli, &[]);
     let mut wrong = bench.compare_servers(&SERVERS);

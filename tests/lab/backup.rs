@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use crate::support::etcd::programs;
+use crate::support::etcd::binary_dir;
 use crate::support::lab::{Finished, Lab};
 use crate::support::runs::{begun, killed, run_id};
 use crate::support::wait_until;
@@ -41,7 +41,7 @@ fn a_live_backup_is_whole_private_and_no_older_than_what_was_acknowledged() {
     let file = path(first);
     let mode = |path: &std::path::Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode(&file), mode(file.parent().unwrap())), (0o600, 0o700));
-    let etcdutl = programs("3.6.16").join("etcdutl").display().to_string();
+    let etcdutl = binary_dir("3.6.16").join("etcdutl").display().to_string();
     let mut status = lab.bastion().command(&etcdutl, &["snapshot", "status", "-w", "json", &file.to_string_lossy()]);
     let status: Value = serde_json::from_str(&Finished::from(status.output().unwrap()).good()).unwrap();
     assert_eq!(format!("{:x}", status["hash"].as_u64().unwrap()), first["hash"].as_str().unwrap());
@@ -106,7 +106,7 @@ fn damage_is_seen(lab: &Lab, name: &str, file: &std::path::Path) {
 /// The program, its inventory and what that names, on a host. The inventory's folder.
 fn installed_on(lab: &Lab, host: &str) -> String {
     let dir = lab.dir().display().to_string();
-    lab.put(crate::support::cli::program_path(), host, "/usr/local/bin/etcdops", "755");
+    lab.put(crate::support::cli::binary_path(), host, "/usr/local/bin/etcdops", "755");
     for name in ["etcdops.yaml", "pki/ca.crt", "pki/client.crt", "pki/client.key", "password"] {
         lab.put(&lab.dir().join(name), host, &format!("{dir}/{name}"), "600");
     }

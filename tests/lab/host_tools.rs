@@ -3,7 +3,7 @@
 use super::kubelet::{ends, said};
 use super::ways::{SUDO_PASSWORD, with_password};
 use crate::support::cache;
-use crate::support::cli::program_path;
+use crate::support::cli::binary_path;
 use crate::support::lab::Lab;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -77,7 +77,7 @@ fn a_host_that_accepts_the_connection_is_not_offered_as_dead() {
     let lab = Lab::up(&["--debian", "13", "--spare", "1"]);
     let station = lab.workstation("etcd-4");
     station.add_account("root");
-    lab.put(program_path(), "etcd-4", "/usr/bin/etcdops", "755");
+    lab.put(binary_path(), "etcd-4", "/usr/bin/etcdops", "755");
     station.run("root", "etcdops init etcd-1 --yes; etcdops backup --yes").good();
     lab.put(&cache().join("extras/sudo-rs"), "etcd-2", "/usr/local/bin/sudo", "4755");
     for host in ["etcd-2", "etcd-3"] {

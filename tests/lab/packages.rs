@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::cli::program_path;
+use crate::support::cli::binary_path;
 use crate::support::lab::Lab;
 
 #[expect(clippy::disallowed_methods, reason = "tests start programs themselves")]
 pub fn package(goal: &Path) {
     let output = Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging/deb"))
-        .arg(program_path())
+        .arg(binary_path())
         .arg("amd64")
         .arg(goal)
         // Compressing takes a minute, and is dpkg's own matter.
@@ -87,7 +87,7 @@ fn cargo_installs_it_from_git() {
     let target = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let copy = target.path().join("debug");
     std::fs::create_dir(&copy).unwrap();
-    let compiled = [".fingerprint", "build", "deps"].map(|name| program_path().with_file_name(name));
+    let compiled = [".fingerprint", "build", "deps"].map(|name| binary_path().with_file_name(name));
     assert!(Command::new("cp").arg("-a").args(compiled).arg(copy).status().unwrap().success());
     let output = Command::new(env!("CARGO"))
         .args(["install", "--locked", "--profile", "test", "--git", &format!("file://{top}"), "--root"])

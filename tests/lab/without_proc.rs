@@ -1,6 +1,6 @@
 //! On a machine without `/proc`, etcdops runs the code that it runs on macOS.
 
-use crate::support::cli::program_path;
+use crate::support::cli::binary_path;
 use crate::support::lab::Lab;
 use crate::support::wait_until;
 
@@ -17,7 +17,7 @@ fn the_main_commands_work_and_the_others_are_refused() {
     let lab = Lab::up(&["--spare", "1", "--tls", "--client-cert-auth", "--settled"]);
     let station = lab.workstation("etcd-4");
     station.add_account("root");
-    lab.put(program_path(), "etcd-4", "/opt/etcdops", "755");
+    lab.put(binary_path(), "etcd-4", "/opt/etcdops", "755");
     lab.shadow_tool("etcd-4", "etcdops", HIDE_PROC);
     let run = |script: &str| station.run("root", script);
 

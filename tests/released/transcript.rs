@@ -14,7 +14,7 @@ use crate::support::lab::Finished;
 const RELEASED: &str = "ETCDOPS_RELEASED";
 
 pub fn program() -> PathBuf {
-    std::env::var_os(RELEASED).map_or_else(|| crate::support::cli::program_path().to_owned(), PathBuf::from)
+    std::env::var_os(RELEASED).map_or_else(|| crate::support::cli::binary_path().to_owned(), PathBuf::from)
 }
 
 /// A command of a transcript.

@@ -15,7 +15,7 @@ use etcdops::ui::{OutputOptions, Ui, backups_view, certs_view, clean_view};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::support::certificates::CertificateAuthority;
-use crate::support::cli::{Cli, program_path};
+use crate::support::cli::{Cli, binary_path};
 use crate::support::terminal::{MENU, Terminal, screen};
 
 /// Nothing listens on port 1.
@@ -171,7 +171,7 @@ fn old_data() {
 fn a_picker_leaves_only_the_question_and_the_answer() {
     let mut cli = machine("");
     cli.set("TERM", "xterm");
-    let mut command = Command::new(program_path());
+    let mut command = Command::new(binary_path());
     command.arg("config").env_clear().envs(cli.environment()).current_dir(cli.work());
     let mut terminal = Terminal::with_columns(command, 80);
     let mut shown = terminal.sees(MENU) + MENU;

@@ -63,13 +63,13 @@ impl Cli {
     }
 
     /// The program with this world's environment, ready for arguments.
-    pub fn program(&self) -> Command {
-        self.program_at(program_path())
+    pub fn command(&self) -> Command {
+        self.command_at(binary_path())
     }
 
     /// Another program in the same environment.
     #[expect(clippy::disallowed_methods, reason = "tests start the program themselves")]
-    pub fn program_at(&self, path: &Path) -> Command {
+    pub fn command_at(&self, path: &Path) -> Command {
         let mut command = Command::new(path);
         command.env_clear().envs(self.environment()).current_dir(self.work()).stdin(Stdio::null());
         command
@@ -98,7 +98,7 @@ impl Cli {
     /// Runs the program with these arguments.
     #[must_use = "say what is expected of it"]
     pub fn run<S: AsRef<std::ffi::OsStr>>(&self, arguments: impl IntoIterator<Item = S>) -> Ran {
-        let mut program = self.program();
+        let mut program = self.command();
         program.args(arguments);
         let starts_playground = program.get_args().take(2).eq(["playground", "up"]);
         let _lock = starts_playground.then(|| self.prepare_playground());
@@ -110,10 +110,10 @@ impl Cli {
     /// Returns the lock to hold during `playground up`. Two playgrounds that start at the same moment can choose the same block of ports.
     fn prepare_playground(&self) -> File {
         self.cleanup.get_or_init(|| {
-            let mut shell = self.program_at(Path::new("/bin/sh"));
+            let mut shell = self.command_at(Path::new("/bin/sh"));
             // `down` fails if a step that was still running starts a member meanwhile.
             let script = r#"read -r _; for _ in 1 2 3; do "$0" playground down && break; done"#;
-            shell.args(["-c", script]).arg(program_path());
+            shell.args(["-c", script]).arg(binary_path());
             shell.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
         });
         let lock = lock_file("playground");
@@ -189,6 +189,6 @@ impl Ran {
 }
 
 /// The program that this test run has built.
-pub fn program_path() -> &'static Path {
+pub fn binary_path() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_etcdops"))
 }

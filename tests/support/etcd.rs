@@ -15,7 +15,7 @@ use super::certificates::CertificateAuthority;
 pub const USUAL: &str = "3.5.35";
 
 /// The directory with etcd's binaries of one version, as `tests/setup` puts them.
-pub fn programs(version: &str) -> PathBuf {
+pub fn binary_dir(version: &str) -> PathBuf {
     let cache = super::cache();
     let dir = cache.join("etcd").join(version);
     assert!(dir.join("etcd").exists(), "no etcd {version} in {}: `tests/setup test` fetches it", dir.display());
@@ -157,7 +157,7 @@ impl Etcds {
     pub fn launch(&mut self, index: usize, members: &str, state: &str) {
         let (url, peer_url) = (self.url(index), self.peer_url(index));
         let node = &self.nodes[index];
-        let mut command = Command::new(programs(&self.version).join("etcd"));
+        let mut command = Command::new(binary_dir(&self.version).join("etcd"));
         // Hashing passwords at the usual cost would take longer than the tests that log in.
         command.env_clear().env("ETCD_BCRYPT_COST", "4").stdin(Stdio::null());
         for (flag, value) in [
@@ -225,7 +225,7 @@ impl Etcds {
     /// etcdctl with this cluster's certificates, against one node.
     #[expect(clippy::disallowed_methods, reason = "tests use etcdctl as users do")]
     pub fn etcdctl(&self, index: usize, arguments: &[&str]) -> std::process::Output {
-        let mut command = Command::new(programs(&self.version).join("etcdctl"));
+        let mut command = Command::new(binary_dir(&self.version).join("etcdctl"));
         command.env_clear().env("ETCDCTL_API", "3");
         command.args(["--endpoints", &self.url(index)]);
         if let Some(ca) = &self.ca {

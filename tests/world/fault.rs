@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::machine::refused;
 use super::state::{Later, State};
 use super::trace::{describe, place};
-use super::upgrade::programs;
+use super::upgrade::list_binaries;
 use super::{World, milliseconds};
 use etcdops::base::id::RunId;
 use etcdops::op::host::{DetachedState, HostOp, HostResponse, Marker, RunOutput};
@@ -173,7 +173,7 @@ impl State {
 
     /// The inventory's commands around a restore.
     fn on_bastion(&mut self, command: &str) -> RunOutput {
-        if let Some(listed) = programs(command) {
+        if let Some(listed) = list_binaries(command) {
             return listed;
         }
         match command {

@@ -63,7 +63,7 @@ pub use library::OFF_SITE;
 pub use next_start::DataFile;
 pub use promises::Ending;
 use state::State;
-pub use upgrade::PROGRAMS;
+pub use upgrade::BINARY_DIR;
 
 /// The world; clones share it. [`World::fork`] makes an independent copy.
 #[derive(Clone, Debug)]

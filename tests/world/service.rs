@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::build::DATA_DIR;
 use super::etcd::DB_SIZE;
 use super::state::{FileEntry, Process, SimHost, State, time_at};
-use super::upgrade::PROGRAM_SIZE;
+use super::upgrade::BINARY_SIZE;
 use etcdops::base::clock::rfc3339;
 use etcdops::cluster::host::ServiceKind;
 use etcdops::cluster::member::{Id, MemberIds};
@@ -249,8 +249,8 @@ impl State {
             ports_open,
             version: Some(target.version),
             tools,
-            programs: vec!["curl".to_owned()],
-            installed: BTreeMap::from([("/usr/bin/etcd".to_owned(), PROGRAM_SIZE)]),
+            utilities: vec!["curl".to_owned()],
+            installed: BTreeMap::from([("/usr/bin/etcd".to_owned(), BINARY_SIZE)]),
             fenced: target.unit.fenced,
             overrides: target.overrides.clone(),
             revert_timers: self.revert_timers(host),

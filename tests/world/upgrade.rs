@@ -15,10 +15,10 @@ use etcdops::op::host::upgrade::OFTEN;
 use etcdops::op::{CheckFlags, Fault, Upgrade};
 
 /// The directory of the bastion with a directory of binaries for each version.
-pub const PROGRAMS: &str = "/srv/etcd";
+pub const BINARY_DIR: &str = "/srv/etcd";
 
 /// In bytes, of each binary there and on hosts.
-pub(super) const PROGRAM_SIZE: u64 = 25 << 20;
+pub(super) const BINARY_SIZE: u64 = 25 << 20;
 
 /// Those that are there.
 const AT_HAND: [Version; 5] = [
@@ -41,17 +41,17 @@ pub(super) fn ran(code: i32, stdout: String) -> RunOutput {
 }
 
 /// The response of the bastion's shell about the binaries there; `None`: another command.
-pub(super) fn programs(command: &str) -> Option<RunOutput> {
+pub(super) fn list_binaries(command: &str) -> Option<RunOutput> {
     if command.starts_with("find -L") {
-        let listed = AT_HAND.iter().map(|version| format!("{PROGRAM_SIZE} {PROGRAMS}/{version}/etcd\n"));
+        let listed = AT_HAND.iter().map(|version| format!("{BINARY_SIZE} {BINARY_DIR}/{version}/etcd\n"));
         return Some(ran(0, listed.collect()));
     }
-    let version = AT_HAND.into_iter().find(|version| command.contains(&format!("{PROGRAMS}/{version} ")))?;
+    let version = AT_HAND.into_iter().find(|version| command.contains(&format!("{BINARY_DIR}/{version} ")))?;
     if let Some((_, arguments)) = command.rsplit_once("\nprobe_flags ") {
         return Some(flag_report(version, arguments.split(['\'', '\n', ' '])));
     }
     let digest = sha256_hex(version.to_string().as_bytes());
-    Some(ran(0, format!("{PROGRAMS}/{version}\n{digest}  etcd\n")))
+    Some(ran(0, format!("{BINARY_DIR}/{version}\n{digest}  etcd\n")))
 }
 
 /// The output of `op::CheckFlags` for a version.

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::RehearseArgs;
-use super::programs::{self, Programs};
+use super::binaries::{self, Binaries};
 use crate::base::files::free_space;
 use crate::base::size::bytes;
 use crate::cluster::host::ClusterConfig;
@@ -26,7 +26,7 @@ pub(super) struct Rehearsed {
     pub(super) parent: PathBuf,
     /// The largest size of the temporary cluster, in bytes.
     pub(super) needed: u64,
-    pub(super) programs: Programs,
+    pub(super) binaries: Binaries,
 }
 
 pub(super) async fn chosen(context: &Context, settings: &Settings, args: &RehearseArgs) -> Result<Rehearsed, Failure> {
@@ -59,8 +59,8 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     let needed = (2 * manifest.size + LOGS) * members as u64 + copied;
     let parent = args.folder.clone().unwrap_or_else(|| workspace(&backup_store));
     check_free_space(&parent, needed, manifest.size)?;
-    let programs = programs::find(settings, args, manifest).await?;
-    Ok(Rehearsed { kept: kept.clone(), members, parent, needed, programs })
+    let binaries = binaries::find(settings, args, manifest).await?;
+    Ok(Rehearsed { kept: kept.clone(), members, parent, needed, binaries })
 }
 
 /// The one that `recover --from-backup` takes.

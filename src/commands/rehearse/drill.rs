@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use super::binaries::Binaries;
 use super::choice::Rehearsed;
 use super::place::Workspace;
-use super::programs::Programs;
 use crate::base::files::create_private_dir;
 use crate::engine::event::{Event, EventKind, Outcome};
 use crate::engine::run::store::{Store, Stored};
@@ -60,7 +60,7 @@ async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Res
     let options = Options {
         members: Some(chosen.members),
         spare: None,
-        etcd: Some(chosen.programs.etcd.clone()),
+        etcd: Some(chosen.binaries.etcd.clone()),
         tls: true,
         timeout: TIMEOUT,
     };
@@ -80,7 +80,7 @@ fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
 async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> Result<(), String> {
     let is_silent = context.ui.is_json() || context.ui.manner.quiet;
     let argv = arguments(settings, chosen, is_silent);
-    let environment = environment(&context.surroundings().environment, &chosen.programs, place);
+    let environment = environment(&context.surroundings().environment, &chosen.binaries, place);
     let child = process::again(&argv, &environment, is_silent).map_err(|error| error.to_string())?;
     let ended = child.wait_with_output().await.map_err(|error| error.to_string())?;
     if ended.status.success() {
@@ -111,7 +111,7 @@ fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<St
 }
 
 /// The environment of this process, with the temporary directories and with the chosen binaries first on `$PATH`.
-fn environment(own: &Environment, programs: &Programs, place: &Workspace) -> Vec<(String, String)> {
+fn environment(own: &Environment, binaries: &Binaries, place: &Workspace) -> Vec<(String, String)> {
     let mut all: Vec<(String, String)> = own
         .pairs()
         .filter(|(name, _)| !OF_CLUSTERS.iter().any(|start| name.starts_with(start)))
@@ -124,7 +124,7 @@ fn environment(own: &Environment, programs: &Programs, place: &Workspace) -> Vec
     for (name, dir) in [("XDG_STATE_HOME", "state"), ("XDG_CACHE_HOME", "cache"), ("XDG_DATA_HOME", "data")] {
         set(name, place.dir_for(dir).display().to_string());
     }
-    let dir = programs.etcd.parent().map_or_else(String::new, |dir| dir.display().to_string());
+    let dir = binaries.etcd.parent().map_or_else(String::new, |dir| dir.display().to_string());
     set("PATH", format!("{dir}:{}", own.get("PATH").unwrap_or("/usr/bin:/bin")));
     // Not as a flag: what the recovery advises is then as short as in a real one.
     set("ETCDOPS_CONFIG", layout::inventory_path(&place.root()).display().to_string());

@@ -47,7 +47,7 @@ impl Index {
     pub(super) fn open(dir: &Path) -> Self {
         let text = std::fs::read(path(dir)).unwrap_or_default();
         let found: Option<Self> = serde_json::from_slice(&text).ok();
-        let made_by = program();
+        let made_by = compute_build_id();
         found.filter(|found| found.made_by == made_by).unwrap_or(Self { made_by, ..Self::default() })
     }
 
@@ -78,7 +78,7 @@ fn path(dir: &Path) -> PathBuf {
 }
 
 /// Includes the size and modification time of the executable, because development builds share a version number.
-fn program() -> String {
+fn compute_build_id() -> String {
     let built = std::env::current_exe().ok().and_then(|path| Stamp::of(&path));
     let built = built.map_or_else(String::new, |stamp| format!(" {}-{}", stamp.bytes, stamp.seconds));
     format!("{}{built}", env!("CARGO_PKG_VERSION"))

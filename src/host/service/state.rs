@@ -96,7 +96,7 @@ pub struct ServiceState {
     /// The installed binaries of etcd and its tools, with their sizes in bytes.
     pub installed: BTreeMap<String, u64>,
     /// Which of `curl`, `openssl` and `bash` are on PATH.
-    pub programs: Vec<String>,
+    pub utilities: Vec<String>,
     pub unmet_requirements: Vec<super::requirements::UnmetRequirement>,
     /// The fence is in place and prevents a start.
     pub fenced: bool,

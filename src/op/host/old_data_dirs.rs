@@ -62,7 +62,7 @@ pub struct OldDataDir {
     /// The SHA-256 of the backup file, or of the backup that this data was restored from.
     pub backup: Option<String>,
     /// The entry holds etcd binaries that were uploaded, or replaced by an upgrade.
-    pub program: bool,
+    pub is_binary: bool,
     /// The cluster continued from other data, so no member shares this history.
     pub dead_end: bool,
     /// Its content, if requested and if it has a database.
@@ -79,7 +79,7 @@ impl OldDataDir {
 
 fn parse_entry(text: &str) -> Option<OldDataDir> {
     let (head, path) = text.split_once('\n')?;
-    let [run, busy, size, changed, made_of, program, dead_end] = head.split(' ').collect::<Vec<_>>().try_into().ok()?;
+    let [run, busy, size, changed, made_of, binary, dead_end] = head.split(' ').collect::<Vec<_>>().try_into().ok()?;
     let known = |word: &str| (word != "-").then(|| word.to_owned());
     Some(OldDataDir {
         path: path.trim_end_matches('\n').to_owned(),
@@ -88,7 +88,7 @@ fn parse_entry(text: &str) -> Option<OldDataDir> {
         size: size.parse().ok()?,
         changed: changed.parse().ok()?,
         backup: known(made_of),
-        program: program == "yes",
+        is_binary: binary == "yes",
         dead_end: dead_end == "yes",
         holds: None,
     })

@@ -97,8 +97,8 @@ pub fn decide(found: &[OldDataOnHost], observed: &Observed, backup_list: &Backup
         let history = History::from_data_dir(data_dir);
         let covering = history.as_ref().and_then(|own| covers.iter().find(|cover| cover.has_all_of(data_dir, own)));
         let covering = covering.map(|cover| cover.name.clone());
-        let judged = if data_dir.program && !data_dir.in_use {
-            judge_programs(host, data_dir, observed)
+        let judged = if data_dir.is_binary && !data_dir.in_use {
+            judge_binaries(host, data_dir, observed)
         } else {
             judge(data_dir, covering.as_deref(), backup_list)
         };
@@ -186,7 +186,7 @@ fn backup_covers(backup_list: &BackupList) -> Vec<Cover> {
 
 /// Like `judge`, for binaries. They can be downloaded again, but those that an upgrade replaced allow the quickest
 /// rollback.
-fn judge_programs(host: &str, data_dir: &OldDataDir, observed: &Observed) -> Result<String, String> {
+fn judge_binaries(host: &str, data_dir: &OldDataDir, observed: &Observed) -> Result<String, String> {
     if !data_dir.path.contains("/programs-before-") {
         return Ok("binary uploaded by a run".to_owned());
     }
@@ -248,7 +248,7 @@ fn keep_logs_with_their_data(fates: &mut [CleanupDecision]) {
     let data: Vec<_> = fates.iter().filter(|fate| fate.data_dir.holds.is_some()).cloned().collect();
     for fate in fates
         .iter_mut()
-        .filter(|fate| fate.data_dir.holds.is_none() && fate.data_dir.backup.is_none() && !fate.data_dir.program)
+        .filter(|fate| fate.data_dir.holds.is_none() && fate.data_dir.backup.is_none() && !fate.data_dir.is_binary)
     {
         let own = ending(fate);
         if let Some(data) = data.iter().find(|data| own.is_some() && ending(data) == own) {

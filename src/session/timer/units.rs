@@ -62,9 +62,9 @@ impl Job {
 
     fn command(&self) -> Result<String, String> {
         let plain = |c: char| c.is_ascii_alphanumeric() || "_@+=:,./-~".contains(c);
-        if let Some(program) = self.argv.first().filter(|path| !path.chars().all(plain)) {
+        if let Some(binary) = self.argv.first().filter(|path| !path.chars().all(plain)) {
             return Err(format!(
-                "systemd cannot start a binary at {program}. Install etcdops in /usr/local/bin and run it from there"
+                "systemd cannot start a binary at {binary}. Install etcdops in /usr/local/bin and run it from there"
             ));
         }
         let escaped: Option<Vec<String>> = self.argv.iter().map(|word| argument(word)).collect();

@@ -141,7 +141,7 @@ fn installed(files: &str) -> BTreeMap<String, u64> {
 
 fn read_versions(service: &mut ServiceState, frame: &Frame) {
     service.unmet_requirements = service::requirements::read_unmet(frame);
-    service.programs = frame.all("program");
+    service.utilities = frame.all("program");
     service.tool_paths = titled(frame, "tool_path").into_iter().collect();
     let is_noexec =
         frame.text("state_mount").is_some_and(|options| options.split([',', '\n']).any(|one| one == "noexec"));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::programs::ProgramVersions;
+use super::binaries::BinaryVersions;
 use super::{HostCall, inspect};
 use crate::host::service::{ServiceState, boot, kubelet, manager, requirements, signs};
 use crate::host::settings::flag_check::FlagReport;
@@ -74,7 +74,7 @@ impl HostCall<'_> {
         ];
         let (mut peer_links, mut leftovers) = (Vec::new(), None);
         loop {
-            let known = lock(&self.state.programs).clone();
+            let known = lock(&self.state.binary_versions).clone();
             let inspect = Script::new(&functions, "op_inspect")
                 .with("dirs", dirs.join("\n"))
                 .with("sign_words", signs::startup_patterns())
@@ -93,7 +93,7 @@ impl HostCall<'_> {
                 let why = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
                 return Err(self.error(Fault::Missing, why));
             }
-            *lock(&self.state.programs) = ProgramVersions::read(&frame);
+            *lock(&self.state.binary_versions) = BinaryVersions::read(&frame);
             let service = inspect::read(host, &frame);
             if let Some(op) = links.take() {
                 peer_links = op.links(&frame, &service);

@@ -1,5 +1,6 @@
 //! Runs operations on hosts, through ssh or the local shell.
 
+mod binaries;
 mod carry;
 mod data_dir;
 mod forwarder;
@@ -10,7 +11,6 @@ mod local;
 pub mod manual;
 mod old_data;
 mod old_data_dirs;
-mod programs;
 mod raise_revision;
 mod received;
 mod request;
@@ -72,7 +72,7 @@ struct HostState {
     inspected: Mutex<Option<inspection::LastInspection>>,
     changes: AtomicU64,
     /// The versions of etcd's binaries, and the files that they were read from.
-    programs: PlainMutex<programs::ProgramVersions>,
+    binary_versions: PlainMutex<binaries::BinaryVersions>,
     /// The results for data directories, valid while their files are unchanged.
     judged: PlainMutex<data_dir::Judgements>,
 }
@@ -292,7 +292,7 @@ impl Hosts {
             idle: idle::Idle::default(),
             inspected: Mutex::default(),
             changes: AtomicU64::default(),
-            programs: PlainMutex::default(),
+            binary_versions: PlainMutex::default(),
             judged: PlainMutex::default(),
         });
         states.insert(name.to_owned(), state.clone());

@@ -12,7 +12,7 @@ pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<
         return Ok(response);
     };
     let logs: Vec<String> = state.entries.iter().map(|data_dir| data_dir.path.clone()).collect();
-    for data_dir in state.entries.iter_mut().filter(|data_dir| data_dir.backup.is_none() && !data_dir.program) {
+    for data_dir in state.entries.iter_mut().filter(|data_dir| data_dir.backup.is_none() && !data_dir.is_binary) {
         let own_log = logs.iter().find(|log| **log != data_dir.path && ending(log) == ending(&data_dir.path));
         let place = ServiceState {
             exists: true,

@@ -1,9 +1,9 @@
 //! Gives any bytes to every reader of hosts' responses, for tests.
 
+use super::binaries::BinaryVersions;
 use super::data_dir::Listing;
 use super::frame::Frame;
 use super::inspect;
-use super::programs::ProgramVersions;
 use crate::base::id::RunId;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::op;
@@ -38,6 +38,6 @@ pub fn read_all(output: &[u8]) {
         let _ = certificates::read(&certificates::of(&service), &service.config.settings, &frame);
         let _ = inspect::read_config(&host, &frame);
     }
-    let _ = ProgramVersions::read(&frame);
+    let _ = BinaryVersions::read(&frame);
     let _ = Listing::read(&frame);
 }

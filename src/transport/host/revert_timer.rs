@@ -48,7 +48,7 @@ pub(super) fn values(
     };
     let method = if by_restart { "restart" } else { "put" };
     let by_key = known_by_key(settings, "") || by_restart && known_by_key(settings, "peer-");
-    if by_key && !service.programs.iter().any(|program| program == "curl") {
+    if by_key && !service.utilities.iter().any(|program| program == "curl") {
         return Err("curl is missing, and only curl can recognise etcd by the key of its certificate".to_owned());
     }
     // The program that is used if curl is missing.
@@ -157,7 +157,7 @@ mod tests {
         let by_key = format!("--cert '/etc/etcd/ca file.pem' {BY_KEY}");
         assert_eq!(tls_flags(&service.settings, "", FLAGS), by_key);
         assert!(revert_timer_values(&service).is_err(), "only curl compares keys");
-        service.programs = vec!["curl".to_owned()];
+        service.utilities = vec!["curl".to_owned()];
         assert!(revert_timer_values(&service).is_ok());
         service.settings.insert("trusted-ca-file".to_owned(), ca);
         assert!(!tls_flags(&service.settings, "", FLAGS).contains("-k"));

@@ -72,7 +72,7 @@ async fn a_terminal_shows_etcd_first_and_ends_with_only_the_final_headline() {
         "etcdops.yaml",
         &format!("clusters: {{c: {{endpoints: ['{url}'], ssh: {{config: '{ssh}'}}, {hosts}}}}}\n"),
     );
-    let mut command = cli.program();
+    let mut command = cli.command();
     command.args(["health", "--timeout", "6s"]).env("TERM", "xterm").env("COLUMNS", "100");
 
     let shown = tokio::task::block_in_place(|| Terminal::with_columns(command, 100).rest());

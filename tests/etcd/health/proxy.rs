@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use serde_json::Value;
 
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, Port, USUAL, programs};
+use crate::support::etcd::{Etcds, Port, USUAL, binary_dir};
 use crate::support::wait_until;
 
 /// `etcd grpc-proxy` or `etcd gateway`.
@@ -19,7 +19,7 @@ impl Front {
     fn start(etcds: &Etcds, kind: &str, flags: &[&str]) -> Self {
         wait_until("the cluster serves", || etcds.etcdctl(0, &["put", "key", "value"]).status.success());
         let port = Port::take();
-        let mut command = Command::new(programs(&etcds.version).join("etcd"));
+        let mut command = Command::new(binary_dir(&etcds.version).join("etcd"));
         command.env_clear().current_dir(etcds.root.path()).stdout(Stdio::null()).stderr(Stdio::null());
         command.args([kind, "start", "--endpoints", &etcds.urls().join(",").replace("http://", "")]);
         let address = format!("127.0.0.1:{}", port.number);

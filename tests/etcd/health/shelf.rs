@@ -26,7 +26,7 @@ fn a_state_is_accepted_although_the_store_does_not_respond() {
     let etcds = Etcds::start(USUAL, 1, false, &[]);
     wait_until("etcd serves", || etcds.etcdctl(0, &["put", "k", "v"]).status.success());
     let cli = with_hung_store(&etcds.url(0));
-    let mut health = cli.program();
+    let mut health = cli.command();
     health.args(["health", "--no-ssh", "--accept-state"]).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut health = health.spawn().unwrap();
     wait_until("health ends", || health.try_wait().unwrap().is_some());
@@ -41,7 +41,7 @@ fn a_state_is_accepted_although_the_store_does_not_respond() {
 fn etcd_is_told_also_where_the_library_never_answers() {
     let nobody = Port::take();
     let cli = with_hung_store(&format!("http://127.0.0.1:{}", nobody.number));
-    let mut health = cli.program();
+    let mut health = cli.command();
     health.args(["health", "-o", "json", "--timeout", "1s"]).stdout(Stdio::piped());
     let mut health = health.spawn().unwrap();
     wait_until("health ends", || health.try_wait().unwrap().is_some());

@@ -3,7 +3,7 @@
 use etcdops::cluster::observed::Observed;
 
 use super::{cluster_of, until};
-use crate::support::cli::{Cli, program_path};
+use crate::support::cli::{Cli, binary_path};
 use crate::support::etcd::{Etcds, USUAL};
 use crate::support::terminal::Terminal;
 
@@ -67,7 +67,7 @@ async fn the_same_facts_fit_into_80_columns_200_columns_and_no_terminal() {
     let arguments = ["health", "--endpoints", &endpoints];
     let piped = |columns: Option<&str>| {
         let cli = Cli::new();
-        let mut program = cli.program();
+        let mut program = cli.command();
         match columns {
             Some(columns) => program.env("COLUMNS", columns),
             None => program.env_remove("COLUMNS"),
@@ -99,7 +99,7 @@ fn on_a_terminal(arguments: &[&str]) -> String {
     let mut command = std::process::Command::new("sh");
     command
         .args(["-c", "stty cols 80; exec \"$@\"", "sh"])
-        .arg(program_path())
+        .arg(binary_path())
         .args(arguments)
         .env_clear()
         .envs(cli.environment())

@@ -8,7 +8,7 @@ use etcdops::base::files::replace;
 use serde_json::Value;
 
 use super::Play;
-use crate::support::etcd::{USUAL, etcdctl, programs};
+use crate::support::etcd::{USUAL, binary_dir, etcdctl};
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -24,7 +24,7 @@ struct Diverged {
 impl Diverged {
     /// `catch_up`: this version's variable for the number of log entries that are kept after a raft snapshot.
     fn up(version: &str, catch_up: &str) -> Self {
-        let mut cluster = Self { play: Play::new(), binaries: programs(version) };
+        let mut cluster = Self { play: Play::new(), binaries: binary_dir(version) };
         let path = format!("{}:{}", cluster.binaries.display(), std::env::var("PATH").unwrap_or_default());
         cluster.play.cli.set("PATH", &path);
         let _ = cluster.play.up(version).code(0);

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
 
-use super::programs;
+use super::binary_dir;
 use super::raised::Cluster;
 use crate::support::etcd::etcdctl;
 
@@ -38,7 +38,7 @@ impl Locked {
     }
 
     fn control(&self, member: usize, words: &[&str]) -> String {
-        etcdctl(&programs(self.version), &self.cluster.urls[member], &[self.login.1.as_slice(), words].concat())
+        etcdctl(&binary_dir(self.version), &self.cluster.urls[member], &[self.login.1.as_slice(), words].concat())
     }
 
     #[track_caller]

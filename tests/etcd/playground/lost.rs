@@ -6,7 +6,7 @@ use etcdops::base::files::replace;
 use serde_json::Value;
 
 use super::Play;
-use crate::support::etcd::{etcdctl, programs};
+use crate::support::etcd::{binary_dir, etcdctl};
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -21,7 +21,7 @@ impl Cluster {
     /// A playground with the keys `old0` to `old11`, which `health` has seen.
     fn up(version: &'static str) -> Self {
         let mut cluster = Self { play: Play::new(), version, endpoints: Vec::new() };
-        let path = format!("{}:{}", programs(version).display(), std::env::var("PATH").unwrap_or_default());
+        let path = format!("{}:{}", binary_dir(version).display(), std::env::var("PATH").unwrap_or_default());
         cluster.play.cli.set("PATH", &path);
         let _ = cluster.play.up(version).code(0);
         let health = cluster.json(&["health"]);
@@ -43,13 +43,13 @@ impl Cluster {
 
     fn put(&self, prefix: &str) {
         for number in 0..12 {
-            etcdctl(&programs(self.version), &self.endpoints[1], &["put", &format!("{prefix}{number}"), "AAAA-good"]);
+            etcdctl(&binary_dir(self.version), &self.endpoints[1], &["put", &format!("{prefix}{number}"), "AAAA-good"]);
         }
     }
 
     /// Whether each member's own store has this key.
     fn has(&self, key: &str) -> Vec<bool> {
-        let get = |endpoint: &String| etcdctl(&programs(self.version), endpoint, &["get", key, "--consistency=s"]);
+        let get = |endpoint: &String| etcdctl(&binary_dir(self.version), endpoint, &["get", key, "--consistency=s"]);
         self.endpoints.iter().map(|endpoint| get(endpoint).contains(key)).collect()
     }
 
@@ -79,7 +79,7 @@ impl Cluster {
 
     /// Whether the first election was the only one.
     fn is_in_first_term(&self) -> bool {
-        let status = etcdctl(&programs(self.version), &self.endpoints[1], &["endpoint", "status", "-w", "json"]);
+        let status = etcdctl(&binary_dir(self.version), &self.endpoints[1], &["endpoint", "status", "-w", "json"]);
         serde_json::from_str::<Value>(&status).unwrap()[0]["Status"]["raftTerm"] == 2
     }
 
@@ -132,7 +132,7 @@ fn after_a_loss_both_sides_are_saved_and_the_minority_can_be_restored() {
     cluster.good(&["health"]);
 
     // The restore does not explain a later loss.
-    etcdctl(&programs(cluster.version), &cluster.endpoints[0], &["del", "--prefix", ""]);
+    etcdctl(&binary_dir(cluster.version), &cluster.endpoints[0], &["del", "--prefix", ""]);
     cluster.problem("keys-lost");
 }
 

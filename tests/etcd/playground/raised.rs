@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::{Play, programs};
+use super::{Play, binary_dir};
 use crate::support::etcd::etcdctl;
 use crate::support::wait_until;
 
@@ -24,7 +24,7 @@ impl Cluster {
         let _ = play.up(version).code(0);
         let status = play.status();
         let urls = (0..3).map(|host| status["hosts"][host]["endpoint"].as_str().unwrap().to_owned()).collect();
-        Self { play, tools: programs(version), urls }
+        Self { play, tools: binary_dir(version), urls }
     }
 
     /// Runs a command that must succeed, and returns all its output on one line.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::{Play, attempts, programs, wait_for};
+use super::{Play, attempts, binary_dir, wait_for};
 use crate::support::etcd::etcdctl;
 
 impl Play {
@@ -55,7 +55,7 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
     let _ = play.run(&["backup", "--yes"]).code(0);
     let before = play.run(&["members"]).code(0).stdout;
     let endpoint = play.status()["hosts"][0]["endpoint"].as_str().unwrap().to_owned();
-    let saw = play.with_clients(&programs("3.5.35"), &endpoint);
+    let saw = play.with_clients(&binary_dir("3.5.35"), &endpoint);
     for number in 1..=3 {
         play.kill(number);
         fs::remove_dir_all(play.host(number).join("data")).unwrap();
@@ -100,7 +100,7 @@ fn a_cluster_that_never_had_a_key_is_started_again() {
 fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
     let all = ["3.4.23", "3.7.3", "3.3.25", "3.5.16", "3.5.35", "3.6.16"];
     for version in &all[..if crate::support::soak() { all.len() } else { 1 }] {
-        let dir = programs(version);
+        let dir = binary_dir(version);
         let play = Play::new();
         let _ = play.up(version).code(0);
         let status = play.status();

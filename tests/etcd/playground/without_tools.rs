@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use super::{Play, programs};
+use super::{Play, binary_dir};
 use crate::support::etcd::etcdctl;
 
 #[test]
 fn a_backup_is_restored_and_rehearsed_with_nothing_but_etcd() {
-    let (play, tools) = (Play::new(), programs("3.6.16"));
+    let (play, tools) = (Play::new(), binary_dir("3.6.16"));
     let alone = play.cli.work().join("etcd-alone");
     fs::create_dir(&alone).unwrap();
     fs::copy(tools.join("etcd"), alone.join("etcd")).unwrap();

@@ -8,7 +8,7 @@ use super::*;
 /// Kills a restore in its first call, and returns the ID of its run.
 fn interrupt_restore(play: &Play, backup: &str) -> String {
     let words = ["recover", "--from-backup", backup, "--yes", "-o", "json"];
-    let mut child = play.0.program().args(words).stdout(Stdio::piped()).spawn().unwrap();
+    let mut child = play.0.command().args(words).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
     let has_started = lines.any(|line| line.unwrap().contains("call-started"));
     child.kill().unwrap();

@@ -11,7 +11,7 @@ struct Cluster {
 
 impl Cluster {
     fn control(&self, line: &str) -> String {
-        etcdctl(&programs(USUAL), &self.endpoint, &line.split(' ').collect::<Vec<_>>())
+        etcdctl(&binary_dir(USUAL), &self.endpoint, &line.split(' ').collect::<Vec<_>>())
     }
 
     fn state(&self) -> State {

@@ -1,7 +1,7 @@
 //! Hosts without the tool that restores.
 
 use super::{DATA, HOSTS, destroyed, is_back, recovered};
-use crate::support::etcd::programs;
+use crate::support::etcd::binary_dir;
 use crate::support::lab::Lab;
 use crate::support::runs::run_id;
 
@@ -72,7 +72,7 @@ fn a_runbook_can_still_borrow_the_tool_of_another_machine() {
     take(&lab, &["etcd-1"]);
     let inventory = lab.dir().join("etcdops.yaml");
     let text = std::fs::read_to_string(&inventory).unwrap();
-    std::fs::write(&inventory, format!("{text}    tools: {}\n", programs("3.6.16").display())).unwrap();
+    std::fs::write(&inventory, format!("{text}    tools: {}\n", binary_dir("3.6.16").display())).unwrap();
     let backup = format!("backup={}", lab.newest_backup());
     let common =
         [&backup, "members=etcd-1,etcd-2", "initial_cluster=etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380"];

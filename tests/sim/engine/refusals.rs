@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::world::PROGRAMS;
+use crate::world::BINARY_DIR;
 use etcdops::cluster::host::{Install, Shell};
 use etcdops::engine::plan::request::Refusal;
 
@@ -81,7 +81,7 @@ fn no_etcd_is_stopped_for_a_copy_for_which_there_is_no_room() {
 #[test]
 fn a_host_that_is_off_is_named_with_the_next_command() {
     let (world, cluster) = World::of("3.5.16".parse().unwrap(), 3).build();
-    let cluster = ClusterConfig { install: Some(Install::Binaries(PROGRAMS.to_owned())), ..cluster };
+    let cluster = ClusterConfig { install: Some(Install::Binaries(BINARY_DIR.to_owned())), ..cluster };
     let restart = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     let first = |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step.ends_with("/back"));
     let off = world.fork();
@@ -101,7 +101,7 @@ fn a_host_that_is_off_is_named_with_the_next_command() {
 /// The programs that are sent, those that they replace and those that are installed, and two files of etcd's log.
 #[test]
 fn no_program_is_sent_to_a_disk_that_etcd_needs() {
-    let install = Some(Install::Binaries(PROGRAMS.to_owned()));
+    let install = Some(Install::Binaries(BINARY_DIR.to_owned()));
     let upgrade = |free: u64| {
         let (world, cluster) = World::of("3.5.16".parse().unwrap(), 3).build();
         let cluster = ClusterConfig { install: install.clone(), ..cluster };

@@ -1,7 +1,7 @@
 //! The settings during an upgrade: validation, the time of each edit, and rollback.
 
 use super::*;
-use crate::world::PROGRAMS;
+use crate::world::BINARY_DIR;
 
 const ENV_FILE: &str = "/etc/default/etcd";
 const UNIT: &str = "/lib/systemd/system/etcd.service";
@@ -21,7 +21,7 @@ fn settings(world: &World) -> [String; 3] {
 
 /// `source`: `binaries` or `command`.
 fn parameters(to: &str, source: &str) -> BTreeMap<String, Value> {
-    let parameters = [("to", json!(to)), (source, json!(PROGRAMS)), ("take_backup", json!(false))];
+    let parameters = [("to", json!(to)), (source, json!(BINARY_DIR)), ("take_backup", json!(false))];
     parameters.map(|(name, value)| (name.to_owned(), value)).into()
 }
 

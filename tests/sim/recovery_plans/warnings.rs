@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::world::{PROGRAMS, World};
+use crate::world::{BINARY_DIR, World};
 use etcdops::cluster::observed::{Authentication, Remembered};
 use etcdops::engine::run::confirmation::{QuestionKind, questions};
 use etcdops::engine::run::state::State;
@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{Asked, V35, afterwards, backed_up, loss};
 
 fn upgrade() -> Asked<'static> {
-    Asked { runbook: "upgrade", parameters: json!({"to": "3.6", "binaries": PROGRAMS}), ..Asked::default() }
+    Asked { runbook: "upgrade", parameters: json!({"to": "3.6", "binaries": BINARY_DIR}), ..Asked::default() }
 }
 
 #[test]

@@ -43,8 +43,8 @@ impl BootFailure {
     }
 
     /// Classifies the failure of a binary by its output.
-    fn from_output(program: &str, output: &str, last: &str) -> Self {
-        let why = format!("{program}: {last}");
+    fn from_output(binary: &str, output: &str, last: &str) -> Self {
+        let why = format!("{binary}: {last}");
         if !reports_disk_full(output) && CORRUPT.iter().any(|mark| output.contains(mark)) {
             Self::Damage(why)
         } else {

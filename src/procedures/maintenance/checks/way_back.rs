@@ -24,7 +24,7 @@ pub const KIND: ConditionKind =
 
 /// What the host lacks to send a request to its own etcd, and what to install.
 fn missing(host: Option<&Host>, service: &ServiceState) -> Option<(&'static str, &'static str)> {
-    let has = |program: &str| service.programs.iter().any(|found| found == program);
+    let has = |program: &str| service.utilities.iter().any(|found| found == program);
     let version = service.version?;
     if has("curl") {
         return None;
@@ -110,7 +110,7 @@ mod tests {
             let service = ServiceState {
                 active: "active".to_owned(),
                 version: Some(version),
-                programs: vec!["curl".to_owned()],
+                utilities: vec!["curl".to_owned()],
                 main_pid: Some(41),
                 process_unread: Some("cannot be read".to_owned()),
                 ..ServiceState::default()
@@ -169,7 +169,7 @@ mod tests {
             let url = Setting { value: format!("{scheme}://a:2379"), from: SettingFrom::Process };
             let service = ServiceState {
                 version: Some(version),
-                programs: programs.iter().map(|name| (*name).to_owned()).collect(),
+                utilities: programs.iter().map(|name| (*name).to_owned()).collect(),
                 tools: etcdctl.then(|| ("etcdctl".to_owned(), version)).into_iter().collect(),
                 settings: [("advertise-client-urls".to_owned(), url)].into(),
                 ..ServiceState::default()
@@ -195,7 +195,7 @@ mod tests {
             let setting = Setting { value: auto.to_owned(), from: SettingFrom::Process };
             ServiceState {
                 version: Some(Version::new(3, 5, 30)),
-                programs: programs.iter().map(|name| (*name).to_owned()).collect(),
+                utilities: programs.iter().map(|name| (*name).to_owned()).collect(),
                 tools: [("etcdctl".to_owned(), Version::new(3, 5, 30))].into(),
                 settings: [("peer-auto-tls".to_owned(), setting)].into(),
                 ..ServiceState::default()

@@ -205,12 +205,12 @@ fn data_dir_without_keys_is_removed() {
 }
 
 #[test]
-fn programs_and_broken_uploads_go_once_their_run_is_over() {
-    let sent = OldDataDir { program: true, holds: None, ..old_data_dir("/r/files/etcd-3.5.35", OLD, 1) };
+fn binaries_and_broken_uploads_are_removed_after_their_run() {
+    let sent = OldDataDir { is_binary: true, holds: None, ..old_data_dir("/r/files/etcd-3.5.35", OLD, 1) };
     let replaced = OldDataDir { path: "/r/programs-before-3.5.35".to_owned(), ..sent.clone() };
     let busy = OldDataDir { path: "/busy/files/etcd-3.5.35".to_owned(), in_use: true, ..sent.clone() };
     let data =
-        OldDataDir { path: "/r/files/b.db".to_owned(), backup: Some("0".to_owned()), program: false, ..sent.clone() };
+        OldDataDir { path: "/r/files/b.db".to_owned(), backup: Some("0".to_owned()), is_binary: false, ..sent.clone() };
     let part = OldDataDir { path: "/r/files/b.db.etcdops-part".to_owned(), ..data.clone() };
     let found = [on("etcd-1", vec![sent, replaced, busy, data, part])];
     let mut observed = serving(OLD, 50);

@@ -15,7 +15,7 @@ use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
 
 const DEFAULT_PATH: &str = "/var/lib/etcd";
-const DEFAULT_PROGRAM_DIR: &str = "/usr/bin";
+const DEFAULT_BINARY_DIR: &str = "/usr/bin";
 
 /// The hosts have enough free disk space.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -124,8 +124,8 @@ impl DiskSpace {
                 (data.or_else(|| Some(DEFAULT_PATH.to_owned())), self.free + log_with_data, data_freed),
                 (log, self.log - log_with_data, log_freed),
             ]);
-            let programs = found.and_then(|found| absolute(&found.program_dir));
-            all.push((programs.or_else(|| Some(DEFAULT_PROGRAM_DIR.to_owned())), self.programs, 0.0));
+            let binary_dir = found.and_then(|found| absolute(&found.program_dir));
+            all.push((binary_dir.or_else(|| Some(DEFAULT_BINARY_DIR.to_owned())), self.programs, 0.0));
         }
         if takes_part || helps {
             let more = if helps { self.helping } else { 0.0 };

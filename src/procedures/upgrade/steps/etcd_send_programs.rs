@@ -17,7 +17,7 @@ use crate::step::{Action, ActionKind, Probe, StepContext, Undone, conflict, not_
 /// Uploads the binaries of an etcd version and tests them on the host. It does not install them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct SendPrograms {
+pub struct SendBinaries {
     /// The version, such as `3.6.16`.
     pub version: String,
     /// The source of the binaries. Default: `install` in the inventory.
@@ -25,16 +25,16 @@ pub struct SendPrograms {
     pub from: Option<Install>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<SendPrograms>("etcd.send_programs");
+pub const KIND: ActionKind = ActionKind::on_hosts::<SendBinaries>("etcd.send_programs");
 
-const PROGRAMS: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+const BINARIES: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
 
 /// Enough for a large binary on a slow connection.
 const TIMEOUT: Span = Span::seconds(600);
 
 /// The place of a binary on the host before it is installed.
-pub(super) fn place(context: &StepContext<'_>, program: &str, version: &str) -> String {
-    context.own_file(&format!("{program}-{version}")).unwrap_or_default()
+pub(super) fn place(context: &StepContext<'_>, binary: &str, version: &str) -> String {
+    context.own_file(&format!("{binary}-{version}")).unwrap_or_default()
 }
 
 /// Runs a command in the directory of this machine that has the binaries of a version.
@@ -52,25 +52,29 @@ fn digest_command(dir: &str, version: &str) -> String {
 }
 
 /// A binary on this machine, and its digest.
-struct ProgramToSend {
+struct BinaryToSend {
     name: &'static str,
     local: String,
     sha256: String,
 }
 
-impl SendPrograms {
-    fn programs(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Vec<ProgramToSend>, String> {
+impl SendBinaries {
+    fn list_binaries(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+    ) -> Result<Vec<BinaryToSend>, String> {
         let Install::Binaries(dir) = install(self.from.as_ref(), context)? else {
             return Err("no directory with binaries was given".to_owned());
         };
         let mut lines = observations.bastion(digest_command(dir, &self.version), true)?.stdout.lines();
         let dir = lines.next().unwrap_or_default();
-        let found: Vec<ProgramToSend> = lines
+        let found: Vec<BinaryToSend> = lines
             .filter_map(|line| {
                 let (sha256, name) = line.split_once(' ')?;
-                let name = PROGRAMS.into_iter().find(|known| *known == name.trim_start_matches([' ', '*']))?;
+                let name = BINARIES.into_iter().find(|known| *known == name.trim_start_matches([' ', '*']))?;
                 let (local, sha256) = (format!("{dir}/{name}"), sha256.to_owned());
-                Some(ProgramToSend { name, local, sha256 })
+                Some(BinaryToSend { name, local, sha256 })
             })
             .collect();
         if found.is_empty() {
@@ -84,21 +88,21 @@ impl SendPrograms {
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
-    ) -> Result<Option<ProgramToSend>, String> {
-        for program in self.programs(context, observations)? {
-            let there = observations.stat(context.host_name(), &place(context, program.name, &self.version))?;
-            if there.sha256.as_ref() != Some(&program.sha256) {
-                return Ok(Some(program));
+    ) -> Result<Option<BinaryToSend>, String> {
+        for binary in self.list_binaries(context, observations)? {
+            let there = observations.stat(context.host_name(), &place(context, binary.name, &self.version))?;
+            if there.sha256.as_ref() != Some(&binary.sha256) {
+                return Ok(Some(binary));
             }
         }
         Ok(None)
     }
 
-    fn put(&self, context: &StepContext<'_>, program: ProgramToSend) -> HostOp {
+    fn put(&self, context: &StepContext<'_>, binary: BinaryToSend) -> HostOp {
         op::PutFile {
-            path: place(context, program.name, &self.version),
-            local: program.local,
-            sha256: program.sha256,
+            path: place(context, binary.name, &self.version),
+            local: binary.local,
+            sha256: binary.sha256,
             mode: Some("755".to_owned()),
             owner: None,
         }
@@ -106,21 +110,21 @@ impl SendPrograms {
     }
 }
 
-impl Action for SendPrograms {
+impl Action for SendBinaries {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("upload and test the binaries of etcd {}", self.version)
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let [server, ..] =
-            PROGRAMS.map(|program| observations.stat(context.host_name(), &place(context, program, &self.version)));
-        let binary = EtcdBinary::Sent(place(context, PROGRAMS[0], &self.version));
+            BINARIES.map(|binary| observations.stat(context.host_name(), &place(context, binary, &self.version)));
+        let binary = EtcdBinary::Sent(place(context, BINARIES[0], &self.version));
         let trial = op::CheckFlags { binary, flags: Vec::new() };
         let (message, missing) =
             (observations.ask(context.host_name(), trial), self.next_missing(context, observations));
         server?;
-        if let Some(program) = missing.map_err(Undone::Conflict)? {
-            return not_yet(format!("{} is not there", program.name));
+        if let Some(binary) = missing.map_err(Undone::Conflict)? {
+            return not_yet(format!("{} is not there", binary.name));
         }
         let Ok(message) = message else {
             return unknown("the binary was not tested");
@@ -139,8 +143,8 @@ impl Action for SendPrograms {
     }
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let program = self.next_missing(context, observations).ok()??;
-        Some(Call { timeout: TIMEOUT, ..observation::on_host(context, self.put(context, program)) })
+        let binary = self.next_missing(context, observations).ok()??;
+        Some(Call { timeout: TIMEOUT, ..observation::on_host(context, self.put(context, binary)) })
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
@@ -148,7 +152,7 @@ impl Action for SendPrograms {
             return Vec::new();
         };
         let local = format!("{dir}/{}/etcd", self.version);
-        let program = ProgramToSend { name: PROGRAMS[0], local, sha256: String::new() };
-        vec![observation::on_host(context, self.put(context, program))]
+        let binary = BinaryToSend { name: BINARIES[0], local, sha256: String::new() };
+        vec![observation::on_host(context, self.put(context, binary))]
     }
 }

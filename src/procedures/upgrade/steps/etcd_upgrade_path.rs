@@ -70,8 +70,8 @@ fn versions_of_apt(offered: &str) -> Vec<Version> {
 }
 
 /// The binaries of etcd in a directory of this machine.
-fn programs_in(dir: &str, observations: &Observations) -> Result<Vec<room::LocalProgram>, String> {
-    Ok(room::programs(&observations.bastion(room::list_command(dir), false)?.stdout))
+fn list_local_binaries(dir: &str, observations: &Observations) -> Result<Vec<room::LocalBinary>, String> {
+    Ok(room::parse_binaries(&observations.bastion(room::list_command(dir), false)?.stdout))
 }
 
 impl UpgradePath {
@@ -98,9 +98,9 @@ impl UpgradePath {
         match install(self.from.as_ref(), context)? {
             Install::Command(_) => Ok(None),
             Install::Binaries(dir) => {
-                let programs = programs_in(dir, observations)?;
-                let mut found = room::versions(&programs);
-                if found.is_empty() && room::is_bare(&programs, dir) {
+                let binaries = list_local_binaries(dir, observations)?;
+                let mut found = room::versions(&binaries);
+                if found.is_empty() && room::is_bare(&binaries, dir) {
                     if to.patch.is_none() {
                         return Err(format!(
                             "cannot tell which version is in {dir}. Give the full version, such as --to {}",
@@ -187,7 +187,7 @@ impl UpgradePath {
         let versions: Vec<String> = steps.iter().map(WantedVersion::to_string).collect();
         let last = versions.last().cloned().unwrap_or_else(|| lowest.to_string());
         let sent = match install(self.from.as_ref(), context) {
-            Ok(Install::Binaries(dir)) if !is_there => Some(programs_in(dir, observations)?),
+            Ok(Install::Binaries(dir)) if !is_there => Some(list_local_binaries(dir, observations)?),
             _ => None,
         };
         // It keeps the members from agreeing on a newer version.

@@ -25,9 +25,9 @@ pub(super) async fn runs_as_root() -> bool {
     if rustix::process::geteuid().is_root() {
         return true;
     }
-    let program = std::env::current_exe().unwrap().display().to_string();
+    let binary = std::env::current_exe().unwrap().display().to_string();
     let name = std::thread::current().name().unwrap().to_owned();
-    let argv = ["sudo", "-n", &program, "--exact", &name];
+    let argv = ["sudo", "-n", &binary, "--exact", &name];
     let ended = process::run(&argv, &[], TIMEOUT).await.unwrap();
     assert!(ended.code == Some(0), "{}{}", ended.stdout, ended.stderr);
     false
@@ -211,18 +211,18 @@ async fn no_other_name_of_a_file_gets_its_new_owner() {
 
 /// An administrator may have given the directory of etcd's binaries to etcd's account.
 #[tokio::test]
-async fn an_upgrade_replaces_a_program_through_no_link() {
+async fn upgrade_does_not_follow_links() {
     let Some(planted) = Planted::new().await else { return };
     let sent = planted.world.path("sent");
     write(&sent, "a newer etcd");
     planted.link(&["new", "bin.etcdops-new", "bin"]);
     let script = [COMMON, FILE, upgrade::FUNCTIONS, "exchange \"$1\" \"$2\""].join("\n");
-    let program = planted.path("bin");
-    let argv = ["bash", "-c", &script, "upgrade", &sent, &program];
+    let binary = planted.path("bin");
+    let argv = ["bash", "-c", &script, "upgrade", &sent, &binary];
     let ended = process::run(&argv, &[], Duration::from_secs(60)).await.unwrap();
     assert_eq!(ended.code, Some(0), "{}{}", ended.stdout, ended.stderr);
-    assert_eq!(fs::read_to_string(&program).unwrap(), "a newer etcd");
-    assert_eq!(uid(&program), 0);
+    assert_eq!(fs::read_to_string(&binary).unwrap(), "a newer etcd");
+    assert_eq!(uid(&binary), 0);
     planted.untouched();
     planted.holds(&["bin", "bin.etcdops-new", "data", "new"]);
 }
@@ -234,8 +234,8 @@ async fn upgrade_replaces_all_binaries_or_none() {
     let Some(planted) = Planted::new().await else { return };
     let sent = planted.world.path("sent");
     fs::create_dir(&sent).unwrap();
-    for program in ["etcd-1", "etcdctl-1"] {
-        write(format!("{sent}/{program}"), "newer");
+    for binary in ["etcd-1", "etcdctl-1"] {
+        write(format!("{sent}/{binary}"), "newer");
     }
     write(planted.path("etcd"), "older");
     let around = "go_back() { again='etcd still runs'; }; place_of() { printf %s \"$programs/$1\"; }\n\

@@ -28,9 +28,9 @@ async fn only_named_data_dirs_are_removed() {
     write(format!("{old}/member/snap/db"), "no database");
     write(&sent, "backup");
     write(world.path("data.mine"), "not etcdops'");
-    let program = world.path(&format!("state/{RUN}/files/etcd-3.5.35"));
+    let binary = world.path(&format!("state/{RUN}/files/etcd-3.5.35"));
     let replaced = world.path(&format!("state/{RUN}/programs-before-3.5.35"));
-    write(&program, b"\x7fELF\x02\x01\x01\0\0");
+    write(&binary, b"\x7fELF\x02\x01\x01\0\0");
     fs::create_dir_all(&replaced).unwrap();
     write(format!("{replaced}/etcd"), "program");
     write(world.path("argv"), format!("etcd\n--data-dir={data}\n--wal-dir={log}\n"));
@@ -42,9 +42,9 @@ async fn only_named_data_dirs_are_removed() {
     write(world.path("state/archives/2"), "/nowhere/gone.tar\n");
     let found = list_old_data_dirs(&world).await;
     let paths: Vec<&str> = found.entries.iter().map(|data_dir| data_dir.path.as_str()).collect();
-    assert_eq!(paths, [&old, &old_log, &sent, &program, &replaced, &archive]);
-    let programs: Vec<bool> = found.entries.iter().map(|data_dir| data_dir.program).collect();
-    assert_eq!(programs, [false, false, false, true, true, false]);
+    assert_eq!(paths, [&old, &old_log, &sent, &binary, &replaced, &archive]);
+    let binaries: Vec<bool> = found.entries.iter().map(|data_dir| data_dir.is_binary).collect();
+    assert_eq!(binaries, [false, false, false, true, true, false]);
     let of_run = |data_dir: &OldDataDir| data_dir.run.as_deref() == Some(RUN) && !data_dir.in_use && data_dir.size > 0;
     assert!(found.entries.iter().all(of_run), "{found:?}");
     assert!(found.entries.iter().all(|data_dir| !data_dir.dead_end));
@@ -68,8 +68,8 @@ async fn only_named_data_dirs_are_removed() {
     world.ask(remove(&[&old, &data, &world.path("data.mine")]).into()).await.unwrap();
     assert!(!fs::exists(&old).unwrap() && fs::exists(&data).unwrap() && fs::exists(world.path("data.mine")).unwrap());
     assert_eq!(list_old_data_dirs(&world).await.entries.len(), 5);
-    world.ask(remove(&[&program, &replaced]).into()).await.unwrap();
-    assert!(!fs::exists(&program).unwrap() && !fs::exists(&replaced).unwrap());
+    world.ask(remove(&[&binary, &replaced]).into()).await.unwrap();
+    assert!(!fs::exists(&binary).unwrap() && !fs::exists(&replaced).unwrap());
     world.ask(remove(&[&archive]).into()).await.unwrap();
     assert!(!fs::exists(&archive).unwrap() && !fs::exists(world.path("state/archives/1")).unwrap());
 }

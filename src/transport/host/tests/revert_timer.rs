@@ -17,7 +17,7 @@ use crate::host::settings::{Setting, SettingFrom};
 use crate::op;
 
 /// Writes programs that the host finds before its own.
-fn programs(world: &World, all: &[(&str, &str)]) {
+fn install_stubs(world: &World, all: &[(&str, &str)]) {
     for dir in ["state", "bin"] {
         std::fs::create_dir_all(world.path(dir)).unwrap();
     }
@@ -45,7 +45,7 @@ fn revert_script_with(world: &World, version: Version, turn: u64, settings: &[(&
     };
     let service = ServiceState {
         version: Some(version),
-        programs: vec!["curl".to_owned()],
+        utilities: vec!["curl".to_owned()],
         settings: [("initial-advertise-peer-urls", "http://127.0.0.1:1")]
             .iter()
             .chain(settings)
@@ -82,7 +82,7 @@ esac
 printf 'etcd_server_id{{server_id="%s"}} 1\netcd_server_has_leader 1\n' $id
 printf 'etcd_server_proposals_%s_total 7\n' committed applied"#
     );
-    programs(&world, &[("date", &shown), ("sleep", &passes), ("curl", &responses)]);
+    install_stubs(&world, &[("date", &shown), ("sleep", &passes), ("curl", &responses)]);
     for (began, turn, ahead) in [(700, 0, 0), (730, 15, 0), (711, 0, 15), (722, 15, 0)] {
         let script = revert_script(&world, Version::new(3, 5, 30), turn);
         let note = format!("\n  date +%s >{}\n", quote(&restarted));
@@ -104,7 +104,7 @@ async fn the_level_is_reverted_with_the_peers_certificate_if_the_servers_is_refu
     let set = world.path("set");
     let asks = format!("case \"$*\" in *PUT*) printf '%s\\n' \"$*\" >>{} ;; esac", quote(&set));
     let refuses = format!("{asks}\ncase \"$*\" in *'--cert /peer.crt'*) ;; *) exit 56 ;; esac");
-    programs(&world, &[("sleep", "true"), ("curl", &refuses)]);
+    install_stubs(&world, &[("sleep", "true"), ("curl", &refuses)]);
     write(world.path("state/debug-log.lease.sh"), revert_script(&world, Version::new(3, 4, 23), 0));
     time_is_up(&world, "time-is-up").await;
     let tries = std::fs::read_to_string(&set).unwrap();
@@ -115,7 +115,7 @@ async fn the_level_is_reverted_with_the_peers_certificate_if_the_servers_is_refu
 async fn revert_is_abandoned_after_six_hours() {
     let world = World::new();
     // Time passes at once, and there are no responses.
-    programs(&world, &[("sleep", "true"), ("curl", "false")]);
+    install_stubs(&world, &[("sleep", "true"), ("curl", "false")]);
     write(world.path("state/debug-log.lease.sh"), revert_script(&world, Version::new(3, 4, 23), 0));
     write(world.path("state/debug-log.lease"), "2026-11-20T13:30:00Z\n");
 
@@ -181,7 +181,7 @@ impl Server {
 async fn only_the_pinned_key_is_accepted_without_a_ca() {
     let (world, server) = (World::new(), Server::start().await);
     // A host that would have to try again ends instead.
-    programs(&world, &[("sleep", "kill $PPID")]);
+    install_stubs(&world, &[("sleep", "kill $PPID")]);
     let script = revert_script_with(
         &world,
         Version::new(3, 4, 23),
@@ -213,7 +213,7 @@ fn longest_revert_script_fits_in_an_argument() {
     let urls = ["advertise-client-urls", "initial-advertise-peer-urls"];
     let service = ServiceState {
         version: Some(Version::new(3, 6, 16)),
-        programs: vec!["curl".to_owned()],
+        utilities: vec!["curl".to_owned()],
         settings: urls.map(|key| (key.to_owned(), setting("https://etcd-1.example.org:2379"))).into(),
         ..ServiceState::default()
     };

@@ -1,6 +1,6 @@
 //! Members in containers that units start.
 
-use crate::world::{Builder, PROGRAMS};
+use crate::world::{BINARY_DIR, Builder};
 use etcdops::cluster::host::Install;
 use etcdops::cluster::version::Version;
 use serde_json::json;
@@ -21,7 +21,7 @@ pub(super) fn ways(name: &str) -> Vec<Way> {
     let way = match name {
         "restart" => Way { parameters: all_hosts, ..CONTAINER },
         "upgrade" => Way {
-            inventory: |cluster| cluster.install = Some(Install::Binaries(PROGRAMS.to_owned())),
+            inventory: |cluster| cluster.install = Some(Install::Binaries(BINARY_DIR.to_owned())),
             refused: |_, _| true,
             refusal: "that of its image",
             parameters: |_| json!({ "to": "3.6", "take_backup": false }),

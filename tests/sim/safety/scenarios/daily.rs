@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::world::{OFF_SITE, PROGRAMS, World};
+use crate::world::{BINARY_DIR, OFF_SITE, World};
 use etcdops::cluster::host::{Install, OffSite};
 use etcdops::cluster::version::Version;
 use serde_json::json;
@@ -170,7 +170,7 @@ fn not_downgraded(world: &World) -> Option<String> {
 /// To another version, with programs of a folder on the bastion.
 const UP: Way = Way {
     sizes: &[3],
-    inventory: |cluster| cluster.install = Some(Install::Binaries(PROGRAMS.to_owned())),
+    inventory: |cluster| cluster.install = Some(Install::Binaries(BINARY_DIR.to_owned())),
     end: |world| {
         let end = world.essence();
         let left = end.lines().find(|line| line.contains("raft-snapshot") || line.contains("version=3.3"));

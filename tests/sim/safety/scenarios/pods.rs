@@ -1,6 +1,6 @@
 //! Members that run as static pods of Kubernetes.
 
-use crate::world::{Builder, PROGRAMS};
+use crate::world::{BINARY_DIR, Builder};
 use etcdops::cluster::host::Install;
 use etcdops::cluster::version::Version;
 use serde_json::json;
@@ -33,7 +33,7 @@ pub(super) fn ways(name: &str) -> Vec<Way> {
             ..POD
         }],
         "upgrade" => vec![Way {
-            inventory: |cluster| cluster.install = Some(Install::Binaries(PROGRAMS.to_owned())),
+            inventory: |cluster| cluster.install = Some(Install::Binaries(BINARY_DIR.to_owned())),
             refused: |_, _| true,
             refusal: "kubeadm upgrade",
             parameters: |_| json!({ "to": "3.7", "take_backup": false }),

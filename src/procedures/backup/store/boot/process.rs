@@ -32,8 +32,8 @@ exec env -i PATH="$PATH" ETCD_UNSUPPORTED_ARCH=arm64 "$@" >log 2>&1 </dev/null 3
 /// Restores the backup into the directory `data`.
 pub(super) async fn restore(kept: &StoredBackup, dir: &Path, tools: &Tools) -> Result<(), BootFailure> {
     let data = dir.join("data");
-    let program = match &tools.restore {
-        RestoreMethod::Program(program) => program,
+    let binary = match &tools.restore {
+        RestoreMethod::Binary(binary) => binary,
         RestoreMethod::Unpack(of) => {
             let (from, of) = (kept.path.clone(), *of);
             let unpacking = tokio::task::spawn_blocking(move || unpack(Path::new(&from), of, &data));
@@ -42,20 +42,20 @@ pub(super) async fn restore(kept: &StoredBackup, dir: &Path, tools: &Tools) -> R
         }
     };
     let goal = data.display().to_string();
-    let mut argv = vec![program.as_str(), "snapshot", "restore", &kept.path, "--data-dir", &goal];
+    let mut argv = vec![binary.as_str(), "snapshot", "restore", &kept.path, "--data-dir", &goal];
     if kept.manifest.form == Form::Database {
         argv.push("--skip-hash-check");
     }
     // Only etcdctl reads it.
     let ended = process::run(&argv, &[("ETCDCTL_API", "3")], RESTORE_TIMEOUT)
         .await
-        .map_err(|error| BootFailure::failed(format!("{program} cannot be started: {error}")))?;
+        .map_err(|error| BootFailure::failed(format!("{binary} cannot be started: {error}")))?;
     // A zero exit status does not guarantee success.
     if ended.code == Some(0) && data.join("member/snap/db").exists() {
         return Ok(());
     }
     let last = ended.stderr.lines().last().unwrap_or("no output");
-    Err(BootFailure::from_output(&format!("{program} cannot restore it"), &ended.stderr, last))
+    Err(BootFailure::from_output(&format!("{binary} cannot restore it"), &ended.stderr, last))
 }
 
 /// Unpacks the data directory in the directory `of` of the archive.

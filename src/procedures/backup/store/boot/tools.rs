@@ -31,7 +31,7 @@ pub(super) struct Tools {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum RestoreMethod {
     /// By `snapshot restore` of this binary.
-    Program(String),
+    Binary(String),
     /// It is in this directory of the archive.
     Unpack(&'static str),
 }
@@ -46,7 +46,7 @@ impl Tools {
 /// Finds the binaries for this backup, preferring those in `dir`. The error explains why it cannot be booted.
 pub(super) async fn find(kept: &StoredBackup, dir: Option<&Path>) -> Result<Tools, String> {
     let manifest = &kept.manifest;
-    let etcd = program("etcd", dir).ok_or("no etcd here")?;
+    let etcd = find_binary("etcd", dir).ok_or("no etcd here")?;
     let version = version_of(&[&etcd, "--version"]).await.ok_or("no etcd here")?;
     if version < OLDEST {
         return Err(format!("etcd {version} here is too old to be shut off from others"));
@@ -61,7 +61,7 @@ pub(super) async fn find(kept: &StoredBackup, dir: Option<&Path>) -> Result<Tool
         return Err(format!("etcd {version} here is older than the backup's data, {newer}"));
     }
     if !is_data_dir {
-        let restore = RestoreMethod::Program(restorer(dir).await?);
+        let restore = RestoreMethod::Binary(restorer(dir).await?);
         return Ok(Tools { etcd, version, restore, of_data: Some(version.series()), v2_data: false });
     }
     if manifest.v2_data && version >= NEXT {
@@ -79,12 +79,12 @@ pub(super) async fn find(kept: &StoredBackup, dir: Option<&Path>) -> Result<Tool
 }
 
 async fn restorer(dir: Option<&Path>) -> Result<String, String> {
-    if let Some(etcdutl) = program("etcdutl", dir)
+    if let Some(etcdutl) = find_binary("etcdutl", dir)
         && version_of(&[&etcdutl, "version"]).await.is_some()
     {
         return Ok(etcdutl);
     }
-    let etcdctl = program("etcdctl", dir).ok_or("no etcdutl here")?;
+    let etcdctl = find_binary("etcdctl", dir).ok_or("no etcdutl here")?;
     match version_of(&[&etcdctl, "version"]).await {
         Some(tool) if tool < NEXT => Ok(etcdctl),
         _ => Err("no etcdutl here".to_owned()),
@@ -92,7 +92,7 @@ async fn restorer(dir: Option<&Path>) -> Result<String, String> {
 }
 
 /// The path of a binary in `dir`, or else on `$PATH`.
-fn program(name: &str, dir: Option<&Path>) -> Option<String> {
+fn find_binary(name: &str, dir: Option<&Path>) -> Option<String> {
     let found = dir.and_then(|dir| place(name, Some(dir))).or_else(|| place(name, None));
     found.map(|path| path.display().to_string())
 }

@@ -97,7 +97,7 @@ fn needs_on_the_same_file_system_are_summed() {
 }
 
 #[test]
-fn programs_need_room_where_they_are_installed() {
+fn binaries_need_space_where_they_are_installed() {
     with_context(|context| {
         let found =
             HostPaths { host: "etcd-1".to_owned(), program_dir: Some("/opt/bin".to_owned()), ..HostPaths::default() };

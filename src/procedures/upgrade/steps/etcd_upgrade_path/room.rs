@@ -16,7 +16,7 @@ const NOTES: u64 = 1 << 20;
 
 /// A binary of etcd in a directory of this machine.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct LocalProgram {
+pub(super) struct LocalBinary {
     dir: String,
     name: String,
     size: u64,
@@ -31,16 +31,16 @@ pub(super) fn list_command(dir: &str) -> String {
 }
 
 /// Parses its output: `26882210 /srv/etcd/3.5.35/etcd`.
-pub(super) fn programs(listed: &str) -> Vec<LocalProgram> {
-    let program = |line: &str| {
+pub(super) fn parse_binaries(listed: &str) -> Vec<LocalBinary> {
+    let binary = |line: &str| {
         let (size, path) = line.split_once(' ')?;
         let (dir, name) = path.rsplit_once('/')?;
-        Some(LocalProgram { dir: dir.to_owned(), name: name.to_owned(), size: size.parse().ok()? })
+        Some(LocalBinary { dir: dir.to_owned(), name: name.to_owned(), size: size.parse().ok()? })
     };
-    listed.lines().filter_map(program).collect()
+    listed.lines().filter_map(binary).collect()
 }
 
-impl LocalProgram {
+impl LocalBinary {
     /// The version in the name of its directory: `3.6.16`, `etcd-v3.6.16-linux-amd64`.
     fn version(&self) -> Option<Version> {
         self.dir.rsplit('/').next()?.split('-').find_map(|word| {
@@ -51,22 +51,22 @@ impl LocalProgram {
 }
 
 /// The versions of which there is the server.
-pub(super) fn versions(programs: &[LocalProgram]) -> Vec<Version> {
-    programs.iter().filter(|program| program.name == "etcd").filter_map(LocalProgram::version).collect()
+pub(super) fn versions(binaries: &[LocalBinary]) -> Vec<Version> {
+    binaries.iter().filter(|binary| binary.name == "etcd").filter_map(LocalBinary::version).collect()
 }
 
 /// Whether the server is in this directory itself, which has no version in its name.
-pub(super) fn is_bare(programs: &[LocalProgram], dir: &str) -> bool {
-    programs.iter().any(|program| program.name == "etcd" && program.dir == dir.trim_end_matches('/'))
+pub(super) fn is_bare(binaries: &[LocalBinary], dir: &str) -> bool {
+    binaries.iter().any(|binary| binary.name == "etcd" && binary.dir == dir.trim_end_matches('/'))
 }
 
 /// The bytes of a version's binaries. A version may be there for several processors: the largest counts.
-fn size_of(programs: &[LocalProgram], wanted: WantedVersion) -> u64 {
+fn size_of(binaries: &[LocalBinary], wanted: WantedVersion) -> u64 {
     let mut sizes: BTreeMap<&str, u64> = BTreeMap::new();
-    let named = programs.iter().any(|program| program.version().is_some_and(|version| wanted.is(version)));
-    for program in programs {
-        if program.version().map_or(!named, |version| wanted.is(version)) {
-            *sizes.entry(&program.dir).or_default() += program.size;
+    let named = binaries.iter().any(|binary| binary.version().is_some_and(|version| wanted.is(version)));
+    for binary in binaries {
+        if binary.version().map_or(!named, |version| wanted.is(version)) {
+            *sizes.entry(&binary.dir).or_default() += binary.size;
         }
     }
     sizes.into_values().max().unwrap_or_default()
@@ -79,12 +79,12 @@ fn size_of(programs: &[LocalProgram], wanted: WantedVersion) -> u64 {
 pub(super) fn needed(
     units: &BTreeMap<&str, &ServiceState>,
     steps: &[WantedVersion],
-    sent: Option<&[LocalProgram]>,
+    sent: Option<&[LocalBinary]>,
 ) -> Value {
     let installed = units.values().map(|unit| unit.installed.values().sum::<u64>()).max().unwrap_or_default();
     let (uploads, largest) = match sent {
-        Some(programs) => {
-            let sizes = steps.iter().map(|step| size_of(programs, *step));
+        Some(binaries) => {
+            let sizes = steps.iter().map(|step| size_of(binaries, *step));
             (sizes.clone().sum::<u64>(), sizes.max().unwrap_or_default())
         }
         // What the host fetches itself is about as large as what it has, and is there packed and unpacked.
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn versions_and_sizes_are_read_from_dirs() {
-        let found = programs(LISTED);
+        let found = parse_binaries(LISTED);
         let shown: Vec<String> = versions(&found).iter().map(ToString::to_string).collect();
         assert_eq!(shown, ["3.5.35", "3.6.16", "3.6.16"]);
         assert!(is_bare(&found, "/srv/etcd/") && !is_bare(&found, "/srv"));
@@ -127,11 +127,11 @@ mod tests {
         let unit = ServiceState { installed, data_dir: Some("/srv/data".to_owned()), ..ServiceState::default() };
         let units = BTreeMap::from([("etcd-1", &unit)]);
         let steps: Vec<WantedVersion> = ["3.5.35", "3.6.16"].iter().map(|step| step.parse().unwrap()).collect();
-        let needs = |steps: &[WantedVersion], sent: Option<&[LocalProgram]>| {
+        let needs = |steps: &[WantedVersion], sent: Option<&[LocalBinary]>| {
             let needed = needed(&units, steps, sent);
             ["own", "programs", "etcd"].map(|key| needed[key].as_u64().unwrap())
         };
-        assert_eq!(needs(&steps, Some(&programs(LISTED))), [30 + 25 + 40 + NOTES, 30, LOG_FILE]);
+        assert_eq!(needs(&steps, Some(&parse_binaries(LISTED))), [30 + 25 + 40 + NOTES, 30, LOG_FILE]);
         assert_eq!(needs(&steps, None), [40 + NOTES, 80, LOG_FILE]);
         assert_eq!(places(&units)[0]["program_dir"], "/opt/bin");
     }

@@ -4,11 +4,11 @@ use super::frame::Frame;
 use crate::host::service::requirements::read_unmet;
 
 /// The smallest of etcd's binaries has several times as many bytes. A smaller file may be a script that calls another binary.
-const LEAST_PROGRAM: u64 = 1 << 20;
+const MIN_BINARY_SIZE: u64 = 1 << 20;
 
 /// The versions that etcd's binaries have reported: starting them takes longer than the rest of an inspection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct ProgramVersions {
+pub(super) struct BinaryVersions {
     /// `SIZE DEVICE:INODE:MODIFIED:CHANGED PATH` of each binary, one per line. Empty: the binaries must be started.
     pub(super) files: String,
     pub(super) versions: String,
@@ -16,7 +16,7 @@ pub(super) struct ProgramVersions {
     pub(super) meets_requirements: bool,
 }
 
-impl ProgramVersions {
+impl BinaryVersions {
     /// Valid while the files are unchanged. Nothing is kept if a file may be a script, which could report another version the next
     /// time.
     pub(super) fn read(frame: &Frame) -> Self {
@@ -26,9 +26,9 @@ impl ProgramVersions {
             files: frame.text("programs_now").unwrap_or_default(),
             versions: frame.text("versions").unwrap_or_default(),
         };
-        let is_program = |line: &str| line.split(' ').next().and_then(|size| size.parse().ok()) >= Some(LEAST_PROGRAM);
+        let is_binary = |line: &str| line.split(' ').next().and_then(|size| size.parse().ok()) >= Some(MIN_BINARY_SIZE);
         let is_complete = found.files.lines().count() == found.versions.lines().count();
-        if is_complete && found.files.lines().all(is_program) {
+        if is_complete && found.files.lines().all(is_binary) {
             found
         } else {
             Self { meets_requirements, ..Self::default() }

@@ -11,13 +11,13 @@ use crate::session::Failure;
 use crate::session::settings::Settings;
 
 /// An etcd, with its tools beside it or on `$PATH`.
-pub(super) struct Programs {
+pub(super) struct Binaries {
     pub(super) etcd: PathBuf,
     pub(super) version: Version,
 }
 
 /// Finds an etcd on this machine. One that the operator names may have any version; otherwise it must have the cluster's minor version.
-pub(super) async fn find(settings: &Settings, args: &RehearseArgs, manifest: &Manifest) -> Result<Programs, Failure> {
+pub(super) async fn find(settings: &Settings, args: &RehearseArgs, manifest: &Manifest) -> Result<Binaries, Failure> {
     let wanted = version_of(manifest);
     if let Some(given) = &args.etcd {
         let named = find_in(Some(given)).await;
@@ -47,9 +47,9 @@ fn version_of(manifest: &Manifest) -> Option<Version> {
     manifest.source.version.or_else(|| of_data?.parse().ok())
 }
 
-async fn find_in(place: Option<&Path>) -> Result<Programs, crate::playground::PlaygroundError> {
+async fn find_in(place: Option<&Path>) -> Result<Binaries, crate::playground::PlaygroundError> {
     let (etcd, version) = binary::find(place).await?;
-    Ok(Programs { etcd, version })
+    Ok(Binaries { etcd, version })
 }
 
 /// Suggests to copy the binaries from a host.

@@ -10,7 +10,7 @@ use crate::commands::backups::BackupsCommand;
 use crate::session::{Context, Exit, Failure};
 
 #[derive(Debug, Subcommand)]
-pub(super) enum ProgramCommand {
+pub(super) enum CliCommand {
     /// Check the cluster and every member
     ///
     /// Exits with 0 if the cluster is healthy, 10 if it is degraded, 11 if it has no quorum, and 12 if its state is
@@ -151,44 +151,44 @@ fn hide(argument: clap::Arg) -> clap::Arg {
     argument.hide(true)
 }
 
-pub(super) async fn dispatch(context: &Context, command: &ProgramCommand) -> Result<Exit, Failure> {
+pub(super) async fn dispatch(context: &Context, command: &CliCommand) -> Result<Exit, Failure> {
     match command {
-        ProgramCommand::Health(args) => commands::health::run(context, args).await,
-        ProgramCommand::Diagnose(args) => commands::diagnose::run(context, args).await,
-        ProgramCommand::Members => commands::members::run(context).await,
-        ProgramCommand::Init(args) => commands::init::run(context, args).await,
-        ProgramCommand::Logs(args) => commands::logs::run(context, args).await,
-        ProgramCommand::Plain(typed) => commands::plain::run(context, typed).await,
-        ProgramCommand::Upgrade(args) => commands::upgrade::run(context, args, false).await,
-        ProgramCommand::Downgrade(args) => commands::upgrade::run(context, args, true).await,
-        ProgramCommand::AddMember(args) => commands::membership::add(context, args).await,
-        ProgramCommand::RemoveMember(args) => commands::membership::remove(context, args).await,
-        ProgramCommand::ReplaceMember(args) => commands::membership::replace(context, args).await,
-        ProgramCommand::PromoteMember(args) => commands::membership::promote(context, args).await,
-        ProgramCommand::UpdateMember(args) => commands::membership::update(context, args).await,
-        ProgramCommand::Alarms(args) => commands::alarms::run(context, args).await,
-        ProgramCommand::Settings(args) => commands::settings::run(context, args).await,
-        ProgramCommand::Certs(args) => commands::certs::run(context, args).await,
-        ProgramCommand::Converge(args) => commands::converge::run(context, args).await,
-        ProgramCommand::CreateCluster(args) => commands::create_cluster::run(context, args).await,
-        ProgramCommand::Recover(args) => commands::recover::run(context, args).await,
-        ProgramCommand::Backup(args) => commands::backup::run(context, args).await,
-        ProgramCommand::Rehearse(args) => commands::rehearse::run(context, args).await,
-        ProgramCommand::Backups(args) => commands::backups::run(context, args).await,
-        ProgramCommand::Top(args) => commands::top::run(context, args).await,
-        ProgramCommand::History(args) => commands::history::run(context, args).await,
-        ProgramCommand::RestoreKeys(args) => commands::restore_keys::run(context, args).await,
-        ProgramCommand::Clean(args) => commands::clean::run(context, args).await,
-        ProgramCommand::Run(args) => commands::run::run(context, args).await,
-        ProgramCommand::Plan(args) => commands::run::plan(context, args).await,
-        ProgramCommand::Apply(args) => commands::run::apply(context, args).await,
-        ProgramCommand::Runs(args) => Box::pin(commands::runs::run(context, args)).await,
-        ProgramCommand::Resume(args) => commands::resume::run(context, args).await,
-        ProgramCommand::Config(args) => commands::config::run(context, args).await,
-        ProgramCommand::Runbooks(args) => commands::runbooks::run(context, args),
-        ProgramCommand::Completions(args) => commands::completions::run(context, args),
-        ProgramCommand::Playground(args) => commands::playground::run(context, args).await,
-        ProgramCommand::Help(args) => help::run(&context.ui, args, &built()),
-        ProgramCommand::Generate(args) => commands::generate::run(args, super::command()),
+        CliCommand::Health(args) => commands::health::run(context, args).await,
+        CliCommand::Diagnose(args) => commands::diagnose::run(context, args).await,
+        CliCommand::Members => commands::members::run(context).await,
+        CliCommand::Init(args) => commands::init::run(context, args).await,
+        CliCommand::Logs(args) => commands::logs::run(context, args).await,
+        CliCommand::Plain(typed) => commands::plain::run(context, typed).await,
+        CliCommand::Upgrade(args) => commands::upgrade::run(context, args, false).await,
+        CliCommand::Downgrade(args) => commands::upgrade::run(context, args, true).await,
+        CliCommand::AddMember(args) => commands::membership::add(context, args).await,
+        CliCommand::RemoveMember(args) => commands::membership::remove(context, args).await,
+        CliCommand::ReplaceMember(args) => commands::membership::replace(context, args).await,
+        CliCommand::PromoteMember(args) => commands::membership::promote(context, args).await,
+        CliCommand::UpdateMember(args) => commands::membership::update(context, args).await,
+        CliCommand::Alarms(args) => commands::alarms::run(context, args).await,
+        CliCommand::Settings(args) => commands::settings::run(context, args).await,
+        CliCommand::Certs(args) => commands::certs::run(context, args).await,
+        CliCommand::Converge(args) => commands::converge::run(context, args).await,
+        CliCommand::CreateCluster(args) => commands::create_cluster::run(context, args).await,
+        CliCommand::Recover(args) => commands::recover::run(context, args).await,
+        CliCommand::Backup(args) => commands::backup::run(context, args).await,
+        CliCommand::Rehearse(args) => commands::rehearse::run(context, args).await,
+        CliCommand::Backups(args) => commands::backups::run(context, args).await,
+        CliCommand::Top(args) => commands::top::run(context, args).await,
+        CliCommand::History(args) => commands::history::run(context, args).await,
+        CliCommand::RestoreKeys(args) => commands::restore_keys::run(context, args).await,
+        CliCommand::Clean(args) => commands::clean::run(context, args).await,
+        CliCommand::Run(args) => commands::run::run(context, args).await,
+        CliCommand::Plan(args) => commands::run::plan(context, args).await,
+        CliCommand::Apply(args) => commands::run::apply(context, args).await,
+        CliCommand::Runs(args) => Box::pin(commands::runs::run(context, args)).await,
+        CliCommand::Resume(args) => commands::resume::run(context, args).await,
+        CliCommand::Config(args) => commands::config::run(context, args).await,
+        CliCommand::Runbooks(args) => commands::runbooks::run(context, args),
+        CliCommand::Completions(args) => commands::completions::run(context, args),
+        CliCommand::Playground(args) => commands::playground::run(context, args).await,
+        CliCommand::Help(args) => help::run(&context.ui, args, &built()),
+        CliCommand::Generate(args) => commands::generate::run(args, super::command()),
     }
 }
