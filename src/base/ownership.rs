@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_does_not_apply_to_a_directory_that_takes_over_the_path() {
+    fn claim_does_not_cover_a_replaced_directory() {
         let root = tempfile::tempdir().unwrap();
         let path = |name: &str| root.path().join(name);
         write(&path("x/manifest.json"), MANIFEST);

@@ -36,8 +36,8 @@ pub struct Model {
     pub waiting: BTreeSet<Id>,
     /// A linearizable read succeeded although too few voters responded, so the others are up but unreachable from this
     /// machine.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub proved: bool,
+    #[serde(rename = "proved", default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unobserved_quorum: bool,
 }
 
 impl Model {
@@ -64,12 +64,12 @@ impl Model {
 
     /// Whether the cluster has a quorum that depends on voters this machine cannot reach.
     pub fn is_out_of_sight(&self) -> bool {
-        self.proved && !self.has_quorum()
+        self.has_unobserved_quorum && !self.has_quorum()
     }
 
     /// Whether all serving members are outside the model, for example after one side of a split was fenced.
     pub fn is_served_elsewhere(&self) -> bool {
-        self.proved && self.members.is_empty()
+        self.has_unobserved_quorum && self.members.is_empty()
     }
 
     /// The number of further voters that may fail before the quorum is lost; `None` if it is already lost.

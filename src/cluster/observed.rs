@@ -246,7 +246,8 @@ pub struct Observed {
     pub cluster_id: Option<Id>,
     pub leader: Option<Id>,
     /// Whether a linearizable read succeeded.
-    pub quorum_proved: bool,
+    #[serde(rename = "quorum_proved")]
+    pub quorum_verified: bool,
     /// The revision that this read returned. No member has a newer committed one.
     #[serde(default)]
     pub read_revision: Option<u64>,
@@ -383,11 +384,11 @@ impl Observed {
             version: state.version,
         });
         let model = Model { cluster_id: self.cluster_id, members: members.collect(), ..Model::default() };
-        let proved = self.quorum_proved && model.voter_count() > 0 && !model.has_quorum();
-        let waiting = if self.quorum_proved { BTreeSet::new() } else { self.waiting_voters() };
+        let has_unobserved_quorum = self.quorum_verified && model.voter_count() > 0 && !model.has_quorum();
+        let waiting = if self.quorum_verified { BTreeSet::new() } else { self.waiting_voters() };
         // If enough voters are running, the lack of quorum has another cause, and starting more would not help.
         let too_few = model.healthy_voters() + waiting.len() < model.needed();
-        Model { proved, waiting: if too_few { waiting } else { BTreeSet::new() }, ..model }
+        Model { has_unobserved_quorum, waiting: if too_few { waiting } else { BTreeSet::new() }, ..model }
     }
 
     /// Voters that respond but have no leader.

@@ -140,7 +140,7 @@ fn advice(context: &Context, settings: &Settings, evidence: &Evidence, health: &
     if !settings.knows_hosts || cluster.name == PLAYGROUND {
         return events.collect();
     }
-    let first = (rounds.is_first_check && evidence.observed.quorum_proved).then(|| notes::first_check(cluster));
+    let first = (rounds.is_first_check && evidence.observed.quorum_verified).then(|| notes::first_check(cluster));
     let single = notes::single_member(cluster, &evidence.observed, health, &unfenced::dead_hosts(&rounds.runs));
     let backup =
         rounds.backup_store.found.as_ref().and_then(|backups| notes::no_backup(cluster, health, backups, &rounds.runs));

@@ -124,7 +124,7 @@ pub(super) async fn save(context: &Context, settings: &Settings, transport: &Rea
             Ok(_) => {
                 ui.status(None);
                 ui.info(&format!("Saved a snapshot, so compaction cannot remove this history.\nBackup: {name}\n\n"));
-                if !observed.quorum_proved {
+                if !observed.quorum_verified {
                     let source = member.host.as_deref().unwrap_or(&member.endpoint);
                     ui.warn(&format!(
                         "quorum is not confirmed, so the snapshot of {source} may lack the latest writes. Restoring keys needs quorum."

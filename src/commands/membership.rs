@@ -179,7 +179,7 @@ impl<'a> ConnectedCluster<'a> {
         let may_ask = !self.options.act.yes && !self.options.act.only_shows();
         let observed = self.members().await;
         let found = member_lookup::find(&observed.members, member).ok().flatten();
-        let Some(state) = found.filter(|_| observed.quorum_proved) else {
+        let Some(state) = found.filter(|_| observed.quorum_verified) else {
             return Ok(None);
         };
         let why = match state.host.as_deref() {

@@ -169,7 +169,7 @@ fn verdict(observed: &Observed, responses: &[(String, MemberResponse)]) -> Exit 
     let whole = responses
         .iter()
         .all(|(_, response)| matches!(response, MemberResponse::Healthy { .. } | MemberResponse::NoMember));
-    match (observed.quorum_proved, whole) {
+    match (observed.quorum_verified, whole) {
         (true, true) => Exit::Done,
         (true, false) => Exit::Degraded,
         (false, _) => Exit::NoQuorum,

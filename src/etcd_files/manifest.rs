@@ -10,7 +10,7 @@ use crate::base::id::RunId;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 
-pub use self::verified::{Compared, Proof, Verified};
+pub use self::verified::{BootVerification, Compared, Verified};
 use super::client_data::ClientData;
 pub use super::rewound::Rewound;
 use super::salvage::Salvaged;

@@ -42,7 +42,8 @@ pub use digests::WantedDigests;
 pub use file::{Inspected, READER, blake3_of, inspect, inspect_any, inspect_archive};
 pub use lineage::Lineage;
 pub use manifest::{
-    BackupContent, BackupSource, Compared, Encrypted, Extracted, Forced, Form, How, Manifest, Proof, Verified,
+    BackupContent, BackupSource, BootVerification, Compared, Encrypted, Extracted, Forced, Form, How, Manifest,
+    Verified,
 };
 pub use rewound::Rewound;
 pub use suspect::Agreement;

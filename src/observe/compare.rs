@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn hashes_of_different_compactions_prove_nothing() {
+    fn hashes_are_ignored_if_compact_revisions_differ() {
         assert!(!compared(&[store(1, 5, 3), store(2, 5, 7)]).differs());
         assert!(compared(&[store(1, 5, 3), store(2, 6, 7)]).differs());
     }

@@ -11,7 +11,7 @@ use std::future::Future;
 use futures_util::future::{Either, join_all, select};
 use jiff::{SignedDuration, Timestamp};
 
-use crate::op::host::{HostOp, HostResponse, PeerProof, PeerState};
+use crate::op::host::{HostOp, HostResponse, PeerState, PeerVerification};
 use crate::op::{self, Observation, Query};
 
 /// The maximum number of 5 s listening rounds in one test.
@@ -150,27 +150,31 @@ fn was_refused(response: &Observation) -> bool {
 
 /// Whether the test listener bound the port and ran until its timeout.
 fn has_listened(response: &Observation) -> bool {
-    matches!(response.read(), Ok(PeerState { proof: PeerProof::Tcp | PeerProof::Tls, error: None, .. }))
+    matches!(
+        response.read(),
+        Ok(PeerState { verification: PeerVerification::Tcp | PeerVerification::Tls, error: None, .. })
+    )
 }
 
 /// Infers the listener's response from the clients' responses. Returns `None` unless all of them connected.
 fn infer_listener_response(queries: &[&Query], observations: &[Observation]) -> Option<Observation> {
-    let mut proof = None;
+    let mut verification = None;
     for (query, response) in queries.iter().zip(observations) {
         let Query::Host { op, .. } = query else { continue };
         if !matches!(op, HostOp::PeerReach(op::PeerReach { retry_refused: true, .. })) {
             continue;
         }
-        let Observation::Host(HostResponse::Peer(PeerState { proof: found, fault: None, error: None })) = response
+        let Observation::Host(HostResponse::Peer(PeerState { verification: found, fault: None, error: None })) =
+            response
         else {
             return None;
         };
-        if proof != Some(PeerProof::Tls) {
-            proof = Some(*found);
+        if verification != Some(PeerVerification::Tls) {
+            verification = Some(*found);
         }
     }
-    let proof = proof?;
-    Some(Observation::Host(HostResponse::Peer(PeerState { proof, ..PeerState::default() })))
+    let verification = verification?;
+    Some(Observation::Host(HostResponse::Peer(PeerState { verification, ..PeerState::default() })))
 }
 
 #[cfg(test)]
@@ -194,9 +198,9 @@ mod tests {
         on(host, op.into())
     }
 
-    fn peer(proof: PeerProof, fault: Option<&str>) -> Observation {
+    fn peer(verification: PeerVerification, fault: Option<&str>) -> Observation {
         Observation::Host(HostResponse::Peer(PeerState {
-            proof,
+            verification,
             error: fault.map(str::to_owned),
             ..PeerState::default()
         }))
@@ -207,10 +211,10 @@ mod tests {
         match query {
             query if listens_without_end(query) => {
                 listener.await;
-                peer(PeerProof::Tcp, Some("its own words"))
+                peer(PeerVerification::Tcp, Some("its own words"))
             }
-            Query::Host { host, .. } if host == "b" => peer(PeerProof::Tls, b),
-            _ => peer(PeerProof::Tcp, None),
+            Query::Host { host, .. } if host == "b" => peer(PeerVerification::Tls, b),
+            _ => peer(PeerVerification::Tcp, None),
         }
     }
 
@@ -218,7 +222,8 @@ mod tests {
     fn a_listener_ends_with_the_last_connection() {
         let queries = [reach("a"), listen(), reach("b")];
         let all = in_parallel(&queries, Timestamp::default, |query| reported(query, None, std::future::pending()));
-        let expected = [peer(PeerProof::Tcp, None), peer(PeerProof::Tls, None), peer(PeerProof::Tls, None)];
+        let expected =
+            [peer(PeerVerification::Tcp, None), peer(PeerVerification::Tls, None), peer(PeerVerification::Tls, None)];
         assert_eq!(all.now_or_never().expect("the listener still waits"), expected);
     }
 
@@ -228,11 +233,14 @@ mod tests {
         let why = Some("no answer in time");
         let observations =
             in_parallel(&queries, Timestamp::default, |query| reported(query, why, tokio::task::yield_now())).await;
-        assert_eq!(observations, [peer(PeerProof::Tcp, Some("its own words")), peer(PeerProof::Tls, why)]);
+        assert_eq!(
+            observations,
+            [peer(PeerVerification::Tcp, Some("its own words")), peer(PeerVerification::Tls, why)]
+        );
         let observations =
             in_parallel(&queries[..1], Timestamp::default, |query| reported(query, None, tokio::task::yield_now()))
                 .await;
-        assert_eq!(observations, [peer(PeerProof::Tcp, Some("its own words"))]);
+        assert_eq!(observations, [peer(PeerVerification::Tcp, Some("its own words"))]);
     }
 
     #[tokio::test]
@@ -247,15 +255,15 @@ mod tests {
         let observations = in_parallel(&queries, Timestamp::default, async |query| {
             if !listens_without_end(query) {
                 pass(17).await;
-                return peer(PeerProof::Tcp, (!is_listening.get()).then_some("Connection refused"));
+                return peer(PeerVerification::Tcp, (!is_listening.get()).then_some("Connection refused"));
             }
             listeners.set(listeners.get() + 1);
             is_listening.set(true);
             pass(5).await;
             is_listening.set(false);
-            peer(PeerProof::Tcp, None)
+            peer(PeerVerification::Tcp, None)
         });
-        assert_eq!(observations.await, [peer(PeerProof::Tcp, None), peer(PeerProof::Tcp, None)]);
+        assert_eq!(observations.await, [peer(PeerVerification::Tcp, None), peer(PeerVerification::Tcp, None)]);
         assert_eq!(listeners.get(), 4);
     }
 
@@ -271,17 +279,17 @@ mod tests {
                     is_listening.set(turn >= delay);
                     tokio::task::yield_now().await;
                 }
-                return peer(PeerProof::Tcp, None);
+                return peer(PeerVerification::Tcp, None);
             }
             attempts.set(attempts.get() + 1);
             for _ in 0..11 {
                 if is_listening.get() && !is_blocked {
-                    return peer(PeerProof::Tcp, None);
+                    return peer(PeerVerification::Tcp, None);
                 }
                 tokio::task::yield_now().await;
             }
             Observation::Host(HostResponse::Peer(PeerState {
-                proof: PeerProof::Tcp,
+                verification: PeerVerification::Tcp,
                 fault: Some(LinkFault::Refused),
                 ..PeerState::default()
             }))
@@ -292,7 +300,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_host_tries_again_only_while_the_listener_is_late() {
-        assert_eq!(reached(15, false).await, (peer(PeerProof::Tcp, None), 2));
+        assert_eq!(reached(15, false).await, (peer(PeerVerification::Tcp, None), 2));
         for (listens_from, is_blocked, expected) in [(0, true, 1), (500, false, MOST_ATTEMPTS)] {
             let (response, attempts) = reached(listens_from, is_blocked).await;
             assert_eq!((was_refused(&response), attempts), (true, expected));
@@ -319,17 +327,17 @@ mod tests {
                     tokio::task::yield_now().await;
                 }
                 is_listening.set(false);
-                return peer(PeerProof::Tcp, None);
+                return peer(PeerVerification::Tcp, None);
             }
             attempts.set(attempts.get() + 1);
             for _ in 0..11 {
                 if !is_blocked && is_listening.replace(false) {
-                    return peer(PeerProof::Tcp, None);
+                    return peer(PeerVerification::Tcp, None);
                 }
                 tokio::task::yield_now().await;
             }
             Observation::Host(HostResponse::Peer(PeerState {
-                proof: PeerProof::Tcp,
+                verification: PeerVerification::Tcp,
                 fault: Some(LinkFault::Refused),
                 ..PeerState::default()
             }))

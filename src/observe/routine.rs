@@ -41,7 +41,7 @@ pub(super) async fn suggests_difference(
 ) -> bool {
     let mut observed = evidence.observed.clone();
     observed.members.retain(|state| votes(state) && state.standing == Standing::Healthy);
-    let is_comparable = observed.quorum_proved && observed.members.len() > 1 && observed.doubt.difference.is_none();
+    let is_comparable = observed.quorum_verified && observed.members.len() > 1 && observed.doubt.difference.is_none();
     let Some(revision) = observed.members.iter().filter_map(|state| state.revision).min().filter(|_| is_comparable)
     else {
         return false;

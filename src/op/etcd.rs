@@ -94,7 +94,7 @@ pub enum EtcdOp {
     },
     /// Verifies that this member can write and read. It commits a transaction whose condition is never true, so no key
     /// or revision changes, and then makes a linearizable read.
-    Prove,
+    VerifyWrite,
     /// One transaction, which writes nothing if one of the keys has changed since it was read.
     WriteKeys(Vec<KeyWrite>),
     /// Writes this many entries to the log that change no key and no revision.
@@ -128,7 +128,7 @@ impl EtcdOp {
             Self::SampleWrites { .. } => "watch the writes",
             Self::WriteKeys(_) => "write keys",
             Self::TestWrite => "send a test write",
-            Self::Prove => "write and read",
+            Self::VerifyWrite => "write and read",
             Self::MemberAdd { .. } => "add a member",
             Self::MemberRemove { .. } => "remove a member",
             Self::MemberUpdate { .. } => "change a member's peer URLs",
@@ -152,7 +152,7 @@ impl EtcdOp {
         Some(match self {
             Self::Status => argv(&["endpoint", "status"]),
             Self::MemberList => argv(&["member", "list"]),
-            Self::LinearizableRead | Self::TestWrite | Self::Prove | Self::LogEntries { .. } => {
+            Self::LinearizableRead | Self::TestWrite | Self::VerifyWrite | Self::LogEntries { .. } => {
                 argv(&["endpoint", "health"])
             }
             Self::HashKv { revision } => argv(&["endpoint", "hashkv", &format!("--rev={revision}")]),

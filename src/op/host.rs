@@ -98,7 +98,7 @@ pub use find_ca::{CaKey, CaState};
 pub use log::LogState;
 pub use old_data::OldDataState;
 pub use old_data_dirs::{OldDataDir, OldDataDirList};
-pub use peer::{PeerProof, PeerState};
+pub use peer::{PeerState, PeerVerification};
 pub use read_part::FilePart;
 pub use reboot::BOOT_ID;
 pub use renew_certificates::{Issuer, Renewed};

@@ -35,7 +35,7 @@ pub(super) async fn record(
     let is_outdated = last_record(&cluster.name)
         .is_some_and(|before| !observed.is_identified() || !current.findings(&before).is_empty());
     let (mut is_changed, mut placement) = (false, Placement::default());
-    let is_unclear = !observed.quorum_proved || !spare_hosts_serving(cluster, observed).is_empty();
+    let is_unclear = !observed.quorum_verified || !spare_hosts_serving(cluster, observed).is_empty();
     if (is_outdated || is_unclear) && settings.knows_hosts {
         let runs = shared_runs::known(context, (cluster, observed), dead, transport).await;
         is_changed = remembered::catch_up(context, settings, &current, &runs);

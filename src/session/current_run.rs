@@ -85,15 +85,15 @@ async fn remaining_leftovers(stored: &Stored, cluster: &ClusterConfig, transport
 }
 
 async fn is_left(stored: &Stored, left: &Left<'_>, cluster: &ClusterConfig, transport: &dyn Transport) -> bool {
-    let (Some(_), Ok(action)) = (&left.call.host, registry::action(&left.proof.action)) else {
+    let (Some(_), Ok(action)) = (&left.call.host, registry::action(&left.probe_call.action)) else {
         return true;
     };
-    let context = stored.plan.context(left.step, left.proof);
+    let context = stored.plan.context(left.step, left.probe_call);
     let queries = Observations::wanted(|observations| action.probe(&context, None, observations));
     let observations = join_all(queries.iter().map(|query| observe::see(query, cluster, transport, BRIEF))).await;
     match action.probe(&context, None, &queries.into_iter().zip(observations).collect()) {
-        Ok(_) => !left.proof_is_end,
-        Err(Undone::NotYet(_) | Undone::Conflict(_)) => left.proof_is_end,
+        Ok(_) => !left.is_hold,
+        Err(Undone::NotYet(_) | Undone::Conflict(_)) => left.is_hold,
         Err(Undone::Unknown(_)) => true,
     }
 }

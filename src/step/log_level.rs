@@ -9,7 +9,7 @@ use crate::op::host::LogState;
 use crate::op::{Observations, QueryResult};
 
 /// The log line of etcd 2.3 to 3.4 after the level is set.
-const PROOF: &str = "globalLogLevel set to";
+const LEVEL_CHANGED_MESSAGE: &str = "globalLogLevel set to";
 
 const LOG_LINES: u32 = 5;
 
@@ -26,7 +26,7 @@ pub(crate) fn log<'s>(context: &StepContext<'_>, observations: &'s Observations)
 
 /// The query for log lines about level changes.
 pub(crate) fn query() -> op::Log {
-    op::Log { since: None, lines: LOG_LINES, contains: Some(PROOF.to_owned()) }
+    op::Log { since: None, lines: LOG_LINES, contains: Some(LEVEL_CHANGED_MESSAGE.to_owned()) }
 }
 
 /// The level of a running etcd, upper-case.
@@ -67,5 +67,5 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
 
 /// The level in a log line about its change.
 pub(crate) fn level_in(line: &str) -> Option<&str> {
-    Some(line.split_once(PROOF)?.1.trim_matches([' ', '"', '\\', '}']))
+    Some(line.split_once(LEVEL_CHANGED_MESSAGE)?.1.trim_matches([' ', '"', '\\', '}']))
 }

@@ -268,7 +268,7 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn observed(members: Vec<MemberState>) -> Observed {
-        Observed { leader: Some(Id(1)), quorum_proved: true, member_list_known: true, members, ..Observed::default() }
+        Observed { leader: Some(Id(1)), quorum_verified: true, member_list_known: true, members, ..Observed::default() }
     }
 
     pub(crate) fn cluster_observations(members: Vec<MemberState>) -> Vec<Observation> {

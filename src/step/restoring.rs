@@ -52,6 +52,6 @@ pub(crate) fn tool_for(version: Option<Version>) -> &'static str {
 }
 
 /// The path of the marker file that records a complete restore to `into`.
-pub(crate) fn proof(context: &StepContext<'_>, into: &str) -> String {
-    Restore::proof(&context.host.map(Host::state_root).unwrap_or_default(), into)
+pub(crate) fn restore_marker_path(context: &StepContext<'_>, into: &str) -> String {
+    Restore::stamp_path(&context.host.map(Host::state_root).unwrap_or_default(), into)
 }

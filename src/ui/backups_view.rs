@@ -9,7 +9,7 @@ use crate::base::clock::rfc3339;
 use crate::base::counted::counted;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::off_site::OffSiteCopies;
-use crate::etcd_files::{BackupList, Form, How, Manifest, Proof, StoredBackup};
+use crate::etcd_files::{BackupList, BootVerification, Form, How, Manifest, StoredBackup};
 use crate::procedures::backup::retention::BackupDecision;
 
 /// Names the form of `backups list -o json`.
@@ -81,8 +81,10 @@ fn verified(manifest: &Manifest) -> Cell {
     }
     match &manifest.verified {
         None => Cell::toned("no", Tone::Warning),
-        Some(proof) => match &proof.boot {
-            Some(Proof::Booted { version, .. }) => Cell::toned(format!("yes, booted by etcd {version}"), Tone::Good),
+        Some(verification) => match &verification.boot {
+            Some(BootVerification::Booted { version, .. }) => {
+                Cell::toned(format!("yes, booted by etcd {version}"), Tone::Good)
+            }
             _ => Cell::toned("yes", Tone::Good),
         },
     }
@@ -173,17 +175,17 @@ fn describe_verification(manifest: &Manifest) -> String {
     if let Some(damage) = &manifest.damage {
         return format!("DAMAGED: {damage}");
     }
-    let Some(proof) = &manifest.verified else {
+    let Some(verification) = &manifest.verified else {
         return "no".to_owned();
     };
-    let boot = proof.boot.as_ref().map_or_else(String::new, Proof::describe);
-    let by = proof.digest.map_or_else(String::new, |digest| format!(" ({})", digest.name()));
+    let boot = verification.boot.as_ref().map_or_else(String::new, BootVerification::describe);
+    let by = verification.digest.map_or_else(String::new, |digest| format!(" ({})", digest.name()));
     let suspicion = manifest.suspicion().map_or_else(String::new, |warning| format!("; {warning}"));
-    format!("{}{by}{boot}{suspicion}", rfc3339(proof.at))
+    format!("{}{by}{boot}{suspicion}", rfc3339(verification.at))
 }
 
 /// The line that is printed after a check.
-pub fn proved(kept: &StoredBackup) -> String {
+pub fn render_verified(kept: &StoredBackup) -> String {
     let manifest = &kept.manifest;
     let at = manifest.verified.as_ref().map(|verified| verified.at);
     let boot = manifest.verified.as_ref().and_then(|verified| verified.boot.as_ref());
@@ -193,7 +195,7 @@ pub fn proved(kept: &StoredBackup) -> String {
         manifest.content.revision,
         counted(manifest.content.keys, "key", "keys"),
         text::bytes(manifest.size),
-        boot.map_or_else(String::new, Proof::describe)
+        boot.map_or_else(String::new, BootVerification::describe)
     )];
     if manifest.encrypted.as_ref().is_some_and(|encrypted| encrypted.content_read != at) {
         lines.push("Only the checksum was verified. Reading the content needs the private key.".to_owned());

@@ -70,7 +70,7 @@ pub async fn until(cluster: &ClusterConfig, what: &str, wanted: impl Fn(&Observe
 }
 
 pub fn all_healthy(observed: &Observed) -> bool {
-    observed.quorum_proved
+    observed.quorum_verified
         && observed.leader.is_some()
         && observed.members.iter().all(|state| state.standing == Standing::Healthy)
 }
@@ -150,7 +150,7 @@ async fn a_frozen_member_costs_the_bound_and_is_a_row() {
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", all_healthy).await;
     etcds.freeze(1);
-    until(&cluster, "the others go on", |observed| observed.quorum_proved).await;
+    until(&cluster, "the others go on", |observed| observed.quorum_verified).await;
     let evidence = query(&cluster, Span::seconds(3)).await;
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::Degraded, "{health:#?}");
@@ -260,7 +260,7 @@ async fn the_commands_print_documents_and_their_exit_codes() {
     run(&["members", "-o", "json"]).code(0).shows(&["etcdops/members/v1", "peer_urls"]);
 
     etcds.kill(2);
-    until(&cluster, "two go on", |observed| observed.quorum_proved && observed.leader.is_some()).await;
+    until(&cluster, "two go on", |observed| observed.quorum_verified && observed.leader.is_some()).await;
     run(&["health"]).code(10).shows(&["degraded: 2 of 3", "e3 is unreachable", "connection refused"]);
     run(&["health", "-o", "nagios"]).code(1).shows(&["ETCD WARNING - "]);
     etcds.kill(1);

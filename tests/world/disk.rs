@@ -152,7 +152,7 @@ impl SimHost {
             return Err((Fault::Refused, format!("{path} is not a file of this run")));
         }
         self.files.remove(path);
-        self.files.remove(&Restore::proof(STATE_ROOT, path));
+        self.files.remove(&Restore::stamp_path(STATE_ROOT, path));
         Ok(())
     }
 

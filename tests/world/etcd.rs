@@ -75,7 +75,7 @@ impl State {
             EtcdOp::HashKv { revision } => return Ok(self.hash_kv(host, *revision)),
             EtcdOp::CountKeys { revision } => return Ok(self.count_keys(host, *revision)),
             EtcdOp::CountLeasedKeys => Ok(EtcdResponse::Leased(etcdops::op::etcd::LeasedCount::default())),
-            EtcdOp::Prove => {
+            EtcdOp::VerifyWrite => {
                 if process.leader.is_none() {
                     Err("etcdserver: request timed out".to_owned())
                 } else if self.alarms.iter().any(|(_, alarm)| alarm == "NOSPACE") {

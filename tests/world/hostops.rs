@@ -6,8 +6,8 @@ use super::state::{Job, Later, State};
 use etcdops::host::service::LinkFault;
 use etcdops::op::host::sample::HostSample;
 use etcdops::op::host::{
-    CertificatesState, ClockState, Command, DetachedState, FilePart, HostOp, HostResponse, LeftoversState, PeerProof,
-    PeerState, RunOutput,
+    CertificatesState, ClockState, Command, DetachedState, FilePart, HostOp, HostResponse, LeftoversState, PeerState,
+    PeerVerification, RunOutput,
 };
 use etcdops::op::{self, CallError, Fault, Tag};
 
@@ -154,7 +154,9 @@ impl State {
             HostOp::SearchEvents(search) => self.recent_log(host, search.within).into(),
             HostOp::Sample(_) => HostSample { seconds: 1.0, lists_connections: true, ..HostSample::default() }.into(),
             HostOp::Detached(op::Detached { tag }) => HostResponse::Detached(self.detached(host, tag)),
-            HostOp::PeerListen(_) => HostResponse::Peer(PeerState { proof: PeerProof::Tcp, ..PeerState::default() }),
+            HostOp::PeerListen(_) => {
+                HostResponse::Peer(PeerState { verification: PeerVerification::Tcp, ..PeerState::default() })
+            }
             HostOp::PeerReach(op::PeerReach { address, port, retry_refused, .. }) => {
                 HostResponse::Peer(self.reach_peer(host, address, *port, *retry_refused))
             }
@@ -213,7 +215,7 @@ impl State {
         if !patient && !process.is_some_and(|process| process.serves_peers(&url)) {
             return failed(LinkFault::Refused);
         }
-        PeerState { proof: PeerProof::Tcp, ..PeerState::default() }
+        PeerState { verification: PeerVerification::Tcp, ..PeerState::default() }
     }
 
     /// An author's command succeeds and does nothing, but for the test of a path between two hosts.

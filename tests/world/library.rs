@@ -9,8 +9,8 @@ use etcdops::cluster::version::Version;
 use etcdops::etcd_files::off_site::SentTo;
 use etcdops::etcd_files::wal::Position;
 use etcdops::etcd_files::{
-    BackupContent, BackupList, BackupSource, ClientData, Extracted, Forced, Form, How, Manifest, Proof, StoredBackup,
-    Verified, manifest,
+    BackupContent, BackupList, BackupSource, BootVerification, ClientData, Extracted, Forced, Form, How, Manifest,
+    StoredBackup, Verified, manifest,
 };
 use etcdops::op::backup_store::{Fetch, Salvage, TakeSnapshot};
 use etcdops::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, Fault};
@@ -62,7 +62,7 @@ impl State {
             BackupStoreOp::Fetch(fetch) => self.fetch_backup(fetch)?,
             BackupStoreOp::Verify { name, boot, run } => {
                 let at = self.bastion_time();
-                let boot = boot.then(|| Proof::NotTried("no etcd here".to_owned()));
+                let boot = boot.then(|| BootVerification::NotTried("no etcd here".to_owned()));
                 let manifest = self.kept(name, &op.what())?;
                 manifest.verified = Some(Verified { at, run: run.clone(), digest: None, boot });
             }

@@ -15,14 +15,15 @@ impl State {
     pub(super) fn restore(&mut self, host: usize, restore: &Restore) -> Result<(), HostError> {
         let target = &self.hosts[host];
         let fail = |fault, text: String| Err((fault, text));
-        let proof = Restore::proof(STATE_ROOT, &restore.into);
+        let verification_file = Restore::stamp_path(STATE_ROOT, &restore.into);
         if target.files.contains_key(&restore.into) {
-            let whole = target.files.get(&proof).is_some_and(|entry| entry.content.trim() == restore.stamp());
+            let whole =
+                target.files.get(&verification_file).is_some_and(|entry| entry.content.trim() == restore.stamp());
             if whole {
                 return Ok(());
             }
             let target = &mut self.hosts[host];
-            if target.files.remove(&Restore::old_proof(&restore.into)).is_some() {
+            if target.files.remove(&Restore::legacy_stamp_path(&restore.into)).is_some() {
                 target.rename(&restore.into, &Restore::unproved(&restore.into))?;
                 return self.restore(host, restore);
             }
@@ -131,8 +132,8 @@ impl State {
             entry
         };
         let files = &mut self.hosts[host].files;
-        let proof = Restore::proof(STATE_ROOT, &restore.into);
-        files.insert(proof, FileEntry::file(&format!("{}\n", restore.stamp()), "root:root"));
+        let verification_file = Restore::stamp_path(STATE_ROOT, &restore.into);
+        files.insert(verification_file, FileEntry::file(&format!("{}\n", restore.stamp()), "root:root"));
         files.insert(restore.into.clone(), entry);
     }
 }

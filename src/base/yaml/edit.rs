@@ -44,7 +44,7 @@ fn replace(text: &str, pointer: &str, new: Value, spellings: impl Fn(&str) -> Ve
     let place = scalar(text, pointer)?;
     let gap = if text[..place.start].ends_with(':') { " " } else { "" };
     let values = spellings(&text[place.clone()]).into_iter().map(|value| format!("{gap}{value}"));
-    proved(text, &place, values, &wanted)
+    apply_verified_edit(text, &place, values, &wanted)
 }
 
 /// The document with a new key. A top-level key or a new section goes to the end.
@@ -57,12 +57,12 @@ fn add(text: &str, pointer: &str, new: Value, spellings: &[String]) -> Option<St
     match steps.as_slice() {
         [key] => {
             top.insert(key.clone(), new);
-            proved(text, &end, spellings.iter().map(|value| format!("{begin}{key}: {value}\n")), &wanted)
+            apply_verified_edit(text, &end, spellings.iter().map(|value| format!("{begin}{key}: {value}\n")), &wanted)
         }
         [section, key] if !top.contains_key(section) => {
             top.insert(section.clone(), serde_json::json!({ key: new }));
             let lines = spellings.iter().map(|value| format!("{begin}{section}:\n  {key}: {value}\n"));
-            proved(text, &end, lines, &wanted)
+            apply_verified_edit(text, &end, lines, &wanted)
         }
         [section, key] => {
             let entries = top.get_mut(section)?.as_object_mut()?;
@@ -71,7 +71,7 @@ fn add(text: &str, pointer: &str, new: Value, spellings: &[String]) -> Option<St
             let start = positions(text)?.key(&sibling)?.start;
             let indent = &text[lines(text, &(start..start)).start..start];
             let block_or_flow = |value| [format!("{key}: {value}\n{indent}"), format!("{key}: {value}, ")];
-            proved(text, &(start..start), spellings.iter().flat_map(block_or_flow), &wanted)
+            apply_verified_edit(text, &(start..start), spellings.iter().flat_map(block_or_flow), &wanted)
         }
         _ => None,
     }
@@ -94,7 +94,7 @@ pub fn add_entry(text: &str, mapping: &str, key: &str, inner: Option<&str>, body
     let (first, last) = (*starts.iter().min()?, *starts.iter().max()?);
     entries.insert(key.to_owned(), serde_yaml::from_str(&flow).ok()?);
     if is_in_brackets(text, mapping)? {
-        return proved(text, &(first..first), [format!("{name}: {flow}, ")], &wanted);
+        return apply_verified_edit(text, &(first..first), [format!("{name}: {flow}, ")], &wanted);
     }
     let indent = &text[lines(text, &(first..first)).start..first];
     let entry = match inner {
@@ -103,7 +103,8 @@ pub fn add_entry(text: &str, mapping: &str, key: &str, inner: Option<&str>, body
     };
     // After the last entry if that has only one line, otherwise before the first.
     let (end, start) = (lines(text, &(last..last)).end, lines(text, &(first..first)).start);
-    proved(text, &(end..end), [entry.clone()], &wanted).or_else(|| proved(text, &(start..start), [entry], &wanted))
+    apply_verified_edit(text, &(end..end), [entry.clone()], &wanted)
+        .or_else(|| apply_verified_edit(text, &(start..start), [entry], &wanted))
 }
 
 /// Inserts a list item after the one at `pointer`.
@@ -119,12 +120,12 @@ pub fn add_behind(text: &str, pointer: &str, value: &str) -> Option<String> {
     let item = scalar(text, pointer)?;
     let spellings = spellings(value, &text[item.clone()]).into_iter();
     if is_in_brackets(text, list)? {
-        return proved(text, &(item.end..item.end), spellings.map(|value| format!(", {value}")), &wanted);
+        return apply_verified_edit(text, &(item.end..item.end), spellings.map(|value| format!(", {value}")), &wanted);
     }
     let line = lines(text, &item);
     let begin = if text[line.clone()].ends_with('\n') { "" } else { "\n" };
     let lead = &text[line.start..item.start];
-    proved(text, &(line.end..line.end), spellings.map(|value| format!("{begin}{lead}{value}\n")), &wanted)
+    apply_verified_edit(text, &(line.end..line.end), spellings.map(|value| format!("{begin}{lead}{value}\n")), &wanted)
 }
 
 /// Comments out the line of an entry or list item.
@@ -135,7 +136,7 @@ pub fn comment_out(text: &str, pointer: &str) -> Option<String> {
     let line = lines(text, &whole(&positions(text)?, text, pointer)?);
     let indent = text[line.clone()].len() - text[line.clone()].trim_start_matches(' ').len();
     let begin = line.start + indent;
-    proved(text, &(begin..begin), ["# ".to_owned()], &wanted)
+    apply_verified_edit(text, &(begin..begin), ["# ".to_owned()], &wanted)
 }
 
 /// Removes an entry or list item, along with its lines in block style or its comma in flow style.
@@ -151,7 +152,7 @@ pub fn remove(text: &str, pointer: &str) -> Option<String> {
     } else {
         text[..own.start].trim_end().trim_end_matches(',').len()..own.end
     };
-    proved(text, &place, [String::new()], &wanted)
+    apply_verified_edit(text, &place, [String::new()], &wanted)
 }
 
 fn read(text: &str) -> Option<Value> {
@@ -229,7 +230,12 @@ fn spellings(value: &str, old: &str) -> Vec<String> {
 }
 
 /// Replaces `span` with the first of `parts` that makes the document parse to `wanted`.
-fn proved(text: &str, place: &Range<usize>, parts: impl IntoIterator<Item = String>, wanted: &Value) -> Option<String> {
+fn apply_verified_edit(
+    text: &str,
+    place: &Range<usize>,
+    parts: impl IntoIterator<Item = String>,
+    wanted: &Value,
+) -> Option<String> {
     parts.into_iter().find_map(|part| {
         let mut changed = text.to_owned();
         changed.replace_range(place.clone(), &part);

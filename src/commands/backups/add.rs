@@ -29,7 +29,7 @@ impl BackupCommands<'_> {
         })?;
         if let BackupStoreResponse::Found(Some(kept)) = added {
             let ui = &self.context.ui;
-            ui.info(&backups_view::proved(&kept));
+            ui.info(&backups_view::render_verified(&kept));
             if let Some(lacks) = kept.manifest.lacks() {
                 ui.warn(&lacks);
             }

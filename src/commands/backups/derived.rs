@@ -47,7 +47,7 @@ impl BackupCommands<'_> {
             ui.json(&made);
             return Ok(Exit::Done);
         }
-        ui.info(&backups_view::proved(&made));
+        ui.info(&backups_view::render_verified(&made));
         match made.manifest.lacks() {
             Some(lacks) => ui.warn(&lacks),
             None => ui.info("The backup contains every write in the WAL."),

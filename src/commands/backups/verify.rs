@@ -71,7 +71,7 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
         results
             .iter()
             .filter_map(|(_, ended)| ended.as_ref().ok())
-            .for_each(|kept| ui.info(&backups_view::proved(kept)));
+            .for_each(|kept| ui.info(&backups_view::render_verified(kept)));
     }
     let failed = results.iter().filter_map(|(name, ended)| Some((name, ended.as_ref().err()?)));
     // The result need not be stored: the disk of the backup store may be full.

@@ -31,7 +31,7 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
     let looks_healthy = evidence.observed.members.iter().any(|state| state.standing == Standing::Healthy);
     match &evidence.login_failure {
         Some(why) if looks_healthy => found.push(finding("here", "login", CheckVerdict::Wrong, why)),
-        None if looks_healthy && !evidence.observed.quorum_proved => {
+        None if looks_healthy && !evidence.observed.quorum_verified => {
             found.push(finding("here", "quorum", CheckVerdict::Warning, "not checked: no linearizable read succeeded"));
         }
         _ => {}

@@ -29,7 +29,7 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
             .filter(|choice| choice.refused.is_some())
             .map(|choice| choice.command.as_str())
             .collect();
-        let Some(next) = describe_next(&choices).filter(|_| !survey.found.evidence.observed.quorum_proved) else {
+        let Some(next) = describe_next(&choices).filter(|_| !survey.found.evidence.observed.quorum_verified) else {
             return failure;
         };
         own.filter(|line| !refused.contains(&line.as_str())).chain([next]).collect()

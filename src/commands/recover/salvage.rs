@@ -36,7 +36,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[Str
         return Ok(restore.name_rest(&restore.command(None)));
     }
     let backup = restore.backup_of(&plan).await?;
-    context.ui.info(&backups_view::proved(&backup));
+    context.ui.info(&backups_view::render_verified(&backup));
     let name = &backup.manifest.name;
     let is_complete = backup.manifest.salvaged.as_ref().is_some_and(|salvaged| salvaged.is_complete());
     let agreement = Agreement::ToAnnouncement.unless(!is_complete || chosen.has_other_data);

@@ -48,7 +48,7 @@ pub(super) async fn query_again(
     if let Some(change) = change_since(expected, &now) {
         context.ui.warn(&format!("{} has changed since the run stopped: {change}", cluster.name));
     }
-    if now.quorum_proved && left::expects_silence(&stored.plan, &stored.state) {
+    if now.quorum_verified && left::expects_silence(&stored.plan, &stored.state) {
         return Err(served_again(&stored.id, &now));
     }
     if let Some(loss) = loses_later_writes(stored, &now) {
@@ -91,7 +91,7 @@ fn change_since(then: &Model, now: &Observed) -> Option<String> {
 
 /// What a recovery loses if its cluster has been serving since it stopped. The question about the loss was answered when the run began.
 fn loses_later_writes(stored: &Stored, now: &Observed) -> Option<String> {
-    let is_lost = now.quorum_proved && left::will_replace_cluster(&stored.plan, &stored.state);
+    let is_lost = now.quorum_verified && left::will_replace_cluster(&stored.plan, &stored.state);
     is_lost.then(|| {
         let revision = now.highest_revision().map(|revision| format!(" at revision {revision}"));
         format!(
@@ -147,7 +147,7 @@ mod tests {
         let mut plan = sample::plan();
         "etcd.swap".clone_into(&mut plan.steps[1].calls[0].action.name);
         let stored = Stored { id: plan.run.clone(), plan, events: Vec::new(), state: State::default(), bytes: 0 };
-        let now = |quorum_proved| Observed { quorum_proved, ..Observed::default() };
+        let now = |quorum_verified| Observed { quorum_verified, ..Observed::default() };
         let loss = loses_later_writes(&stored, &now(true)).unwrap();
         assert!(loss.contains("Writes since the start of the run will also be lost"), "{loss}");
         assert_eq!(loses_later_writes(&stored, &now(false)), None);

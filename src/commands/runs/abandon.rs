@@ -121,9 +121,8 @@ async fn confirm_abandon(context: &Context, stored: &Stored, restarts: &Restarts
         left::doubtful(stored).into_iter().map(|call| format!("Outcome unknown: {call}")).collect();
     let stopped = restarts.hosts();
     for left in left::all(&stored.plan, &stored.state) {
-        let is_started =
-            left.call.host.as_ref().is_some_and(|host| stopped.contains(&host.as_str())) && left.proof_is_end;
-        let what = if is_started || control_plane::is_start(left.proof) {
+        let is_started = left.call.host.as_ref().is_some_and(|host| stopped.contains(&host.as_str())) && left.is_hold;
+        let what = if is_started || control_plane::is_start(left.probe_call) {
             "Will be started again"
         } else {
             "Will not be reverted"

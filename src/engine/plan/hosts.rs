@@ -19,7 +19,7 @@ pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observat
     let listed = observed.members.iter().filter_map(|state| state.member.as_ref());
     let mut members: Vec<&Member> = listed.collect();
     // Without a quorum the member list may be outdated.
-    let assessment = (!observed.quorum_proved).then(|| assess_known_data_dirs(request, observed, known));
+    let assessment = (!observed.quorum_verified).then(|| assess_known_data_dirs(request, observed, known));
     if let Some(assessment) = &assessment {
         members.extend(assessment.newest_members());
         members.extend(&request.remembered.members);
@@ -195,7 +195,7 @@ mod tests {
             host: Some("etcd-1".to_owned()),
             ..MemberState::unreachable("http://etcd-1:2379")
         };
-        let observed = Observed { members: vec![state], quorum_proved: true, ..Observed::default() };
+        let observed = Observed { members: vec![state], quorum_verified: true, ..Observed::default() };
         let mut known = Observations::default();
         set(&mut known, "etcd-1", "http://unit:2380");
         set(&mut known, "etcd-3", "http://10.0.0.3:2380/");

@@ -77,9 +77,9 @@ impl<'a, 'r> Driver<'a, 'r> {
         // Copy the journal before the first change, so that another bastion can resume the run.
         self.copy_journal(false).await;
         let end = self.unless_stopped(async {
-            self.prove_holds().await?;
-            self.prove_services().await?;
-            self.prove_restores().await?;
+            self.recheck_holds().await?;
+            self.recheck_services().await?;
+            self.recheck_restores().await?;
             self.record_baseline().await?;
             self.all_steps().await
         });

@@ -15,15 +15,15 @@ pub struct Left<'a> {
     /// The call that acquired the hold or set the fence.
     pub call: &'a PlannedCall,
     /// The call whose probe shows whether it is still in effect.
-    pub proof: &'a PlannedCall,
+    pub probe_call: &'a PlannedCall,
     /// For a hold, `probe_call` is the release, so "done" means that nothing is left. For a fence, "done" means that it
     /// remains.
-    pub proof_is_end: bool,
+    pub is_hold: bool,
 }
 
 impl Left<'_> {
     pub fn text(&self) -> String {
-        if self.proof_is_end {
+        if self.is_hold {
             return on_host(self.call);
         }
         on_place(self.call.host.as_deref(), "etcd is stopped and fenced")
@@ -40,15 +40,15 @@ pub fn all<'a>(plan: &'a Plan, state: &'a State) -> Vec<Left<'a>> {
         found.extend(take.calls.iter().map(|call| Left {
             step: take,
             call,
-            proof: give.calls.iter().find(|back| back.host == call.host).unwrap_or(call),
-            proof_is_end: true,
+            probe_call: give.calls.iter().find(|back| back.host == call.host).unwrap_or(call),
+            is_hold: true,
         }));
     }
     found.extend(fenced(plan, state).into_iter().map(|(step, call)| Left {
         step,
         call,
-        proof: call,
-        proof_is_end: false,
+        probe_call: call,
+        is_hold: false,
     }));
     found
 }

@@ -131,7 +131,7 @@ impl<'a> Gathering<'a> {
     fn ask(&mut self, queries: Vec<Query>) {
         let (cluster, transport, time_limit) = (self.request.cluster, self.transport, self.time_limit);
         let new = queries.into_iter().filter(|query| !self.asked.contains(query));
-        let (proofs, single): (Vec<Query>, Vec<Query>) = new.partition(is_proof);
+        let (peer_tests, single): (Vec<Query>, Vec<Query>) = new.partition(is_peer_test);
         self.asked.extend(single.iter().cloned());
         for query in single {
             self.pending.push(Box::pin(async move {
@@ -139,15 +139,15 @@ impl<'a> Gathering<'a> {
                 Gathered::For(vec![(query, observation)])
             }));
         }
-        if proofs.is_empty() || self.is_proving {
+        if peer_tests.is_empty() || self.is_proving {
             return;
         }
         self.is_proving = true;
-        let with_listeners = [proofs.clone(), listeners_again(&proofs, &self.asked)].concat();
-        self.asked.extend(proofs.iter().cloned());
+        let with_listeners = [peer_tests.clone(), listeners_again(&peer_tests, &self.asked)].concat();
+        self.asked.extend(peer_tests.iter().cloned());
         self.pending.push(Box::pin(async move {
             let observations = together(&with_listeners, cluster, transport, time_limit).await;
-            Gathered::For(proofs.into_iter().zip(observations).collect())
+            Gathered::For(peer_tests.into_iter().zip(observations).collect())
         }));
     }
 
@@ -207,7 +207,7 @@ impl<'a> Gathering<'a> {
         match batch {
             Gathered::For(result) => {
                 for (query, observation) in result {
-                    self.is_proving &= !is_proof(&query);
+                    self.is_proving &= !is_peer_test(&query);
                     known.add(query, observation);
                 }
             }
@@ -228,7 +228,7 @@ fn time_limit_of(query: &Query, time_limit: Span) -> Span {
     }
 }
 
-fn is_proof(query: &Query) -> bool {
+fn is_peer_test(query: &Query) -> bool {
     let Query::Host { op, .. } = query else { return false };
     matches!(op, HostOp::PeerListen(_) | HostOp::PeerReach(_))
 }
@@ -253,12 +253,12 @@ fn is_electing(observed: &Observed) -> bool {
     let model = observed.model();
     let responds = |id| observed.by_id(id).is_some_and(|state| state.raft_term.is_some());
     let answering = model.voters().filter(|voter| voter.id.is_some_and(responds)).count();
-    !observed.quorum_proved && answering >= model.needed()
+    !observed.quorum_verified && answering >= model.needed()
 }
 
 /// Whether a quorum read succeeded although too few voters responded in time.
 fn is_behind(observed: &Observed) -> bool {
-    observed.quorum_proved && !observed.model().has_quorum()
+    observed.quorum_verified && !observed.model().has_quorum()
 }
 
 /// The differences between the plan's baseline and the cluster now.

@@ -46,7 +46,7 @@ impl Outage {
     fn note(&self, observed: &Observed, now: Timestamp) {
         let (since, longest) = &mut *self.lock();
         // If no member responds, the problem may be this machine's network.
-        let is_down = observed.member_list_known && !observed.quorum_proved && observed.leader.is_none();
+        let is_down = observed.member_list_known && !observed.quorum_verified && observed.leader.is_none();
         *since = is_down.then(|| since.unwrap_or(now));
         *longest = since.map(|since| now.duration_since(since).unsigned_abs()).unwrap_or_default().max(*longest);
     }

@@ -176,7 +176,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         let observed = observations.cluster().ok();
         let is_leaderless = needs.quorum
             && model.has_quorum()
-            && observed.is_some_and(|now| !now.quorum_proved && now.leader.is_none());
+            && observed.is_some_and(|now| !now.quorum_verified && now.leader.is_none());
         let voters = model.voters().filter(|voter| is_leaderless && voter.up).filter_map(|voter| voter.host.as_ref());
         let hosts: BTreeSet<&String> = voters.chain(&needs.members).chain(&needs.host).collect();
         let failures = hosts.into_iter().filter_map(|host| {

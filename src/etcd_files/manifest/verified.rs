@@ -16,7 +16,7 @@ pub struct Verified {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<Compared>,
     /// The result of starting a temporary etcd from it; `None`: not requested.
-    pub boot: Option<Proof>,
+    pub boot: Option<BootVerification>,
 }
 
 /// The digest of the whole file that matched.
@@ -40,7 +40,7 @@ impl Compared {
 /// The result of starting a temporary etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Proof {
+pub enum BootVerification {
     /// It served the same revision and as many keys.
     Booted {
         version: Version,
@@ -52,7 +52,7 @@ pub enum Proof {
     NotTried(String),
 }
 
-impl Proof {
+impl BootVerification {
     /// The end of a sentence about the verification.
     pub fn describe(&self) -> String {
         match self {

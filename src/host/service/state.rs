@@ -274,7 +274,7 @@ impl ServiceState {
     }
 
     /// Whether the unit is inactive, no process has the directories open, and no etcd listens on the ports.
-    pub fn proved_stopped(&self) -> bool {
+    pub fn is_verified_stopped(&self) -> bool {
         let is_silent = self.ports_open.is_empty() || self.has_foreign_listener();
         !self.is_active() && self.main_pid.is_none() && self.holders.is_empty() && is_silent
     }
@@ -295,7 +295,7 @@ impl ServiceState {
             let ports: Vec<String> = self.ports_open.iter().map(u16::to_string).collect();
             found.push(format!("port {} is still open", ports.join(", ")));
         }
-        (!self.proved_stopped()).then(|| format!("unit is {}, but {}", self.active, found.join("; ")))
+        (!self.is_verified_stopped()).then(|| format!("unit is {}, but {}", self.active, found.join("; ")))
     }
 }
 

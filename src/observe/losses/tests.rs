@@ -19,7 +19,7 @@ fn observed(id: u64, members: &[u64], revision: u64) -> Observed {
     };
     Observed {
         cluster_id: Some(Id(id)),
-        quorum_proved: true,
+        quorum_verified: true,
         read_revision: Some(revision),
         member_list_known: true,
         members: members.iter().map(row).collect(),
@@ -78,7 +78,7 @@ fn equal_counters_do_not_close_a_loss() {
 fn a_member_that_lost_its_data_does_not_erase_what_is_known() {
     let whole = after(None, &observed(7, &[1, 2, 3], 101), 100, false);
     let mut blank = observed(7, &[1, 2, 3], 1);
-    (blank.cluster_id, blank.read_revision, blank.quorum_proved) = (None, None, false);
+    (blank.cluster_id, blank.read_revision, blank.quorum_verified) = (None, None, false);
     for state in &mut blank.members {
         state.revision = None;
     }

@@ -46,7 +46,7 @@ pub fn evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence {
         observed: Observed {
             cluster_id,
             leader: leader(&rows),
-            quorum_proved: endpoints.iter().any(|endpoint| {
+            quorum_verified: endpoints.iter().any(|endpoint| {
                 endpoint.proves_quorum() && endpoint.status_ok().is_none_or(|status| belongs(status, cluster_id))
             }),
             read_revision: reports.read_revision(),

@@ -13,18 +13,18 @@ impl Survey<'_> {
         let is_silent =
             |place: &EndpointResponses| place.status.is_none() && place.members.is_none() && place.read.is_none();
         let mut outstanding = self.outstanding.iter();
-        self.quorum_proved() && outstanding.all(|(endpoint, _)| is_silent(&self.responses.endpoints[*endpoint]))
+        self.is_quorum_verified() && outstanding.all(|(endpoint, _)| is_silent(&self.responses.endpoints[*endpoint]))
     }
 
-    pub(super) fn quorum_proved(&self) -> bool {
+    pub(super) fn is_quorum_verified(&self) -> bool {
         self.responses.endpoints.iter().any(EndpointResponses::proves_quorum)
     }
 
     /// Whether all pending queries can be skipped.
     pub(super) fn settled(&self) -> bool {
-        let proved = self.quorum_proved();
+        let has_quorum = self.is_quorum_verified();
         let mut outstanding = self.outstanding.iter();
-        outstanding.all(|(endpoint, question)| self.is_needless(*endpoint, *question, proved))
+        outstanding.all(|(endpoint, question)| self.is_needless(*endpoint, *question, has_quorum))
     }
 
     /// Whether the known members outnumber the other hosts that may run etcd. Those hosts could form a separate
@@ -47,8 +47,8 @@ impl Survey<'_> {
     /// Whether the endpoint names a leader under which no read has succeeded yet. It may serve a second cluster.
     fn names_unverified_leader(&self, place: &EndpointResponses) -> bool {
         let leader = |place: &EndpointResponses| place.status_ok()?.leader;
-        let proved = self.responses.endpoints.iter().filter(|other| other.proves_quorum());
-        let leaders: Vec<Id> = proved.filter_map(leader).collect();
+        let with_quorum = self.responses.endpoints.iter().filter(|other| other.proves_quorum());
+        let leaders: Vec<Id> = with_quorum.filter_map(leader).collect();
         leader(place).is_some_and(|own| !leaders.contains(&own))
     }
 
@@ -60,7 +60,7 @@ impl Survey<'_> {
     }
 
     /// Whether the survey can finish without the response to this query.
-    fn is_needless(&self, endpoint: usize, question: EndpointQuestion, proved: bool) -> bool {
+    fn is_needless(&self, endpoint: usize, question: EndpointQuestion, has_quorum: bool) -> bool {
         let place = &self.responses.endpoints[endpoint];
         // For a grpc-proxy, only the read matters.
         if place.is_proxy() {
@@ -76,7 +76,7 @@ impl Survey<'_> {
         };
         // A host of the inventory without a member is not waited for.
         let stranger =
-            self.depth == Depth::Brief && proved && self.member(endpoint).is_none() && self.outnumbers_others();
+            self.depth == Depth::Brief && has_quorum && self.member(endpoint).is_none() && self.outnumbers_others();
         let spare = (!place.configured && place.expected.is_none() || stranger)
             && !self.known.is_empty()
             && !self.names_unverified_leader(place);
@@ -84,7 +84,7 @@ impl Survey<'_> {
             EndpointQuestion::Status if spare && self.hosts_are_known() => true,
             EndpointQuestion::Members | EndpointQuestion::Read if spare => true,
             EndpointQuestion::Read => {
-                let enough = proved && self.depth == Depth::Brief && !self.names_unverified_leader(place);
+                let enough = has_quorum && self.depth == Depth::Brief && !self.names_unverified_leader(place);
                 enough && !matches!(place.status_error(), Some(error) if error.fault == Fault::Auth)
                     || place.status_error().is_some_and(|error| error.fault != Fault::Auth)
             }

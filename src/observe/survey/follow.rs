@@ -203,7 +203,7 @@ impl Survey<'_> {
             let mut responses = self.responses.endpoints.iter().filter_map(EndpointResponses::status_ok);
             responses.any(|status| status.member_id == member.id.0)
         };
-        if self.quorum_proved() && self.known.iter().all(well) {
+        if self.is_quorum_verified() && self.known.iter().all(well) {
             return false;
         }
         for endpoint in strays {
@@ -268,14 +268,14 @@ impl Survey<'_> {
         let error = place.read.as_ref().and_then(|read| read.as_ref().err());
         if self.depth == Depth::Thorough
             && error.is_some_and(|error| error.fault == Fault::Auth)
-            && !self.quorum_proved()
+            && !self.is_quorum_verified()
         {
             self.ask(endpoint, EndpointQuestion::Live, self.timeout);
             return;
         }
         let timed_out = error.is_some_and(is_timeout);
         let knows_leader = place.status_ok().is_some_and(|status| status.leader.is_some());
-        if self.depth == Depth::Brief || !timed_out || !knows_leader || self.quorum_proved() {
+        if self.depth == Depth::Brief || !timed_out || !knows_leader || self.is_quorum_verified() {
             return;
         }
         if self.asked_twice.insert((endpoint, EndpointQuestion::Read)) {

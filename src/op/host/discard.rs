@@ -16,8 +16,8 @@ impl Op for Discard {
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        let proof = Restore::proof(&host.state_root(), &self.path);
-        Ok(Script::new(&[include_str!("discard.sh")], "op_discard").with("path", &self.path).with("proof", proof))
+        let stamp_path = Restore::stamp_path(&host.state_root(), &self.path);
+        Ok(Script::new(&[include_str!("discard.sh")], "op_discard").with("path", &self.path).with("proof", stamp_path))
     }
 
     fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {

@@ -8,7 +8,7 @@ use crate::host::settings::tls::{tls_file, tls_switch};
 
 /// The level to which a peer connection was verified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum PeerProof {
+pub enum PeerVerification {
     /// The host's tools can detect only a refused connection.
     #[default]
     None,
@@ -23,7 +23,7 @@ pub enum PeerProof {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeerState {
-    pub proof: PeerProof,
+    pub verification: PeerVerification,
     /// Why the connection failed.
     pub fault: Option<LinkFault>,
     /// Why the host could not listen or connect at all, or the output of a failure that is not recognized.
@@ -41,8 +41,10 @@ impl PeerState {
         match reply {
             // A test listener responds too, and is not etcd.
             PeerReply::Etcd(_) | PeerReply::Failed(LinkFault::NotEtcd) => self,
-            PeerReply::Failed(LinkFault::Scheme | LinkFault::Silent) if self.proof == PeerProof::Tcp => self,
-            PeerReply::Connected => Self { proof: PeerProof::Tcp, ..self },
+            PeerReply::Failed(LinkFault::Scheme | LinkFault::Silent) if self.verification == PeerVerification::Tcp => {
+                self
+            }
+            PeerReply::Connected => Self { verification: PeerVerification::Tcp, ..self },
             PeerReply::Failed(fault) => Self { fault: Some(fault), ..self },
             PeerReply::Untestable(why) | PeerReply::Unknown(why) => Self { error: Some(why), ..self },
         }
@@ -57,17 +59,17 @@ pub(super) enum End {
 }
 
 pub(super) fn read(records: &Frame) -> PeerState {
-    let proof = match records.text("proof").as_deref() {
-        Some("tls") => PeerProof::Tls,
-        Some("tcp") => PeerProof::Tcp,
-        Some("there") => PeerProof::There,
-        Some("intermittent") => PeerProof::Intermittent,
-        _ => PeerProof::None,
+    let verification = match records.text("proof").as_deref() {
+        Some("tls") => PeerVerification::Tls,
+        Some("tcp") => PeerVerification::Tcp,
+        Some("there") => PeerVerification::There,
+        Some("intermittent") => PeerVerification::Intermittent,
+        _ => PeerVerification::None,
     };
     let fault = records.yes("leads_here").then(|| LinkFault::OtherMember("this host".to_owned()));
-    let state = PeerState { proof, fault, error: records.text("trouble") };
+    let state = PeerState { verification, fault, error: records.text("trouble") };
     match records.text("probe").as_deref().and_then(Probe::parse) {
-        Some(probe) => state.with_reply(probe.reply(proof == PeerProof::Tls)),
+        Some(probe) => state.with_reply(probe.reply(verification == PeerVerification::Tls)),
         None => state,
     }
 }

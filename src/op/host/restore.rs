@@ -55,13 +55,13 @@ pub struct Build {
 impl Restore {
     /// The path of the stamp file that marks a restore as complete. It is under the host's state root, where only root
     /// can write.
-    pub fn proof(root: &str, into: &str) -> String {
+    pub fn stamp_path(root: &str, into: &str) -> String {
         format!("{root}/restored/{}", &sha256_hex(into.as_bytes())[..32])
     }
 
     /// The path of version 1's stamp file, next to `into`. It is not trusted, because etcd's account could have written
     /// it.
-    pub fn old_proof(into: &str) -> String {
+    pub fn legacy_stamp_path(into: &str) -> String {
         format!("{into}.restored")
     }
 
@@ -89,7 +89,7 @@ impl Op for Restore {
             .with("sha256", &self.sha256)
             .with("into", &self.into)
             .maybe("wal_into", self.wal_into.as_ref())
-            .with("proof", Restore::proof(&host.state_root(), &self.into))
+            .with("proof", Restore::stamp_path(&host.state_root(), &self.into))
             .with("stamp", self.stamp())
             .with("data_dir", &self.data_dir)
             .maybe("user", self.user.as_ref())

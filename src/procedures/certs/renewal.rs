@@ -18,7 +18,7 @@ use crate::op::{self, CallError, Fault, HostOp, HostQuery, HostResponse, THIS_MA
 use crate::transport::host_access::HostAccess;
 
 /// New connections must get the new certificates within this time.
-const PROOF: Duration = Duration::from_secs(10);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(250);
 /// The most that is read of a key file, in bytes.
 const LONGEST_KEY: u64 = 65536;
@@ -212,7 +212,7 @@ impl HostAccess<'_> {
 
     /// Why new connections do not get the new certificates; `None`: they do, or etcd does not run on the host.
     async fn why_not_in_use(&self) -> Result<Option<String>, CallError> {
-        let until = Instant::now() + PROOF;
+        let until = Instant::now() + RELOAD_TIMEOUT;
         loop {
             let (state, shown) = (self.ask(op::Certificates).await?, self.served_certificates().await?);
             let why = certificate_mismatch(&state.files, &shown);

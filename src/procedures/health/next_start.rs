@@ -96,7 +96,7 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
     for (host, service) in units {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
         let runs = service.main_pid.is_some() || service.ground.runs_on.is_some();
-        let is_abandoned = service.fenced && observed.quorum_proved && observed.on_host(host).is_none();
+        let is_abandoned = service.fenced && observed.quorum_verified && observed.on_host(host).is_none();
         let matters = |fault: &StartFault| {
             (fault.check, fault.code) == (check, Code::NextStartUnsafe)
                 && (runs || fault.outcome == StartOutcome::Forces && !is_abandoned)

@@ -37,7 +37,7 @@ fn alarm(observed: &Observed) -> Option<&String> {
 /// Whether no read has verified the quorum, although a majority responds and nothing says that it is lost.
 pub fn is_unverified(observed: &Observed) -> bool {
     let has_majority = running(observed) >= needed(observed.model().voter_count());
-    !observed.quorum_proved && has_majority && (observed.leader.is_some() || denies_access(observed))
+    !observed.quorum_verified && has_majority && (observed.leader.is_some() || denies_access(observed))
 }
 
 fn denies_access(observed: &Observed) -> bool {

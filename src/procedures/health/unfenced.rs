@@ -71,7 +71,7 @@ impl Unfenced<'_> {
         let is_new = self.listed(observed).is_some_and(|id| !old.is_empty() && !old.contains(&id));
         let serves = observed.sides.iter().any(|side| side.places.contains(self.host()));
         let has_rejoined = serves && !self.joined.is_empty() && self.stale_side(observed).is_none();
-        is_fenced || observed.quorum_proved && is_new || has_rejoined || serves && is_whole(observed)
+        is_fenced || observed.quorum_verified && is_new || has_rejoined || serves && is_whole(observed)
     }
 
     fn warning(&self, observed: &Observed, left: &[LeftOnHost]) -> Option<Problem> {
@@ -181,7 +181,7 @@ mod tests {
             revision: 1,
         };
         let (members, sides) = (rows.iter().map(row).collect(), sides.iter().map(side).collect());
-        let observed = Observed { members, sides, quorum_proved: true, ..Observed::default() };
+        let observed = Observed { members, sides, quorum_verified: true, ..Observed::default() };
         let mut health = Health::default();
         add(&mut health, &KnownRuns::own(&cluster(), runs), (&cluster(), &observed), left);
         health.problems().iter().map(|problem| problem.hint.lines().next().unwrap().to_string()).collect()

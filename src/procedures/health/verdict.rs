@@ -167,7 +167,7 @@ pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstanc
     }
     // The problems are those of a cluster with a leader, so none of their hints leads to a recovery.
     let serves_nothing =
-        verdict == ClusterVerdict::Degraded && !evidence.observed.quorum_proved && !evidence.read_denied;
+        verdict == ClusterVerdict::Degraded && !evidence.observed.quorum_verified && !evidence.read_denied;
     let is_unknown = serves_nothing || evidence.login_failure.is_some() && verdict != ClusterVerdict::NoQuorum;
     let verdict = if is_unknown { ClusterVerdict::Unknown } else { verdict };
     let quorum = Quorum { tolerates: if is_unknown { 0 } else { quorum.tolerates }, ..quorum };
@@ -227,7 +227,7 @@ fn count(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstances) ->
 fn decide(evidence: &Evidence, quorum: Quorum) -> ClusterVerdict {
     let observed = &evidence.observed;
     let enough_claim = quorum.voters > 0 && quorum.healthy >= quorum.needed;
-    if observed.quorum_proved || enough_claim && reads_were_denied(evidence) {
+    if observed.quorum_verified || enough_claim && reads_were_denied(evidence) {
         return if impaired(evidence, quorum) { ClusterVerdict::Degraded } else { ClusterVerdict::Healthy };
     }
     let stopped = voters(evidence).filter(|state| cannot_vote(evidence, state)).count();
@@ -272,13 +272,13 @@ fn cannot_vote(evidence: &Evidence, state: &MemberState) -> bool {
     evidence.service_of(state).is_some_and(|service| {
         let crashes =
             state.standing == Standing::Unreachable && (service.is_restarting() || service.has_just_crashed());
-        service.proved_stopped() || crashes && explain(service, false).is_some_and(|why| why.reason.is_lost())
+        service.is_verified_stopped() || crashes && explain(service, false).is_some_and(|why| why.reason.is_lost())
     })
 }
 
 /// Counts the voters whose host confirms that the unit is stopped.
-pub(super) fn proved_stopped(evidence: &Evidence) -> usize {
-    let is_stopped = |state: &&MemberState| evidence.service_of(state).is_some_and(ServiceState::proved_stopped);
+pub(super) fn count_stopped_voters(evidence: &Evidence) -> usize {
+    let is_stopped = |state: &&MemberState| evidence.service_of(state).is_some_and(ServiceState::is_verified_stopped);
     voters(evidence).filter(is_stopped).count()
 }
 

@@ -166,7 +166,7 @@ fn member_covers(observed: &Observed) -> Vec<Cover> {
         let name = format!("the member {}", state.member.as_ref()?.name);
         Some(Cover { history: History::of_member(state, observed)?, taken: None, v2_data: true, name })
     });
-    covers.filter(|_| observed.quorum_proved).collect()
+    covers.filter(|_| observed.quorum_verified).collect()
 }
 
 fn backup_covers(backup_list: &BackupList) -> Vec<Cover> {

@@ -9,7 +9,7 @@ use crate::host::service::inside;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::membership::unstarted;
-use crate::step::restoring::{parse_initial_cluster, proof};
+use crate::step::restoring::{parse_initial_cluster, restore_marker_path};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, conflict, not_yet, observation};
 
 /// Replaces the data directory with a restored one, which starts a new cluster. The old directory is renamed. For a
@@ -129,9 +129,9 @@ impl Action for EtcdSwap {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let places = self.places(context);
-        let proof = observations.stat(context.host_name(), &proof(context, &self.new));
+        let marker = observations.stat(context.host_name(), &restore_marker_path(context, &self.new));
         let swapped: Vec<_> = places.iter().map(|place| place.is_swapped(context, observations)).collect();
-        let proof = proof?;
+        let marker = marker?;
         if let Some(Err(unknown)) = swapped.iter().find(|one| matches!(one, Err(Undone::Unknown(_)))) {
             return Err(unknown.clone());
         }
@@ -139,7 +139,7 @@ impl Action for EtcdSwap {
         // Require the marker of a complete restore, unless this step has already finished the swap. Version 1 markers
         // are not accepted.
         let begun = context.attempts > 0 && swapped.as_ref().is_ok_and(|all| all.iter().all(|done| *done));
-        if proof.kind.is_none() && !begun {
+        if marker.kind.is_none() && !begun {
             return conflict(format!("{} is not the result of a complete restore", self.new));
         }
         if !swapped?.iter().all(|done| *done) {

@@ -101,7 +101,7 @@ impl Action for ServiceInspect {
             return conflict(format!("{missing} was not found on {}; run `etcdops config check`", host.name));
         }
         if self.by_unit {
-            if let Some(why) = service.why_masked().filter(|_| !service.proved_stopped()) {
+            if let Some(why) = service.why_masked().filter(|_| !service.is_verified_stopped()) {
                 return conflict(format!("{}: {why}", context.host_name()));
             }
             // A unit that is stopping still has its process.

@@ -92,7 +92,7 @@ impl Action for ServiceStop {
     fn already_holds(&self, service: &ServiceState) -> Option<&'static str> {
         let stays = if self.fence { service.fenced } else { !service.starts_again };
         let has_unit = service.exists || self.accepts_mask(service);
-        (has_unit && service.proved_stopped() && stays).then_some("etcd is already stopped and stays stopped")
+        (has_unit && service.is_verified_stopped() && stays).then_some("etcd is already stopped and stays stopped")
     }
 
     fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {

@@ -45,7 +45,7 @@ impl Condition for ClusterIs {
         if self.healthy && !unhealthy.is_empty() {
             return refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health");
         }
-        if (self.quorum || self.healthy) && !observed.quorum_proved {
+        if (self.quorum || self.healthy) && !observed.quorum_verified {
             return refuse("no linearizable read succeeded", RECOVER);
         }
         if self.leader && observed.leader.is_none() {

@@ -210,7 +210,7 @@ const KUBEADM: &str = "while the API server works, `kubeadm join … --control-p
 fn not_installed(host: &str, observations: &Observations) -> Option<Verdict> {
     let service = observations.service(host).ok()?;
     let absence = service.absence()?;
-    let observed = observations.cluster().ok().filter(|observed| observed.quorum_proved)?;
+    let observed = observations.cluster().ok().filter(|observed| observed.quorum_verified)?;
     let has_member = observed.on_host(host).is_some_and(|row| row.member.is_some());
     let hint = match (absence, has_member) {
         (Absence::NotInstalled, false) => return None,

@@ -119,7 +119,7 @@ impl WaitProgress {
         }
         let blocked = found.iter().filter(|(_, obstacle, _)| obstacle.outlook >= Outlook::Stuck).count();
         let lacks_quorum = voters - blocked < needed(voters);
-        let relevant = found.into_iter().filter(|(is_needed, ..)| *is_needed || !observed.quorum_proved);
+        let relevant = found.into_iter().filter(|(is_needed, ..)| *is_needed || !observed.quorum_verified);
         let worst = relevant.max_by_key(|(is_needed, obstacle, _)| (obstacle.outlook, *is_needed));
         let Some((is_needed, obstacle, on_disk)) = worst else {
             return Self::default();

@@ -44,7 +44,7 @@ impl<'a> Party<'a> {
     /// Whether this peer is healthy or, without quorum, at least running. Only failed connections to such peers count
     /// as evidence.
     pub fn is_witness(&self, observed: &Observed) -> bool {
-        if observed.quorum_proved {
+        if observed.quorum_verified {
             return self.member.is_some() && self.state.is_some_and(|state| state.standing == Standing::Healthy);
         }
         match self.service {
@@ -156,7 +156,7 @@ impl<'a> Case<'a> {
         let cluster = witnesses.filter_map(|other| other.state?.raft_index).max()?;
         // The others may have been queried before this member was stopped.
         let has_settled = service.age.is_some_and(|age| age >= FRESH);
-        (self.observed.quorum_proved && has_settled && own > cluster).then(|| Explanation {
+        (self.observed.quorum_verified && has_settled && own > cluster).then(|| Explanation {
             text: format!(
                 "etcd has committed {own} Raft entries, but the cluster has only {cluster}. It may have data that the other members lost"
             ),

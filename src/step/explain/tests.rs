@@ -271,7 +271,7 @@ fn crash_loop_quotes_the_log() {
         "{found:?}"
     );
     assert!(found.hint.to_string().starts_with("etcdops logs etcd-2"), "{found:?}");
-    assert!(looping.is_active() && !looping.proved_stopped(), "it comes back");
+    assert!(looping.is_active() && !looping.is_verified_stopped(), "it comes back");
 }
 
 #[test]

@@ -81,7 +81,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdRespons
             done(client.compact(signed(*revision), Some(CompactionOptions::new().with_physical())).await?)
         }
         EtcdOp::TestWrite => Box::pin(send_test_write(client)).await?,
-        EtcdOp::Prove => {
+        EtcdOp::VerifyWrite => {
             Box::pin(log_entry(client)).await?;
             done(client.get(PROBE_KEY, None).await?)
         }

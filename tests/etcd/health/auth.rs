@@ -80,7 +80,7 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
         with_auth(&etcds);
         let evidence = query(&cluster, Span::seconds(10)).await;
         let health = judged(&evidence, &cluster);
-        assert!(evidence.observed.quorum_proved, "{version}: {evidence:#?}");
+        assert!(evidence.observed.quorum_verified, "{version}: {evidence:#?}");
         assert!(matches!(health.verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded), "{version} {health:#?}");
 
         let user = |password: &str| Credentials { user: "root".to_owned(), password: Secret::new(password.to_owned()) };
@@ -101,9 +101,9 @@ async fn auth_without_credentials_still_proves_quorum_and_only_then() {
         etcds.freeze(2);
         let timeout = Span::seconds(4);
         // The first look may still catch the old leader's last moments.
-        until(&cluster, "the quorum is gone", |observed| !observed.quorum_proved).await;
+        until(&cluster, "the quorum is gone", |observed| !observed.quorum_verified).await;
         let evidence = query(&cluster, timeout).await;
-        assert!(!evidence.observed.quorum_proved, "{version}: a denied read proved a quorum that is not there");
+        assert!(!evidence.observed.quorum_verified, "{version}: a denied read proved a quorum that is not there");
         // Logins fail now: calls without credentials still show it.
         let known =
             observe_with_evidence(&cluster, &transport(&cluster, Some(user("secret"))), timeout, Depth::Thorough).await;

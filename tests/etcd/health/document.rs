@@ -89,7 +89,7 @@ async fn what_could_not_be_learned_is_null() {
     etcds.kill(2);
     // The one that was killed may have led, and is called the leader until the others have elected another one.
     let leads = |state: &MemberState| state.role == Some(Role::Leader) && state.standing == Standing::Healthy;
-    let two = |observed_state: &Observed| observed_state.quorum_proved && observed_state.members.iter().any(leads);
+    let two = |observed_state: &Observed| observed_state.quorum_verified && observed_state.members.iter().any(leads);
     let observed = until(&cluster, "two go on", two).await;
     let leading = observed.members.iter().find(|state| leads(state));
     let leader = leading.unwrap().member.as_ref().unwrap().name.clone();

@@ -59,7 +59,7 @@ async fn query_everywhere(cluster: &ClusterConfig) {
     for depth in [Depth::Brief, Depth::Thorough] {
         for _ in 0..5 {
             let evidence = observe_with_evidence(cluster, &transport, TIMEOUT, depth).await;
-            assert!(evidence.observed.quorum_proved);
+            assert!(evidence.observed.quorum_verified);
         }
     }
     for _ in 0..3 {

@@ -24,7 +24,7 @@ async fn two_of_three() -> Etcds {
     let cluster = cluster_of(&etcds);
     until(&cluster, "healthy", super::all_healthy).await;
     etcds.kill(2);
-    let two = |observed: &Observed| observed.quorum_proved && observed.leader.is_some();
+    let two = |observed: &Observed| observed.quorum_verified && observed.leader.is_some();
     until(&cluster, "two go on", two).await;
     etcds
 }

@@ -343,9 +343,9 @@ fn what_only_an_old_proof_vouches_for_is_put_aside_and_restored_again() {
     let kept = killed_behind(&world, &plan, fenced);
     let step = plan.steps.iter().find(|step| step.path == "prepared/restore").unwrap();
     let into = step.calls[0].action.with["into"].as_str().unwrap();
-    let proof = Restore::proof("/var/lib/etcdops", into);
+    let proof = Restore::stamp_path("/var/lib/etcdops", into);
     let stamp = world.read_file("etcd-1", &proof).unwrap();
-    world.write_file("etcd-1", &Restore::old_proof(into), &stamp);
+    world.write_file("etcd-1", &Restore::legacy_stamp_path(into), &stamp);
     world.write_file("etcd-1", &proof, "");
     let ending = carried_out(&world, &plan, &kept).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");

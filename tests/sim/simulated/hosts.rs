@@ -70,7 +70,7 @@ fn a_fence_holds_against_starts_boots_and_agents() {
     world.power_off("etcd-3");
     world.power_on("etcd-3");
     assert!(on(&world, "etcd-3", start(true)).is_err());
-    assert!(service(&world, "etcd-3").proved_stopped());
+    assert!(service(&world, "etcd-3").is_verified_stopped());
     let lifted = op::Start { enable: true, unfence: true };
     on(&world, "etcd-3", lifted.into()).unwrap();
     pass(&world, 5);

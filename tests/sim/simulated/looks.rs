@@ -139,7 +139,7 @@ fn without_any_answer_in_time_all_are_asked_once_more() {
         let slow = Slow { world: &world, asked: std::sync::Mutex::default() };
         let query = observe::observe(&cluster, &slow, Span::seconds(10), depth);
         let observed = world.drive(query).unwrap();
-        assert!(observed.member_list_known && observed.quorum_proved, "{depth:?}: {observed:#?}");
+        assert!(observed.member_list_known && observed.quorum_verified, "{depth:?}: {observed:#?}");
         let well = observed.members.iter().filter(|state| state.standing == Standing::Healthy);
         assert_eq!(well.count(), 3, "{depth:?}: {observed:#?}");
     }

@@ -172,7 +172,7 @@ impl Builder<'_> {
             matches!(call.action.name.as_str(), "service.start" | "service.restart")
                 && call.action.with["unfence"] != true
         };
-        let Some(cluster_id) = self.observed.cluster_id.filter(|_| self.observed.quorum_proved) else {
+        let Some(cluster_id) = self.observed.cluster_id.filter(|_| self.observed.quorum_verified) else {
             return;
         };
         for host in planned.calls.iter().filter(starts).filter_map(|call| call.host.as_deref()) {

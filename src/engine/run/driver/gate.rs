@@ -112,11 +112,12 @@ impl Driver<'_, '_> {
     ) -> (Excess, Option<String>) {
         let (mut excess, mut unread) = (Excess::default(), None);
         let model = &self.plan.baseline.model;
-        let was_down =
-            !model.has_quorum() && !model.proved && self.plan.loss.0.values().all(|mark| mark.up_to == UpTo::LastEntry);
+        let was_down = !model.has_quorum()
+            && !model.has_unobserved_quorum
+            && self.plan.loss.0.values().all(|mark| mark.up_to == UpTo::LastEntry);
         if is_before_stop
             && was_down
-            && observations.cluster().is_ok_and(|now| now.quorum_proved && now.read_revision > Some(1))
+            && observations.cluster().is_ok_and(|now| now.quorum_verified && now.read_revision > Some(1))
         {
             excess.reasons.push(format!("{} has quorum again.", self.plan.cluster.name));
         }
@@ -153,7 +154,7 @@ impl Driver<'_, '_> {
         let owed = left::owed(self.plan, &state).into_iter().flat_map(PlannedStep::with_calls);
         let (overrides, holds): (Vec<_>, Vec<_>) = owed.partition(|(_, call)| call.action.name == "service.override");
         let mut failures = self.release(overrides).await;
-        let fenced = left::all(self.plan, &state).into_iter().filter(|left| !left.proof_is_end);
+        let fenced = left::all(self.plan, &state).into_iter().filter(|left| !left.is_hold);
         let starts = fenced.map(async |left| {
             let host = left.call.host.clone().unwrap_or_default();
             let before = state.call(&left.step.path, Some(&host)).and_then(|stop| stop.before.as_ref());

@@ -34,7 +34,7 @@ pub async fn undone_services<'p>(
         let Observation::Host(HostResponse::Service(service)) = observation else { continue };
         let saw = format!("its unit is {}", service.active);
         if call.starts_member() {
-            undone.extend(service.proved_stopped().then_some((step, call, saw)));
+            undone.extend(service.is_verified_stopped().then_some((step, call, saw)));
         } else if service.is_active() {
             // The member may have become the leader again.
             let again = format!("etcd is running again on {}", call.host.as_deref().unwrap_or_default());
@@ -56,7 +56,7 @@ fn hand_over<'p>(plan: &'p Plan, state: &State, (stop, stopped): StepCall<'_>) -
 
 impl Driver<'_, '_> {
     /// Schedules holds to be reacquired if a reboot or an unrecorded release has undone them.
-    pub(super) async fn prove_holds(&self) -> Result<(), Halt> {
+    pub(super) async fn recheck_holds(&self) -> Result<(), Halt> {
         for hold in self.recorder.with_state(|state| doubtful_holds(self.plan, state)) {
             let (take, give) = (&self.plan.steps[hold.take], &self.plan.steps[hold.give]);
             let done = |taken: &&PlannedCall| self.recorder.with_state(|state| state.is_call_done(&take.path, taken));
@@ -72,7 +72,7 @@ impl Driver<'_, '_> {
     }
 
     /// Schedules the starts and stops that were undone to be repeated.
-    pub(super) async fn prove_services(&self) -> Result<(), Halt> {
+    pub(super) async fn recheck_services(&self) -> Result<(), Halt> {
         for (step, call, saw) in undone_services(self.plan, &self.recorder.state(), self.transport).await {
             self.done_again(step, call, &saw)?;
         }
@@ -81,7 +81,7 @@ impl Driver<'_, '_> {
 
     /// Repeats a restore if its data directory is missing or its verification is outdated. The source file has been
     /// removed by then, so all preparing steps are repeated. Their probes skip finished work.
-    pub(super) async fn prove_restores(&self) -> Result<(), Halt> {
+    pub(super) async fn recheck_restores(&self) -> Result<(), Halt> {
         let steps = &self.plan.steps;
         let last = self.recorder.with_state(|state| {
             let is_open_swap = |step: &PlannedStep| {

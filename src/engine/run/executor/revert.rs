@@ -80,11 +80,11 @@ impl CallExecutor<'_, '_, '_> {
         let mut claimed = false;
         loop {
             let read = |observations: &Observations| {
-                observations.cluster().ok().map(|now| (now.quorum_proved, now.model().has_quorum()))
+                observations.cluster().ok().map(|now| (now.quorum_verified, now.model().has_quorum()))
             };
-            let (proved, claims) = self.driver.observe(read).await.0.unwrap_or_default();
+            let (verified, claims) = self.driver.observe(read).await.0.unwrap_or_default();
             // The credentials may not allow a read. One poll is not enough then, because members notice a loss late.
-            if proved || claimed && claims {
+            if verified || claimed && claims {
                 return true;
             }
             claimed = claims;

@@ -105,7 +105,7 @@ impl Driver<'_, '_> {
         let observed = &evidence.observed;
         let alarms = if observed.members.iter().any(|state| state.member.is_some() && state.alarms.is_some()) {
             Some(evidence.alarms.clone())
-        } else if let Some(member) = judge::healthy_voters(observed).next().filter(|_| observed.quorum_proved)
+        } else if let Some(member) = judge::healthy_voters(observed).next().filter(|_| observed.quorum_verified)
             // etcd 3.3 has no alarms in its status.
             && let Ok(EtcdResponse::Alarms(listed)) = self.ask_member(member, EtcdOp::AlarmList).await
         {

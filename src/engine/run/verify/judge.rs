@@ -410,7 +410,7 @@ impl<'p> Expected<'p> {
 
 /// Falls back to the members' status, because the credentials may not allow a quorum read.
 pub(super) fn serves(observed: &Observed) -> bool {
-    observed.quorum_proved || observed.leader.is_some() && observed.model().has_quorum()
+    observed.quorum_verified || observed.leader.is_some() && observed.model().has_quorum()
 }
 
 pub(super) fn healthy_voters(observed: &Observed) -> impl Iterator<Item = &MemberState> {

@@ -21,7 +21,7 @@ pub fn set(text: &str, name: &str, value: &str) -> Option<String> {
         _ => in_double_quotes(value),
     };
     let place = old.behind.start + lead..old.behind.end;
-    proved(text, place, &shown, &file, (name, value))
+    replace_and_verify(text, place, &shown, &file, (name, value))
 }
 
 /// The file with a part of a value replaced, as it is written: `part` counts bytes of the value.
@@ -52,7 +52,7 @@ pub fn replace(text: &str, name: &str, part: Range<usize>, with: &str) -> Option
             Quote::None if !with.contains(['\\', '\n', '\r']) => with.to_owned(),
             _ => return None,
         };
-        proved(text, place, &shown, &file, (name, &wanted))
+        replace_and_verify(text, place, &shown, &file, (name, &wanted))
     });
     in_place.or_else(|| set(text, name, &wanted))
 }
@@ -123,7 +123,13 @@ fn is_plain(c: char) -> bool {
 }
 
 /// The text with one place replaced, if reading it again gives this variable its new value and changes nothing else.
-fn proved(text: &str, place: Range<usize>, shown: &str, file: &EnvFile, new: (&str, &str)) -> Option<String> {
+fn replace_and_verify(
+    text: &str,
+    place: Range<usize>,
+    shown: &str,
+    file: &EnvFile,
+    new: (&str, &str),
+) -> Option<String> {
     let mut changed = text.to_owned();
     changed.replace_range(place, shown);
     let mut expected = file.pairs();

@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn a_backup_of_another_cluster_may_be_accepted_but_not_a_damaged_one() {
-        let proved = BackupIs {
+        let verified = BackupIs {
             is: Deferred::Known("b".to_owned()),
             verified: true,
             restorable: true,
@@ -191,14 +191,15 @@ mod tests {
             of_ids: Vec::new(),
             known: None,
         };
-        let ours = BackupIs { of_cluster: Some("2b".to_owned()), verified: false, restorable: false, ..proved.clone() };
-        let both = BackupIs { of_cluster: Some("2b".to_owned()), ..proved.clone() };
+        let ours =
+            BackupIs { of_cluster: Some("2b".to_owned()), verified: false, restorable: false, ..verified.clone() };
+        let both = BackupIs { of_cluster: Some("2b".to_owned()), ..verified.clone() };
         let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
         kept.manifest.damage = Some("page 3".to_owned());
         let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept))))];
         with_context(|context| {
             let acceptable =
-                [&proved, &ours, &both].map(|condition| condition.may_accept(context, &Observations::default()));
+                [&verified, &ours, &both].map(|condition| condition.may_accept(context, &Observations::default()));
             assert_eq!(acceptable, [false, true, false]);
             let earlier = BackupList {
                 backups: vec![sample("a", jiff::Timestamp::from_second(-9).unwrap())],
@@ -206,7 +207,7 @@ mod tests {
             };
             let seen_all =
                 [observations[0].clone(), Observation::BackupStore(BackupStoreResponse::BackupList(earlier))];
-            let Err(Unmet::No { saw, hint }) = proved.judged(context, &seen_all) else {
+            let Err(Unmet::No { saw, hint }) = verified.judged(context, &seen_all) else {
                 panic!("damaged");
             };
             assert_eq!(saw, "backup b is damaged: page 3");

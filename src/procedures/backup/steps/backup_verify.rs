@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::backup_take::{alarm_note, output};
 use crate::base::duration::Span;
-use crate::etcd_files::Proof;
+use crate::etcd_files::BootVerification;
 use crate::op::{BackupStoreOp, Call, Observations, To};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet};
 
@@ -53,7 +53,7 @@ impl Action for BackupVerify {
                 let boot = verified.boot.as_ref().filter(|_| self.boot);
                 let mut output = output(kept);
                 let digest = verified.digest.map_or_else(String::new, |digest| format!(", {} matches", digest.name()));
-                let boot = boot.map_or_else(String::new, Proof::describe);
+                let boot = boot.map_or_else(String::new, BootVerification::describe);
                 output[SUMMARY_KEY] = json!(format!("all pages intact{digest}{boot}{}", alarm_note(manifest)));
                 Ok(output)
             }

@@ -20,7 +20,7 @@ use crate::base::draft::{self, DirDraft};
 use crate::base::id::RunId;
 use crate::etcd_files::hash_kv::hash_kv;
 use crate::etcd_files::keys::DatabasePart;
-use crate::etcd_files::{Form, Proof, StoredBackup, data_dir};
+use crate::etcd_files::{BootVerification, Form, StoredBackup, data_dir};
 use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
 
 const WHAT: &str = "boot a backup";
@@ -61,7 +61,7 @@ fn reports_disk_full(output: &str) -> bool {
 }
 
 impl BackupStore {
-    pub(super) async fn boot(&self, kept: &StoredBackup, watch: &dyn Watch) -> Result<Proof, BootFailure> {
+    pub(super) async fn boot(&self, kept: &StoredBackup, watch: &dyn Watch) -> Result<BootVerification, BootFailure> {
         let tools = tools::find(kept, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
         // etcd's binaries can open the file by its path as long as `plain` exists.
         let plain = self.plain(kept).map_err(BootFailure::Failed)?;
@@ -85,7 +85,12 @@ impl BackupStore {
 }
 
 /// Compares what etcd serves with the manifest, and with our own hash of the file.
-async fn compare(kept: &StoredBackup, tools: &Tools, served: ServedContent, dir: &Path) -> Result<Proof, BootFailure> {
+async fn compare(
+    kept: &StoredBackup,
+    tools: &Tools,
+    served: ServedContent,
+    dir: &Path,
+) -> Result<BootVerification, BootFailure> {
     let content = &kept.manifest.content;
     let revision = content.store_revision();
     // The log may have more than the database next to it, and leases may end in the meantime.
@@ -114,7 +119,7 @@ async fn compare(kept: &StoredBackup, tools: &Tools, served: ServedContent, dir:
             "etcd {version} started from it has no key of the v2 API, although its log mentions some: they may all have been deleted"
         )));
     }
-    Ok(Proof::Booted { version, v2_keys })
+    Ok(BootVerification::Booted { version, v2_keys })
 }
 
 /// `HashKV` of the file, computed outside the threads of the async runtime.

@@ -15,7 +15,7 @@ use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::manifest::Encrypted;
 use crate::etcd_files::wal::Position;
 use crate::etcd_files::{
-    ClientData, Compared, Inspected, Manifest, Proof, READER, StoredBackup, Verified, WantedDigests,
+    BootVerification, ClientData, Compared, Inspected, Manifest, READER, StoredBackup, Verified, WantedDigests,
 };
 use crate::op::{CallError, Fault, Unwatched, Watch};
 
@@ -77,17 +77,18 @@ impl BackupStore {
         watch: &dyn Watch,
     ) -> Result<Manifest, CallError> {
         let mut checked = self.checked(kept).await?;
-        let mut proof = kept.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
+        let mut boot_result = kept.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
         let is_closed = kept.manifest.encrypted.is_some() && checked.plain.is_none();
         if is_closed && kept.manifest.was_taken_damaged() {
             return Ok(kept.manifest.clone());
         }
         if boot && checked.damage.is_none() && is_closed {
-            proof = Some(Proof::NotTried("it is encrypted, and the private key is not here".to_owned()));
+            boot_result =
+                Some(BootVerification::NotTried("it is encrypted, and the private key is not here".to_owned()));
         } else if boot && checked.damage.is_none() {
             match self.boot(kept, watch).await {
-                Ok(found) => proof = Some(found),
-                Err(BootFailure::NotTried(why)) => proof = Some(Proof::NotTried(why)),
+                Ok(found) => boot_result = Some(found),
+                Err(BootFailure::NotTried(why)) => boot_result = Some(BootVerification::NotTried(why)),
                 Err(BootFailure::Damage(why)) => checked.damage = Some(why),
                 Err(BootFailure::Failed(error)) => return Err(error),
             }
@@ -103,7 +104,7 @@ impl BackupStore {
                 encrypted.content_read = Some(now);
             }
             manifest.verified =
-                Some(Verified { at: now, run: run.cloned(), digest: Some(checked.compared), boot: proof });
+                Some(Verified { at: now, run: run.cloned(), digest: Some(checked.compared), boot: boot_result });
         }
         Ok(manifest)
     }

@@ -94,7 +94,7 @@ impl Condition for Served {
         if let Some(saw) = self.not_running(observed, &units) {
             return refuse(saw, "etcdops health");
         }
-        if !observed.quorum_proved
+        if !observed.quorum_verified
             && let Some(why) = too_few(observed, &units)
         {
             return Ok(why);
@@ -105,7 +105,7 @@ impl Condition for Served {
         let unhealthy = observed.members.iter().filter(ours).filter(still_runs);
         let unhealthy: Vec<String> =
             unhealthy.filter(|state| state.standing != Standing::Healthy).map(observation::name).collect();
-        match (observed.quorum_proved, unhealthy.is_empty()) {
+        match (observed.quorum_verified, unhealthy.is_empty()) {
             (true, true) => Ok("they serve".to_owned()),
             (true, false) => refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health"),
             (false, _) => refuse(
@@ -122,7 +122,7 @@ impl Served {
         // A removed member runs until another member reports the removal.
         let may_be_removed = |host: &str| {
             let is_listed = observed.members.iter().any(|state| state.host.as_deref() == Some(host));
-            observed.quorum_proved && observed.member_list_known && !is_listed
+            observed.quorum_verified && observed.member_list_known && !is_listed
         };
         let ours = units.iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
         let known = ours.filter_map(|(host, unit)| Some((*host, (*unit)?)));
@@ -154,7 +154,7 @@ mod tests {
             standing: if *healthy { Standing::Healthy } else { Standing::Unreachable },
             ..MemberState::unreachable("http://h:1")
         });
-        let observed = Observed { quorum_proved: quorum, members: members.collect(), ..Observed::default() };
+        let observed = Observed { quorum_verified: quorum, members: members.collect(), ..Observed::default() };
         let unit = |runs: &bool| {
             let service = ServiceState {
                 active: if *runs { "active" } else { "inactive" }.to_owned(),
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn an_etcd_without_a_member_must_run_for_some_seconds() {
-        let observed = Observed { quorum_proved: true, member_list_known: true, ..Observed::default() };
+        let observed = Observed { quorum_verified: true, member_list_known: true, ..Observed::default() };
         let service = |age: u64| ServiceState {
             active: "active".to_owned(),
             sub: "running".to_owned(),

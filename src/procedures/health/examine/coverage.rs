@@ -23,7 +23,7 @@ pub(super) fn complete(
         let members = |outcome: &dyn Fn(&MemberState) -> Outcome| on_members(check, evidence, outcome);
         let results = match check {
             Check::Quorum if health.verdict == ClusterVerdict::NoQuorum => Vec::new(),
-            Check::Quorum => whole(passed_if(evidence.observed.quorum_proved, || no_read(evidence))),
+            Check::Quorum => whole(passed_if(evidence.observed.quorum_verified, || no_read(evidence))),
             Check::Members | Check::Consistency | Check::Versions => members(&|_| Outcome::Passed),
             Check::DatabaseSize => members(&|state| database_size(evidence, state)),
             Check::Membership => whole(passed_if(evidence.observed.member_list_known, || no_status(evidence))),
@@ -79,7 +79,7 @@ fn no_status(evidence: &Evidence) -> Gap {
 fn no_read(evidence: &Evidence) -> Gap {
     if evidence.read_denied {
         denied()
-    } else if evidence.observed.quorum_proved {
+    } else if evidence.observed.quorum_verified {
         Gap::Unavailable("the etcd user has no read permission".to_owned())
     } else if members(evidence).any(has_status) {
         Gap::Failed("no linearizable read succeeded".to_owned())

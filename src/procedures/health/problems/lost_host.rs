@@ -49,5 +49,5 @@ fn can_replace(evidence: &Evidence, state: &MemberState) -> bool {
     let id = state.member.as_ref().map(|member| member.id);
     let mut rest = evidence.observed.model();
     rest.members.retain(|member| member.id != id);
-    !evidence.observed.quorum_proved || check_can_add(&rest).is_ok()
+    !evidence.observed.quorum_verified || check_can_add(&rest).is_ok()
 }

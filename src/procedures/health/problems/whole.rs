@@ -11,7 +11,7 @@ use crate::cluster::observed::{CauseKind, MemberState};
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::Evidence;
-use crate::procedures::health::verdict::{ClusterVerdict, Quorum, proved_stopped};
+use crate::procedures::health::verdict::{ClusterVerdict, Quorum, count_stopped_voters};
 use crate::step::explain::Reason;
 
 /// The problem of the cluster as a whole. If all unhealthy members share one reason, it is moved from `unhealthy` into
@@ -28,13 +28,13 @@ pub(super) fn whole(
         // The chains have a problem of their own.
         ClusterVerdict::Unknown if !members.is_empty() && members.iter().all(prevents_connection) => None,
         ClusterVerdict::Unknown => Some(unknown(evidence, cluster, ill)),
-        ClusterVerdict::Degraded if !evidence.observed.quorum_proved && !evidence.read_denied => Some(critical(
+        ClusterVerdict::Degraded if !evidence.observed.quorum_verified && !evidence.read_denied => Some(critical(
             Code::QuorumReadFailed,
             "The cluster has a leader, but linearizable reads from here fail. The cause is unknown.",
             (Hint::text("Run `") + etcdops("health") + "` on another machine to compare.")
                 .line(Hint::when("Check the logs for slow disks and failed peer connections", etcdops("logs"))),
         )),
-        ClusterVerdict::Healthy | ClusterVerdict::Degraded if !evidence.observed.quorum_proved => Some(warning(
+        ClusterVerdict::Healthy | ClusterVerdict::Degraded if !evidence.observed.quorum_verified => Some(warning(
             Code::QuorumUnverified,
             "Quorum is not verified, because these credentials lack read permission.",
             login_hint(),
@@ -76,7 +76,7 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
             etcdops("certs renew").args(hosts),
         );
     }
-    let stopped = proved_stopped(evidence);
+    let stopped = count_stopped_voters(evidence);
     let mut text = "Cannot get a status from any endpoint.".to_owned();
     if stopped > 0 {
         text.push_str(&format!(" etcd is stopped on {stopped} of the hosts."));

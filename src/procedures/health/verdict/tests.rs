@@ -92,13 +92,13 @@ fn leaderless(number: u64) -> MemberState {
     }
 }
 
-fn evidence(quorum_proved: bool, members: Vec<MemberState>) -> Evidence {
+fn evidence(quorum_verified: bool, members: Vec<MemberState>) -> Evidence {
     Evidence {
         observed: Observed {
             cluster_id: Some(Id(77)),
             leader: members.iter().find_map(|state| state.leader),
-            quorum_proved,
-            read_revision: quorum_proved.then_some(5),
+            quorum_verified,
+            read_revision: quorum_verified.then_some(5),
             member_list_known: true,
             members,
             ..Observed::default()
@@ -159,8 +159,8 @@ fn the_table_of_verdicts() {
         ("no members at all", false, vec![], Unknown),
         ("one alone", true, vec![row(1)], Healthy),
     ];
-    for (what, proved, members, expected) in cases {
-        assert_eq!(judge(&evidence(proved, members)).verdict, expected, "{what}");
+    for (what, verified, members, expected) in cases {
+        assert_eq!(judge(&evidence(verified, members)).verdict, expected, "{what}");
     }
 }
 
@@ -230,7 +230,7 @@ fn a_host_that_is_off_is_named_if_it_is_enough_for_a_quorum() {
 }
 
 #[test]
-fn units_proved_stopped_on_a_majority_prove_that_quorum_is_lost() {
+fn stopped_majority_means_quorum_is_lost() {
     let mut evidence = evidence(false, vec![refused(1), refused(2), silent(3)]);
     evidence.services.insert("h1".to_owned(), Ok(service("inactive", &[])));
     assert_eq!(judge(&evidence).verdict, ClusterVerdict::Unknown);

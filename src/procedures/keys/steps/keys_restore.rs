@@ -69,7 +69,7 @@ impl Action for KeysRestore {
     }
 
     fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        if !observations.cluster()?.quorum_proved {
+        if !observations.cluster()?.quorum_verified {
             return unknown("the cluster has no quorum, and takes no writes");
         }
         not_yet("not all keys are written")

@@ -8,7 +8,7 @@ use crate::op::host::OldDataDir;
 
 /// This many common voters rule out a `--force-new-cluster` in between. That keeps only one voter, and then reuses
 /// indexes for different entries under the same cluster ID.
-const PROOF: usize = 2;
+const MIN_COMMON_VOTERS: usize = 2;
 
 /// The entries of a member, a backup or a data directory.
 pub(super) struct History {
@@ -77,7 +77,7 @@ impl History {
         // A longer log is not enough: a leader that is cut off keeps writing entries in a lower term, and they are never committed.
         let reaches = self.last.term >= other.last.term && self.last.index >= other.last.index;
         (self.cluster, &self.ended_by) == (other.cluster, &other.ended_by)
-            && common >= PROOF
+            && common >= MIN_COMMON_VOTERS
             && reaches
             && is_one_store(self.store, other.store)
     }

@@ -52,7 +52,12 @@ fn members(ids: [u64; 3], cluster: Id, index: u64) -> Observed {
         revision: Some(index),
         ..MemberState::default()
     };
-    Observed { cluster_id: Some(cluster), quorum_proved: true, members: ids.map(healthy).into(), ..Observed::default() }
+    Observed {
+        cluster_id: Some(cluster),
+        quorum_verified: true,
+        members: ids.map(healthy).into(),
+        ..Observed::default()
+    }
 }
 
 /// A verified backup whose database has all entries up to this index.
@@ -92,7 +97,7 @@ fn newest_uncovered_data_dir_is_kept() {
     assert_eq!(going(&found, &serving(NEW, 70), &none), ["/a.old", "/c.old", "/d.old"]);
     assert_eq!(going(&found, &serving(NEW, 59), &none), ["/a.old", "/d.old"]);
     let mut without_quorum = serving(NEW, 70);
-    without_quorum.quorum_proved = false;
+    without_quorum.quorum_verified = false;
     assert_eq!(going(&found, &without_quorum, &none), ["/a.old", "/d.old"]);
 
     assert_eq!(going(&found, &serving(NEW, 70), &backup_list(backup(OLD, 60))).len(), 4);

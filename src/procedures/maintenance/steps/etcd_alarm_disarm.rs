@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_no_proof_that_there_is_no_alarm_and_never_disarms_more_than_asked() {
+    fn missing_response_leaves_alarms_unknown_and_disarms_no_others() {
         for member in [None, Some("etcd-1".to_owned())] {
             let disarm = AlarmDisarm { alarm: AlarmName::Nospace, member };
             with_context(|context| {

@@ -6,7 +6,7 @@ use crate::base::hint::etcdops;
 use crate::cluster::host::Shell;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{LinkFault, ServiceState};
-use crate::op::host::{PeerProof, PeerState};
+use crate::op::host::{PeerState, PeerVerification};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
@@ -162,16 +162,19 @@ impl Peers {
     }
 
     /// Describes how the connections were verified.
-    fn proof(&self, listening: &PeerState, reached: &[(&PeerPath<'_>, &PeerState)]) -> String {
+    fn describe_verification(&self, listening: &PeerState, reached: &[(&PeerPath<'_>, &PeerState)]) -> String {
         let all = format!("{} connections work", reached.len());
-        let weak: Vec<&str> =
-            reached.iter().filter(|(_, state)| state.proof != PeerProof::Tls).map(|(path, _)| path.from).collect();
-        let listens = match listening.proof {
-            PeerProof::None => {
+        let weak: Vec<&str> = reached
+            .iter()
+            .filter(|(_, state)| state.verification != PeerVerification::Tls)
+            .map(|(path, _)| path.from)
+            .collect();
+        let listens = match listening.verification {
+            PeerVerification::None => {
                 format!("; {} has no openssl, so only refused connections show that its port is reachable", self.and)
             }
-            PeerProof::There => format!("; on {} something listens on the peer port already", self.and),
-            PeerProof::Intermittent => {
+            PeerVerification::There => format!("; on {} something listens on the peer port already", self.and),
+            PeerVerification::Intermittent => {
                 return format!("{all}; TCP only to {}, where etcd is in a restart loop", self.and);
             }
             _ => String::new(),
@@ -229,8 +232,8 @@ impl Condition for Peers {
         // Both sides are asked together: the listener is there only while the others connect.
         // An etcd in a restart loop would compete with it for the port, so then only the route is tested.
         let loops = self.dialled && observations.service(&self.and).is_ok_and(ServiceState::is_in_restart_loop);
-        let proof = if loops { PeerProof::Intermittent } else { PeerProof::None };
-        let no_listener = PeerState { proof, ..PeerState::default() };
+        let verification = if loops { PeerVerification::Intermittent } else { PeerVerification::None };
+        let no_listener = PeerState { verification, ..PeerState::default() };
         let listener = self.listener(&paths).filter(|_| !loops);
         let listening = listener.map_or(Ok(&no_listener), |listener| observations.ask(&self.and, listener));
         let reached: Vec<_> = paths.iter().map(|path| observations.ask(path.from, path.attempt(loops))).collect();
@@ -251,13 +254,13 @@ impl Condition for Peers {
         let closed: Vec<String> =
             reached.iter().filter_map(|(path, state)| path.describe_fault(state, listening, self.silent)).collect();
         if closed.is_empty() {
-            let proof = self.proof(listening, &reached);
+            let verification = self.describe_verification(listening, &reached);
             return match self.unproved() {
                 Some(unproved) => refuse(
-                    format!("{proof}; {unproved}"),
+                    format!("{verification}; {unproved}"),
                     "add its host to the inventory, or skip this check: --accept peers",
                 ),
-                None => Ok(proof),
+                None => Ok(verification),
             };
         }
         if let Some(refusal) = self.known_cause(context, observations, &reached) {
@@ -287,10 +290,10 @@ impl PeerPath<'_> {
     fn describe_fault(&self, state: &PeerState, listening: &PeerState, silent: bool) -> Option<String> {
         let why = state.error.as_deref().or_else(|| state.fault.as_ref().map(LinkFault::summary))?;
         // If nothing listens there, a refused connection proves that packets arrive.
-        let has_no_listener = matches!(listening.proof, PeerProof::None | PeerProof::Intermittent);
+        let has_no_listener = matches!(listening.verification, PeerVerification::None | PeerVerification::Intermittent);
         let nothing_listens = if self.to_new { has_no_listener } else { silent };
         // The kernel accepts connections for a hung etcd, which the plan stops first.
-        let may_hang = silent && (!self.to_new || listening.proof == PeerProof::There);
+        let may_hang = silent && (!self.to_new || listening.verification == PeerVerification::There);
         if nothing_listens && state.is_refused() || may_hang && state.fault == Some(LinkFault::Silent) {
             return None;
         }
@@ -302,14 +305,14 @@ impl PeerPath<'_> {
 mod tests {
     use super::{LinkFault, Peers};
     use crate::op::Observation;
-    use crate::op::host::{HostResponse, PeerProof, PeerState};
+    use crate::op::host::{HostResponse, PeerState, PeerVerification};
     use crate::step::StepContext;
     use crate::step::condition::tests::ConditionTestExt;
     use crate::step::condition::{Unmet, Verdict};
     use crate::step::membership::tests::with_context;
 
-    fn peer_observation(proof: PeerProof, fault: Option<LinkFault>) -> Observation {
-        Observation::Host(HostResponse::Peer(PeerState { proof, fault, error: None }))
+    fn peer_observation(verification: PeerVerification, fault: Option<LinkFault>) -> Observation {
+        Observation::Host(HostResponse::Peer(PeerState { verification, fault, error: None }))
     }
 
     fn judged(observations: &[Observation; 3]) -> Verdict {
@@ -339,8 +342,8 @@ mod tests {
     #[test]
     fn a_member_that_rejects_the_source_address_is_found() {
         let fault = LinkFault::SourceAddress("10.0.0.114".parse().ok());
-        let closed = PeerState { proof: PeerProof::Tls, fault: Some(fault), ..PeerState::default() };
-        let good = || peer_observation(PeerProof::Tls, None);
+        let closed = PeerState { verification: PeerVerification::Tls, fault: Some(fault), ..PeerState::default() };
+        let good = || peer_observation(PeerVerification::Tls, None);
         let Err(Unmet::No { saw, .. }) = judged(&[good(), Observation::Host(HostResponse::Peer(closed)), good()])
         else {
             panic!("the new member could not fetch the member list");
@@ -352,9 +355,9 @@ mod tests {
     fn a_restart_loop_does_not_fail_the_check_or_hide_a_firewall() {
         let from_member = |fault| {
             judged(&[
-                peer_observation(PeerProof::Intermittent, None),
-                peer_observation(PeerProof::Tls, None),
-                peer_observation(PeerProof::Tls, Some(fault)),
+                peer_observation(PeerVerification::Intermittent, None),
+                peer_observation(PeerVerification::Tls, None),
+                peer_observation(PeerVerification::Tls, Some(fault)),
             ])
         };
         assert!(from_member(LinkFault::Refused).is_ok());
@@ -364,7 +367,7 @@ mod tests {
 
     #[test]
     fn both_directions_must_work() {
-        use PeerProof::{None as Nothing, Tcp, Tls};
+        use PeerVerification::{None as Nothing, Tcp, Tls};
         let good = || peer_observation(Tls, None);
         let refused = || peer_observation(Tls, Some(LinkFault::Refused));
         let Ok(saw) = judged(&[good(), good(), good()]) else {
@@ -387,7 +390,7 @@ mod tests {
             panic!("a closed way back is no way");
         };
         assert_eq!(saw, "etcd-1 does not reach etcd-4 on etcd-4:2380: connection timed out");
-        let there = peer_observation(PeerProof::There, None);
+        let there = peer_observation(PeerVerification::There, None);
         let Err(Unmet::No { hint, .. }) =
             judged(&[there, good(), peer_observation(Nothing, Some(LinkFault::OtherMember(String::new())))])
         else {

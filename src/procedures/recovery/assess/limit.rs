@@ -120,7 +120,7 @@ impl LossLimit {
 
 /// Whether the member on this host receives new writes, now or as soon as it runs.
 pub fn is_in_serving_cluster(host: &str, observed: &Observed) -> bool {
-    let has_quorum = observed.quorum_proved || observed.model().has_quorum();
+    let has_quorum = observed.quorum_verified || observed.model().has_quorum();
     has_quorum && observed.on_host(host).is_some_and(|row| row.member.is_some())
         || observed.sides.iter().any(|side| side.places.iter().any(|place| place == host))
 }

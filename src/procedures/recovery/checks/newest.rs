@@ -222,9 +222,9 @@ impl Condition for Newest {
         }
         if let Some(observed) = observed.ok().filter(|observed| !self.overrules(observed, &assessment)) {
             let knows = observed.members.iter().find(|row| row.leader.is_some());
-            if let Some(row) = knows.filter(|_| observed.leader.is_some() || observed.quorum_proved) {
+            if let Some(row) = knows.filter(|_| observed.leader.is_some() || observed.quorum_verified) {
                 let word = row.host.as_deref().unwrap_or(&row.endpoint);
-                if !observed.quorum_proved {
+                if !observed.quorum_verified {
                     let service = row.host.as_deref().and_then(|host| observations.service(host).ok());
                     return remembered_leader(word, service.and_then(|service| service.setting("election-timeout")));
                 }

@@ -43,7 +43,7 @@ impl Planner<'_> {
         {
             return Some("The database is still full. Delete keys or raise quota-backend-bytes first.".to_owned());
         }
-        let found = attempts.first()?.wrong_data.as_ref().filter(|_| self.found.evidence.observed.quorum_proved)?;
+        let found = attempts.first()?.wrong_data.as_ref().filter(|_| self.found.evidence.observed.quorum_verified)?;
         Some(format!("The last run found unexpected data. {found} Compare the members first: etcdops health --deep"))
     }
 

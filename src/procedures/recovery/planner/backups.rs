@@ -146,7 +146,7 @@ impl Findings {
         backups: &mut [BackupFound],
         transport: &dyn Transport,
     ) {
-        if self.evidence.observed.quorum_proved && self.revision_drop(cluster, record).is_none() {
+        if self.evidence.observed.quorum_verified && self.revision_drop(cluster, record).is_none() {
             return;
         }
         let assessment = self.assess(cluster, History::default());

@@ -68,7 +68,7 @@ pub async fn find_without(
 ) -> Findings {
     let found = survey(cluster, dead, transport, timeout).await;
     let Evidence { observed, read_denied, login_failure, .. } = &found.evidence;
-    if observed.leader.is_none() || observed.quorum_proved || *read_denied || login_failure.is_some() {
+    if observed.leader.is_none() || observed.quorum_verified || *read_denied || login_failure.is_some() {
         return found;
     }
     // A leader was lost or elected a moment ago.
@@ -108,7 +108,7 @@ async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transp
         has_fixed_settings: services().any(|(_, service)| service.kind == ServiceKind::StandaloneContainer),
         ..Findings::default()
     };
-    if !found.evidence.observed.quorum_proved {
+    if !found.evidence.observed.quorum_verified {
         found.verify_sources(cluster, transport).await;
     }
     found

@@ -33,7 +33,7 @@ impl Planner<'_> {
         let (observed, dead) = (&self.found.evidence.observed, &self.goal.dead);
         let data_dirs = assessment.data_dirs();
         let serves = |host: &str| {
-            observed.quorum_proved && observed.on_host(host).is_some_and(|row| row.standing == Standing::Healthy)
+            observed.quorum_verified && observed.on_host(host).is_some_and(|row| row.standing == Standing::Healthy)
         };
         let is_kept = sequence.method.is_none();
         let backup = sequence.method.as_ref().and_then(|method| self.find_backup(method));

@@ -116,7 +116,7 @@ impl Planner<'_> {
         let is_ignored = why.evidence.is_some() && logs_recoverable_fault(service);
         let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
         // Data that was restored on one host conflicts with the log of the members that serve.
-        let conflicts = self.found.evidence.observed.quorum_proved
+        let conflicts = self.found.evidence.observed.quorum_verified
             && self.found.data_dir_on(host).is_some_and(DataDirState::is_restored_by_hand);
         let has_usable_data = self.has_intact_data(host) && !conflicts;
         match why.reason {

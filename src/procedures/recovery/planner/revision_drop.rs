@@ -18,7 +18,7 @@ impl Findings {
         let observed = &self.evidence.observed;
         let leader = observed.by_id(observed.leader?)?;
         let (now, index) = (leader.revision?, leader.raft_index?);
-        if !observed.quorum_proved {
+        if !observed.quorum_verified {
             return None;
         }
         let record = record.filter(|record| record.cluster_id == observed.cluster_id);

@@ -81,7 +81,7 @@ impl Planner<'_> {
             |backup: &BackupFound| backup.revision.cluster == observed.cluster_id && backup.revision.revision > 1;
         let is_emptied =
             observed.read_revision.is_some_and(|revision| revision <= 1) && self.backups.iter().any(had_keys);
-        if !observed.quorum_proved {
+        if !observed.quorum_verified {
             Service::Down
         } else if is_emptied
             || self.found.has_restarted_log()
@@ -97,7 +97,7 @@ impl Planner<'_> {
     pub(super) fn check_service(self) -> Result<(), Impasse> {
         let (evidence, observed) = (&self.found.evidence, &self.found.evidence.observed);
         let is_replaced = evidence.findings().any(|finding| matches!(finding.lost, Lost::Cluster { .. }));
-        match observed.quorum_proved {
+        match observed.quorum_verified {
             false if observed.leader.is_some() || evidence.login_failure.is_some() => Err(Impasse::Unsettled),
             true if is_replaced || evidence.separate.iter().any(|separate| separate.twin) => Err(Impasse::Disputed),
             _ => Ok(()),
@@ -297,7 +297,7 @@ impl Reading<'_> {
                 let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
                 let (name, reach) = (name.clone(), Reach::Reachable);
                 former.push(MemberCondition { name, reach, process, data: Data::Foreign, role: Role::Removed });
-            } else if service.proved_stopped() {
+            } else if service.is_verified_stopped() {
                 spares.push(name.clone());
             }
         }

@@ -60,7 +60,7 @@ impl EtcdForce {
     /// Whether the member is the only one. Another cluster is an error.
     fn is_alone(&self, observed: &Observed) -> Result<bool, String> {
         let known = |id: Option<Id>| id.map(|id| id.to_string()).unwrap_or_default();
-        if !observed.member_list_known || !observed.quorum_proved {
+        if !observed.member_list_known || !observed.quorum_verified {
             return Ok(false);
         }
         if known(observed.cluster_id) != self.cluster {
@@ -166,7 +166,7 @@ impl Action for EtcdForce {
             return Some(observation::on_host(context, op::Restart));
         }
         let observed = observations.cluster().ok()?;
-        let id = learner(observed).filter(|_| observed.quorum_proved)?;
+        let id = learner(observed).filter(|_| observed.quorum_verified)?;
         membership::through_leader(context, observations, EtcdOp::MemberRemove { id })
     }
 

@@ -9,9 +9,9 @@ use crate::step::{Action, ActionKind, Probe, StepContext, not_yet, unknown};
 /// Verifies writes and reads through the host's member, with an empty transaction and a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct EtcdProve {}
+pub struct EtcdVerify {}
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdProve>("etcd.prove");
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdVerify>("etcd.prove");
 
 fn endpoint(context: &StepContext<'_>, observations: &Observations) -> Option<String> {
     let observed = observations.cluster().ok();
@@ -19,7 +19,7 @@ fn endpoint(context: &StepContext<'_>, observations: &Observations) -> Option<St
     state.map(|state| state.endpoint.clone()).or_else(|| context.host.and_then(|host| host.client_url.clone()))
 }
 
-impl Action for EtcdProve {
+impl Action for EtcdVerify {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         "verify a write and a linearizable read through this member (no key is changed)".to_owned()
     }
@@ -32,7 +32,7 @@ impl Action for EtcdProve {
     }
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        Some(context.call(To::Etcd { endpoint: endpoint(context, observations)?, op: EtcdOp::Prove }))
+        Some(context.call(To::Etcd { endpoint: endpoint(context, observations)?, op: EtcdOp::VerifyWrite }))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {

@@ -12,7 +12,7 @@ use crate::op::host::Restore;
 use crate::op::host::restore::Build;
 use crate::op::{Call, MakeDirectories, Observations};
 use crate::step::actions::service_inspect;
-use crate::step::restoring::{parse_initial_cluster, proof, tool};
+use crate::step::restoring::{parse_initial_cluster, restore_marker_path, tool};
 use crate::step::{
     Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, Undone, conflict, not_yet, observation,
 };
@@ -96,20 +96,21 @@ pub(super) fn restore_probe(
     wanted: impl FnOnce(&ServiceState) -> Result<Restore, String>,
 ) -> Probe {
     let service = observations.service(context.host_name());
-    let [made, proof, old_proof] = [into, &proof(context, into), &Restore::old_proof(into)]
-        .map(|path| observations.stat(context.host_name(), path));
-    let (service, made, proof, old_proof) = (service?, made?, proof?, old_proof?);
+    let [made, stamp_file, old_stamp_file] =
+        [into, &restore_marker_path(context, into), &Restore::legacy_stamp_path(into)]
+            .map(|path| observations.stat(context.host_name(), path));
+    let (service, made, stamp_file, old_stamp_file) = (service?, made?, stamp_file?, old_stamp_file?);
     let restore = wanted(service).map_err(Undone::Conflict)?;
     let (kind, sha256) =
         if restore.pack { ("file", made.sha256.as_deref()) } else { ("dir", Some(restore.sha256.as_str())) };
-    let is_proved = proof.content.as_deref().map(str::trim) == Some(restore.stamp().as_str());
+    let is_verified = stamp_file.content.as_deref().map(str::trim) == Some(restore.stamp().as_str());
     match made.kind.as_deref() {
-        Some(found) if found == kind && is_proved => Ok(json!({
+        Some(found) if found == kind && is_verified => Ok(json!({
             "path": restore.into,
             "sha256": sha256,
             SUMMARY_KEY: summary(&restore, service.tools.iter().find_map(|(name, version)| (service.tool_command(name) == restore.tool).then_some(version))),
         })),
-        Some(_) if old_proof.kind.is_some() => not_yet(format!(
+        Some(_) if old_stamp_file.kind.is_some() => not_yet(format!(
             "{} was restored by an older etcdops and cannot be verified, so it is moved aside and restored again",
             restore.into
         )),

@@ -140,7 +140,7 @@ mod tests {
         }
     }
 
-    fn host_observations(made: PathState, proof: PathState, old_proof: PathState) -> Vec<Observation> {
+    fn host_observations(made: PathState, stamp_file: PathState, old_stamp_file: PathState) -> Vec<Observation> {
         let service = ServiceState {
             tools: [("etcdutl".to_owned(), "3.5.30".parse().unwrap())].into(),
             ..ServiceState::default()
@@ -148,8 +148,8 @@ mod tests {
         vec![
             Observation::Host(HostResponse::Service(Box::new(service))),
             Observation::Host(HostResponse::Stat(made)),
-            Observation::Host(HostResponse::Stat(proof)),
-            Observation::Host(HostResponse::Stat(old_proof)),
+            Observation::Host(HostResponse::Stat(stamp_file)),
+            Observation::Host(HostResponse::Stat(old_stamp_file)),
         ]
     }
 
@@ -168,17 +168,19 @@ mod tests {
             assert!(restore.into.ends_with("/files/etcd-2.etcdops-data.tar"), "{}", restore.into);
             let file =
                 PathState { kind: Some("file".to_owned()), sha256: Some("cd".to_owned()), ..PathState::default() };
-            let proof = PathState { content: Some(format!("{}\n", restore.stamp())), ..file.clone() };
-            let Ok(output) =
-                action.probed(context, None, &host_observations(file.clone(), proof.clone(), PathState::default()))
-            else {
+            let stamp_file = PathState { content: Some(format!("{}\n", restore.stamp())), ..file.clone() };
+            let Ok(output) = action.probed(
+                context,
+                None,
+                &host_observations(file.clone(), stamp_file.clone(), PathState::default()),
+            ) else {
                 panic!("it is there");
             };
             assert_eq!(output["sha256"], "cd");
             let foreign = host_observations(file.clone(), PathState::default(), PathState::default());
             let foreign = action.probed(context, None, &foreign);
             assert!(matches!(foreign, Err(Undone::Conflict(_))), "{foreign:?}");
-            let old = action.probed(context, None, &host_observations(file, PathState::default(), proof));
+            let old = action.probed(context, None, &host_observations(file, PathState::default(), stamp_file));
             assert!(matches!(&old, Err(Undone::NotYet(why)) if why.contains("restored again")), "{old:?}");
         });
     }

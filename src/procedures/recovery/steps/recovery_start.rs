@@ -51,7 +51,7 @@ impl Action for RecoveryStart {
         let start = assessment.start();
         let observed = observations.cluster()?;
         let is_hung = |host: &&String| {
-            let row = observed.on_host(host).filter(|_| !observed.quorum_proved);
+            let row = observed.on_host(host).filter(|_| !observed.quorum_verified);
             row.is_some_and(|row| observations.service(host).is_ok_and(|service| hangs(row, service)))
         };
         Ok(json!({

@@ -75,7 +75,7 @@ impl Action for SideFence {
 
     /// The model may describe this side, so all that is known afterwards is that another one serves.
     fn effect(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
-        *model = Model { proved: true, ..Model::default() };
+        *model = Model { has_unobserved_quorum: true, ..Model::default() };
         Ok(())
     }
 

@@ -47,7 +47,7 @@ impl Scene {
         let members = (1..=3).map(row).collect();
         Self {
             cluster: ClusterEntry::empty("c").config,
-            observed: Observed { quorum_proved: true, member_list_known: true, members, ..Observed::default() },
+            observed: Observed { quorum_verified: true, member_list_known: true, members, ..Observed::default() },
             service: ServiceState { active: "active".to_owned(), main_pid: Some(7), age: Some(600), ..with_log(&[]) },
             logs: BTreeMap::new(),
         }

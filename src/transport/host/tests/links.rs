@@ -155,7 +155,7 @@ async fn a_restore_writes_through_no_link_and_gives_etcd_what_it_made() {
 }
 
 #[tokio::test]
-async fn an_old_proof_beside_the_data_is_not_trusted() {
+async fn old_verification_file_is_not_trusted() {
     let Some(planted) = Planted::new().await else { return };
     let (made, op) = (planted.path("data.etcdops-1.new"), restore(&planted));
     let HostOp::Restore(wanted) = &op else { unreachable!() };

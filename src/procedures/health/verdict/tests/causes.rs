@@ -208,7 +208,7 @@ fn one_cause_of_two_members_has_the_commands_for_both() {
     let mut two = ended("panic: tocommit(8) is out of range [lastIndex(0)]");
     two.observed.members.extend([row(4), row(5), row(6), row(7)]);
     two.observed.members.remove(0);
-    two.observed.quorum_proved = true;
+    two.observed.quorum_verified = true;
     let health = judge(&two);
     assert_eq!(health.problems().len(), 2, "an even number of voters is the other one: {}", hints(&health));
     assert!(health.problems()[0].text.starts_with("e2 and e3 are down: the disk was rolled back"));

@@ -13,7 +13,7 @@ fn a_rolled_back_leader_needs_a_recovery_and_a_follower_only_a_replacement() {
                 .map(|(number, revision)| MemberState { revision: Some(revision), ..row(number) })
                 .collect(),
             leader: Some(Id(1)),
-            quorum_proved: true,
+            quorum_verified: true,
             member_list_known: true,
             recorded_revision: Some(21),
             ..Observed::default()

@@ -174,7 +174,7 @@ fn the_backup_from_before_a_cluster_began_again_is_offered() {
         ..MemberState::unreachable("http://etcd-1:2379")
     };
     serving.evidence.observed =
-        Observed { quorum_proved: true, leader: Some(Id(1)), members: vec![leader], ..Observed::default() };
+        Observed { quorum_verified: true, leader: Some(Id(1)), members: vec![leader], ..Observed::default() };
     let record = LastKnown { revision: Some(43), ..LastKnown::default() };
     assert_eq!(serving.choices(&cluster(), &backups, Some(&record)).all[0].method.source(), Some("whole"));
 }

@@ -233,7 +233,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
         all.evidence.observed = Observed {
             cluster_id: Some(Id(9)),
             leader: Some(Id(2)),
-            quorum_proved: true,
+            quorum_verified: true,
             members: vec![serving(2), serving(3)],
             ..Observed::default()
         };
@@ -280,7 +280,7 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
         let mut all = found(&members().map(running).collect::<Vec<_>>());
         all.evidence.observed.cluster_id = Some(Id(9));
         all.evidence.observed.members = members().map(serving).collect();
-        (all.evidence.observed.leader, all.evidence.observed.quorum_proved) = (Some(Id(2)), true);
+        (all.evidence.observed.leader, all.evidence.observed.quorum_verified) = (Some(Id(2)), true);
         let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(21), ..LastKnown::default() };
         let choices = all.choices(&cluster(), &[], Some(&record));
         let fences_first =
