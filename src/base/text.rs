@@ -28,13 +28,13 @@ pub fn width(text: &str) -> usize {
 }
 
 /// Wraps text at spaces to `max_width` columns.
-pub fn fill(text: &str, room: usize) -> Vec<String> {
+pub fn fill(text: &str, max_width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split(' ').filter(|word| !word.is_empty()) {
         let line = lines.last_mut().expect("it starts with one line");
         if line.is_empty() {
             line.push_str(word);
-        } else if width(line) + 1 + width(word) <= room {
+        } else if width(line) + 1 + width(word) <= max_width {
             line.push(' ');
             line.push_str(word);
         } else {

@@ -26,7 +26,7 @@ pub enum BackupStoreOp {
     /// The last writes in the file of a backup.
     RecentWrites(Box<StoredBackup>),
     /// The free space for backups, in bytes.
-    Room,
+    FreeSpace,
     /// Compares keys of a backup with those of the cluster, and keeps the list of differences for a run.
     CompareKeys(CompareKeys),
     /// Finds an etcd binary on this machine, for upload to hosts that lack it.
@@ -151,7 +151,7 @@ impl BackupStoreOp {
                 | Self::Check { .. }
                 | Self::LeasedKeys(_)
                 | Self::RecentWrites(_)
-                | Self::Room
+                | Self::FreeSpace
                 | Self::CompareKeys(_)
                 | Self::Tool { .. }
                 | Self::Sent
@@ -167,7 +167,7 @@ impl BackupStoreOp {
             Self::Check { name } => format!("check backup {name}"),
             Self::RecentWrites(kept) => format!("read the last writes of backup {}", kept.manifest.name),
             Self::LeasedKeys(kept) => format!("read the leased keys of backup {}", kept.manifest.name),
-            Self::Room => "check the disk space for backups".to_owned(),
+            Self::FreeSpace => "check the disk space for backups".to_owned(),
             Self::Tool { name } => format!("look for {name} on this machine"),
             Self::Sent => "read the record of off-site copies".to_owned(),
             Self::OffSiteCopies => "list the copies".to_owned(),
@@ -196,7 +196,7 @@ pub enum BackupStoreResponse {
     Found(Option<Box<StoredBackup>>),
     Leased(Box<Leased>),
     RecentWrites(Vec<WriteDigest>),
-    Room(u64),
+    FreeSpace(u64),
     KeysCompared(Box<KeysCompared>),
     KeysRestored(KeysRestored),
     Tool(Option<LocalTool>),

@@ -118,7 +118,7 @@ responses! {
     KeysCompared: Observation::BackupStore(BackupStoreResponse::KeysCompared(value)) => value,
     Leased: Observation::BackupStore(BackupStoreResponse::Leased(value)) => value,
     Vec<WriteDigest>: Observation::BackupStore(BackupStoreResponse::RecentWrites(value)) => value,
-    u64: Observation::BackupStore(BackupStoreResponse::Room(value)) => value,
+    u64: Observation::BackupStore(BackupStoreResponse::FreeSpace(value)) => value,
 }
 
 host_responses! {

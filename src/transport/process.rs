@@ -117,8 +117,8 @@ async fn read_all<R: AsyncRead + Unpin>(stream: Option<R>) -> io::Result<String>
         if count == 0 {
             return Ok(String::from_utf8_lossy(&kept).into_owned());
         }
-        let room = KEPT.saturating_sub(kept.len()).min(count);
-        kept.extend_from_slice(&buffer[..room]);
+        let to_keep = KEPT.saturating_sub(kept.len()).min(count);
+        kept.extend_from_slice(&buffer[..to_keep]);
     }
 }
 

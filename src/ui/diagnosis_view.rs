@@ -22,14 +22,14 @@ fn figures(row: &Row) -> [Option<String>; 6] {
     ]
 }
 
-fn table(report: &Report, paint: Paint, room: Option<usize>) -> String {
+fn table(report: &Report, paint: Paint, max_width: Option<usize>) -> String {
     let names = ["MEMBER", "ROLE"].map(Column::Name);
     let mut table = Table::new([&names[..], &HEADINGS.map(Column::Number)[..]].concat());
     for row in &report.members {
         let identity = [Some(row.name.clone()), row.role.map(|role| role.to_string())];
         table.row(identity.into_iter().chain(figures(row)).map(|cell| cell.unwrap_or_else(|| "-".to_owned())));
     }
-    table.fitted(room, &["COMMIT", "PEER RTT", "CPU WAIT"]).render(paint, room)
+    table.fitted(max_width, &["COMMIT", "PEER RTT", "CPU WAIT"]).render(paint, max_width)
 }
 
 /// The whole screen, without a line feed at its end.

@@ -97,15 +97,15 @@ fn columns() -> Vec<MemberColumn> {
 }
 
 fn health_table(observed: &Observed, ui: &Ui) -> String {
-    let (room, verbose) = (ui.screen.data_columns, ui.manner.verbose > 0);
-    let is_wide = room.is_none_or(|room| room >= WIDE);
+    let (max_width, verbose) = (ui.screen.data_columns, ui.manner.verbose > 0);
+    let is_wide = max_width.is_none_or(|max_width| max_width >= WIDE);
     let mut shown = columns();
     shown.retain(|one| (is_wide || !one.wide) && (verbose || !one.detail));
     let mut table = Table::new(shown.iter().map(|one| one.column).collect::<Vec<_>>());
     for state in &observed.members {
         table.row(shown.iter().map(|one| (one.cell)(state)));
     }
-    table.fitted(room, &["FSYNC"]).render(ui.paint(), room)
+    table.fitted(max_width, &["FSYNC"]).render(ui.paint(), max_width)
 }
 
 fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint: Paint) -> String {
@@ -234,25 +234,25 @@ pub fn alarms_text(ui: &Ui, none_active: bool, problems: &[Problem]) -> String {
 pub fn members_text(ui: &Ui, observed: &Observed) -> String {
     let identity = ["MEMBER", "ID", "HOST", "ROLE", "STATUS", "VERSION"].map(Column::Name);
     let urls = ["PEER URLS", "CLIENT URLS"].map(Column::Name);
-    let render = |columns: Vec<Column>, cells: &dyn Fn(&MemberState) -> Vec<Cell>, room: Option<usize>| {
+    let render = |columns: Vec<Column>, cells: &dyn Fn(&MemberState) -> Vec<Cell>, max_width: Option<usize>| {
         let mut table = Table::new(columns);
         for state in &observed.members {
             table.row(cells(state));
         }
-        table.render(ui.paint(), room)
+        table.render(ui.paint(), max_width)
     };
     let whole = render(
         [&identity[..], &urls[..]].concat(),
         &|state: &MemberState| [identity_cells(state), url_cells(state)].concat(),
         None,
     );
-    let room = ui.screen.data_columns;
-    if room.is_none_or(|room| whole.lines().all(|line| text::width(line) <= room)) {
+    let max_width = ui.screen.data_columns;
+    if max_width.is_none_or(|max_width| whole.lines().all(|line| text::width(line) <= max_width)) {
         return whole;
     }
     let named_urls = |state: &MemberState| [vec![member_name(state)], url_cells(state)].concat();
-    let second = render([&identity[..1], &urls[..]].concat(), &named_urls, room);
-    format!("{}\n\n{second}", render(identity.to_vec(), &identity_cells, room))
+    let second = render([&identity[..1], &urls[..]].concat(), &named_urls, max_width);
+    format!("{}\n\n{second}", render(identity.to_vec(), &identity_cells, max_width))
 }
 
 fn identity_cells(state: &MemberState) -> Vec<Cell> {

@@ -18,14 +18,14 @@ pub(super) fn page(text: &str, (rows, columns): (usize, usize), first: bool) -> 
 fn fitted(text: &str, rows: usize, columns: usize) -> String {
     let lines: Vec<&str> = text.lines().collect();
     let takes = |line: &&str| width(line).div_ceil(columns.max(1)).max(1);
-    let room = rows.saturating_sub(1).max(2);
-    if lines.iter().map(takes).sum::<usize>() <= room {
+    let max_rows = rows.saturating_sub(1).max(2);
+    if lines.iter().map(takes).sum::<usize>() <= max_rows {
         return text.to_owned();
     }
     let mut used = 0;
     let fit = lines.iter().take_while(|line| {
         used += takes(line);
-        used < room
+        used < max_rows
     });
     let mut shown: Vec<&str> = fit.copied().collect();
     let more = format!("… {} more lines do not fit", lines.len() - shown.len());

@@ -183,10 +183,10 @@ impl Table {
             return None;
         }
         let before = self.narrowest(others) + usize::from(GAP);
-        let room = columns.checked_sub(before).filter(|room| *room >= NARROWEST_PROSE)?;
+        let available = columns.checked_sub(before).filter(|available| *available >= NARROWEST_PROSE)?;
         let mut table = self.clone();
         for row in &mut table.rows {
-            row[last].text = text::fill(&row[last].text, room).join("\n");
+            row[last].text = text::fill(&row[last].text, available).join("\n");
         }
         Some(table)
     }
@@ -197,7 +197,7 @@ impl Table {
             return String::new();
         };
         let names = rest.iter().map(|&index| text::width(self.columns[index].name()));
-        let room = names.max().unwrap_or(0);
+        let available = names.max().unwrap_or(0);
         let mut lines = Vec::new();
         for row in &self.rows {
             lines.push(paint.tone(row[first].tone, &row[first].text));
@@ -206,7 +206,7 @@ impl Table {
                 if cell.text.is_empty() {
                     continue;
                 }
-                let name = paint.dim(&text::pad(self.columns[index].name(), room));
+                let name = paint.dim(&text::pad(self.columns[index].name(), available));
                 let value = paint.tone(cell.tone, &cell.text);
                 lines.push(text::wrap(&format!("  {name}  "), &value, columns));
             }

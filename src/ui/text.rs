@@ -8,12 +8,12 @@ pub use crate::base::text::{fill, width};
 /// host's name, a URL) is never cut, and a command at the end can be pasted as it is.
 pub fn wrap(head: &str, body: &str, columns: usize) -> String {
     let indent = " ".repeat(width(head));
-    let room = columns.saturating_sub(width(head)).max(20);
+    let available = columns.saturating_sub(width(head)).max(20);
     let mut lines = Vec::new();
     for paragraph in body.split('\n') {
         let inner = paragraph.len() - paragraph.trim_start().len();
         lines.extend(
-            fill_all(paragraph.trim(), room.saturating_sub(inner))
+            fill_all(paragraph.trim(), available.saturating_sub(inner))
                 .into_iter()
                 .map(|line| format!("{}{line}", " ".repeat(inner))),
         );
@@ -34,18 +34,18 @@ pub fn wrap(head: &str, body: &str, columns: usize) -> String {
 }
 
 /// The lines of a paragraph. A command at its end that would be broken gets lines of its own.
-fn fill_all(paragraph: &str, room: usize) -> Vec<String> {
-    let Some(at) = command_at(paragraph).filter(|_| width(paragraph) > room) else {
-        return fill(paragraph, room);
+fn fill_all(paragraph: &str, available: usize) -> Vec<String> {
+    let Some(at) = command_at(paragraph).filter(|_| width(paragraph) > available) else {
+        return fill(paragraph, available);
     };
     let (before, command) = paragraph.split_at(at);
-    let mut lines = if before.is_empty() { Vec::new() } else { fill(before, room) };
+    let mut lines = if before.is_empty() { Vec::new() } else { fill(before, available) };
     if command.contains(['\'', '"']) {
         lines.push(command.to_owned());
         return lines;
     }
     // With a backslash at the end of each line but the last, a shell takes them as they are pasted.
-    let mut parts = fill(command, room.saturating_sub(2).max(20));
+    let mut parts = fill(command, available.saturating_sub(2).max(20));
     let last = parts.pop();
     lines.extend(parts.into_iter().map(|part| format!("{part} \\")).chain(last));
     lines
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn our_colours_take_no_room() {
+    fn colours_have_no_width() {
         let name = crate::ui::paint::Paint { on: true }.red("name");
         assert_eq!((width(&name), cut(&name, 3).contains("na…")), (4, true));
     }

@@ -183,7 +183,7 @@ impl Builder {
             next_pid: 1000,
             alarms: BTreeSet::new(),
             backups: Shared::default(),
-            backup_store_free_space: super::library::ROOM,
+            backup_store_free_space: super::library::FREE_SPACE,
             sent: Sent::default(),
             compacted: 0,
             history: 0,

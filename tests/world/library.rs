@@ -22,7 +22,7 @@ const DIR: &str = "/library";
 pub const OFF_SITE: &str = "s3://copies/etcd";
 
 /// Bytes that are usually free there.
-pub(super) const ROOM: u64 = 1 << 40;
+pub(super) const FREE_SPACE: u64 = 1 << 40;
 
 /// Bytes of a small snapshot.
 const SIZE: u64 = 20_512;
@@ -47,7 +47,7 @@ impl State {
                     writes.map(|writes| super::data_dir::digests(writes)).unwrap_or_default(),
                 ));
             }
-            BackupStoreOp::Room => return Ok(BackupStoreResponse::Room(self.backup_store_free_space)),
+            BackupStoreOp::FreeSpace => return Ok(BackupStoreResponse::FreeSpace(self.backup_store_free_space)),
             BackupStoreOp::CompareKeys(compare) => return self.compare_keys(compare),
             BackupStoreOp::RestoreKeys(restore) => return self.restore_keys(restore),
             BackupStoreOp::Tool { name } => return Ok(BackupStoreResponse::Tool(self.lent(name))),

@@ -96,7 +96,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn add(&mut self, flags: u32, key: &[u8], value: &[u8]) -> io::Result<()> {
-        if !self.leaf.has_room(key.len() + value.len(), self.page_size) {
+        if !self.leaf.has_space(key.len() + value.len(), self.page_size) {
             self.end_leaf()?;
         }
         if self.leaf.elements.is_empty() {
@@ -158,7 +158,7 @@ impl<W: Write> Writer<W> {
             let mut node = nodes.pop().unwrap_or_default();
             // etcd cannot handle a branch with a single child, so the last child stays with those before it.
             let is_last = place + 1 == level.len();
-            if node.elements.len() >= 2 && !is_last && !node.has_room(key.len(), self.page_size) {
+            if node.elements.len() >= 2 && !is_last && !node.has_space(key.len(), self.page_size) {
                 nodes.push(std::mem::take(&mut node));
             }
             if node.elements.is_empty() {
@@ -209,7 +209,7 @@ impl PageDraft {
     }
 
     /// An empty node has space for an element of any size.
-    fn has_room(&self, bytes: usize, page_size: usize) -> bool {
+    fn has_space(&self, bytes: usize, page_size: usize) -> bool {
         let fits = self.length() + ELEMENT + bytes <= page_size && self.elements.len() < MAX_ELEMENTS;
         self.elements.is_empty() || fits
     }

@@ -11,7 +11,7 @@ use crate::base::files::scratch_dir;
 use crate::etcd_files::key_value::Revision;
 
 /// Bytes that are sorted in memory at a time.
-const ROOM: usize = 16 << 20;
+const MEMORY_LIMIT: usize = 16 << 20;
 /// Bytes that are read ahead from each sorted part of the file.
 const AHEAD: usize = 64 << 10;
 
@@ -61,7 +61,7 @@ impl Mark {
 
 /// Takes entries in any order, and returns them sorted.
 pub struct Sorter {
-    room: usize,
+    memory_limit: usize,
     names: Vec<u8>,
     entries: Vec<(usize, usize, Mark)>,
     spilled: Option<Spilled>,
@@ -76,18 +76,18 @@ struct Spilled {
 
 impl Default for Sorter {
     fn default() -> Self {
-        Self::with_room(ROOM)
+        Self::with_memory_limit(MEMORY_LIMIT)
     }
 }
 
 impl Sorter {
-    pub fn with_room(room: usize) -> Self {
-        Self { room, names: Vec::new(), entries: Vec::new(), spilled: None }
+    pub fn with_memory_limit(memory_limit: usize) -> Self {
+        Self { memory_limit, names: Vec::new(), entries: Vec::new(), spilled: None }
     }
 
     pub fn push(&mut self, key: &[u8], mark: Mark) -> io::Result<()> {
         let held = self.names.len() + self.entries.len() * size_of::<(usize, usize, Mark)>();
-        if held + key.len() > self.room && !self.entries.is_empty() {
+        if held + key.len() > self.memory_limit && !self.entries.is_empty() {
             self.spill()?;
         }
         let begin = self.names.len();
@@ -237,16 +237,16 @@ mod tests {
             let place = usize::try_from(main * 7 % 5).unwrap();
             expected.push((keys[place].to_vec(), mark(main)));
         }
-        for room in [1, 1000, ROOM] {
-            let mut sorter = Sorter::with_room(room);
+        for memory_limit in [1, 1000, MEMORY_LIMIT] {
+            let mut sorter = Sorter::with_memory_limit(memory_limit);
             for (key, mark) in &expected {
                 sorter.push(key, *mark).unwrap();
             }
-            assert_eq!(sorter.spilled.is_some(), room < ROOM);
+            assert_eq!(sorter.spilled.is_some(), memory_limit < MEMORY_LIMIT);
             let found: Vec<_> = sorter.sorted().unwrap().map(Result::unwrap).collect();
             let mut expected = expected.clone();
             expected.sort();
-            assert_eq!(found, expected, "{room}");
+            assert_eq!(found, expected, "{memory_limit}");
         }
     }
 }

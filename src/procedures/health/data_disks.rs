@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn a_nearly_full_disk_is_a_warning_and_a_large_one_with_room_is_not() {
+    fn disk_warning_depends_on_free_space() {
         let (text, hint) = told(22 << 20, 330 << 20, &[], true).unwrap();
         assert!(text.contains("nearly full, with 22 MiB of 330 MiB free"), "{text}");
         assert_eq!(hint, "Free disk space on etcd-2.");

@@ -277,8 +277,8 @@ impl Exchange<'_> {
             if count == 0 {
                 return;
             }
-            let room = LONGEST_ERROR.saturating_sub(message.len()).min(count);
-            message.extend_from_slice(&buffer[..room]);
+            let to_keep = LONGEST_ERROR.saturating_sub(message.len()).min(count);
+            message.extend_from_slice(&buffer[..to_keep]);
             let asked = String::from_utf8_lossy(message).matches(&prompt).count();
             stages.send_if_modified(|stage| {
                 let news = *stage != WireStage::Begun && asked > 0 && *stage != WireStage::Asked(asked);

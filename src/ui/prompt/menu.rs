@@ -148,12 +148,12 @@ impl Match {
 }
 
 /// The rows of a menu. Descriptions are cut so that a row fits in `room` columns.
-pub(in crate::ui) fn rows(options: &[(String, String)], room: usize) -> Vec<String> {
+pub(in crate::ui) fn rows(options: &[(String, String)], max_width: usize) -> Vec<String> {
     let names: Vec<String> = options.iter().map(|(name, _)| text::one_line(name)).collect();
     let widest = names.iter().map(|name| text::width(name)).max().unwrap_or(0);
     let rows = names.iter().zip(options).map(|(name, (_, description))| {
         let head = format!("{}  ", text::pad(name, widest));
-        let left = room.saturating_sub(text::width(&head));
+        let left = max_width.saturating_sub(text::width(&head));
         let row = format!("{head}{}", text::cut(&text::one_line(description), left));
         row.trim_end().to_owned()
     });

@@ -159,8 +159,8 @@ impl BackupStore {
             BackupStoreOp::LeasedKeys(kept) => {
                 self.leased_keys(kept).await.map(Box::new).map(BackupStoreResponse::Leased)
             }
-            BackupStoreOp::Room => {
-                free_space(&self.dir).map(BackupStoreResponse::Room).map_err(|error| on_disk(&op.what(), &error))
+            BackupStoreOp::FreeSpace => {
+                free_space(&self.dir).map(BackupStoreResponse::FreeSpace).map_err(|error| on_disk(&op.what(), &error))
             }
             BackupStoreOp::Tool { name } => {
                 tool::find(name, self.tools.as_deref()).await.map(BackupStoreResponse::Tool)

@@ -49,7 +49,7 @@ impl Unpacked {
 pub(super) struct Unpacker<'a> {
     /// Unpacked files are on the disk of this directory.
     dir: &'a Path,
-    room: u64,
+    max_size: u64,
     /// For encrypted files; an error says why there are none.
     keys: Result<Arc<PrivateKeys>, String>,
     watch: &'a dyn Watch,
@@ -57,8 +57,8 @@ pub(super) struct Unpacker<'a> {
 
 impl<'a> Unpacker<'a> {
     pub(super) fn new(dir: &'a Path, free: u64, keys: Result<Arc<PrivateKeys>, String>, watch: &'a dyn Watch) -> Self {
-        let room = free.saturating_sub(SPARE).min(LARGEST);
-        Self { dir, room, keys, watch }
+        let max_size = free.saturating_sub(SPARE).min(LARGEST);
+        Self { dir, max_size, keys, watch }
     }
 
     /// Unpacks the file as often as necessary. `None`: it is not packed, or is an archive that the backup store keeps
@@ -143,7 +143,7 @@ impl<'a> Unpacker<'a> {
                 };
                 let wanted: Vec<(usize, String)> = (0..).zip(&names).filter_map(inner).collect();
                 let total = wanted.iter().fold(0, |total: u64, (number, _)| total.saturating_add(names[*number].1));
-                if total > self.room {
+                if total > self.max_size {
                     return Err(self.too_large());
                 }
                 let mut packer = Packer::begin(self.fresh()?, "", 0).map_err(|error| error.to_string())?;
@@ -165,9 +165,9 @@ impl<'a> Unpacker<'a> {
     }
 
     fn too_large(&self) -> String {
-        let (room, dir) = (bytes(self.room), self.dir.display());
+        let (max_size, dir) = (bytes(self.max_size), self.dir.display());
         format!(
-            "it unpacks to more than {room}: not enough disk space in {dir}, because {} must stay free",
+            "it unpacks to more than {max_size}: not enough disk space in {dir}, because {} must stay free",
             bytes(SPARE)
         )
     }
@@ -190,7 +190,7 @@ impl<'a> Unpacker<'a> {
                 break;
             }
             done += count as u64;
-            if done > self.room {
+            if done > self.max_size {
                 return Err(self.too_large());
             }
             goal.write_all(&buffer[..count]).map_err(|error| error.to_string())?;

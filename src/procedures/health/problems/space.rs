@@ -15,7 +15,7 @@ const NEARLY: u64 = 80;
 const LARGEST_REQUEST: u64 = 1536 << 10;
 
 /// Compacts, defragments, and disarms the alarm.
-fn make_room() -> Hint {
+fn free_space_hint() -> Hint {
     etcdops("defrag").arg("--compact").into()
 }
 
@@ -77,15 +77,15 @@ fn rooms(evidence: &Evidence) -> impl Iterator<Item = QuotaUse<'_>> {
 /// Whether the next write is refused, even if no alarm is raised yet.
 pub(crate) fn is_full(evidence: &Evidence) -> bool {
     // Only for members that do not report their alarms.
-    let has_refused = |room: &QuotaUse<'_>| {
-        let is_close = room.size.saturating_add(LARGEST_REQUEST.min(room.quota / 2)) >= room.quota;
-        room.member.alarms.is_none() && is_close && evidence.refused_writes.contains(&room.member.endpoint)
+    let has_refused = |usage: &QuotaUse<'_>| {
+        let is_close = usage.size.saturating_add(LARGEST_REQUEST.min(usage.quota / 2)) >= usage.quota;
+        usage.member.alarms.is_none() && is_close && evidence.refused_writes.contains(&usage.member.endpoint)
     };
-    rooms(evidence).any(|room| !room.assumed && (room.size >= room.quota || has_refused(&room)))
+    rooms(evidence).any(|usage| !usage.assumed && (usage.size >= usage.quota || has_refused(&usage)))
 }
 
 pub(super) fn is_nearly_full(evidence: &Evidence, state: &MemberState) -> bool {
-    QuotaUse::of(evidence, state).is_some_and(|room| room.percent(room.size) > NEARLY)
+    QuotaUse::of(evidence, state).is_some_and(|usage| usage.percent(usage.size) > NEARLY)
 }
 
 /// The alarm NOSPACE, or a database that raises it at the next write.
@@ -94,16 +94,16 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
         return None;
     }
     let by = raised_by.map_or_else(String::new, |by| format!(" The NOSPACE alarm was {by}."));
-    let fullest = rooms(evidence).max_by_key(|room| room.percent(room.size));
-    let Some(room) = fullest else {
+    let fullest = rooms(evidence).max_by_key(|usage| usage.percent(usage.size));
+    let Some(usage) = fullest else {
         return Some(critical(
             Code::DatabaseFull,
             format!("The cluster refuses all writes because the database is full.{by}"),
-            make_room(),
+            free_space_hint(),
         ));
     };
-    let sizes = format!("{} of {}", bytes(room.size), room.describe_quota());
-    if raised_by.is_some() && !room.assumed && room.percent(room.size) <= NEARLY {
+    let sizes = format!("{} of {}", bytes(usage.size), usage.describe_quota());
+    if raised_by.is_some() && !usage.assumed && usage.percent(usage.size) <= NEARLY {
         return Some(critical(
             Code::AlarmStale,
             format!(
@@ -112,9 +112,9 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
             disarm(),
         ));
     }
-    let mut steps = make_room();
-    if room.percent(room.in_use) > NEARLY {
-        steps = steps.line(more_quota(&room));
+    let mut steps = free_space_hint();
+    if usage.percent(usage.in_use) > NEARLY {
+        steps = steps.line(more_quota(&usage));
     }
     Some(critical(
         Code::DatabaseFull,
@@ -123,18 +123,18 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
     ))
 }
 
-fn more_quota(room: &QuotaUse<'_>) -> Hint {
-    let raise = etcdops("settings set").arg(quota::doubled(room.quota.max(room.size / 4 * 3)));
+fn more_quota(usage: &QuotaUse<'_>) -> Hint {
+    let raise = etcdops("settings set").arg(quota::doubled(usage.quota.max(usage.size / 4 * 3)));
     Hint::text("If that frees too little, delete keys or raise the quota.").line(Hint::when("To raise it", raise))
 }
 
 /// Members whose database is nearly full, in one line with the fullest one's numbers.
 pub(super) fn nearly_full(evidence: &Evidence) -> Option<Problem> {
-    let near: Vec<QuotaUse<'_>> = rooms(evidence).filter(|room| room.percent(room.size) > NEARLY).collect();
-    let fullest = near.iter().max_by_key(|room| (room.percent(room.in_use), room.size))?;
-    let names: Vec<String> = near.iter().map(|room| name(room.member)).collect();
+    let near: Vec<QuotaUse<'_>> = rooms(evidence).filter(|usage| usage.percent(usage.size) > NEARLY).collect();
+    let fullest = near.iter().max_by_key(|usage| (usage.percent(usage.in_use), usage.size))?;
+    let names: Vec<String> = near.iter().map(|usage| name(usage.member)).collect();
     let (percent, in_use) = (fullest.percent(fullest.size), fullest.percent(fullest.in_use));
-    let mut hint = make_room();
+    let mut hint = free_space_hint();
     if in_use > NEARLY {
         hint = hint.line(more_quota(fullest));
     }

@@ -11,13 +11,13 @@ use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 /// The members' disks have space for the second database file that defragmentation writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct DefragRoom {
+pub struct DefragSpace {
     /// The hosts of the members.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<DefragRoom>("defrag_room").acceptable();
+pub const KIND: ConditionKind = ConditionKind::of::<DefragSpace>("defrag_room").acceptable();
 
 /// The least that stays free besides the new database: the log grows meanwhile.
 const MARGIN: u64 = 16 << 20;
@@ -29,7 +29,7 @@ fn needed(state: &MemberState) -> Option<u64> {
     Some(used.saturating_add(used / 10).saturating_add(MARGIN))
 }
 
-impl Condition for DefragRoom {
+impl Condition for DefragSpace {
     fn text(&self, _context: &StepContext<'_>) -> String {
         if self.on.is_empty() {
             return "the disk has space for a second copy of the database, which cannot be checked here".to_owned();
@@ -98,11 +98,11 @@ mod tests {
             (member.db_size, member.db_size_in_use) = (Some(60 << 20), in_use);
         }
         let responses: Vec<Observation> = cluster_observations(members).into_iter().chain(units).collect();
-        let room = DefragRoom { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
+        let condition = DefragSpace { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
         let mut verdict = None;
         with_context(|context| {
-            assert_eq!(room.asks(context).len(), responses.len());
-            verdict = Some(room.judged(context, &responses));
+            assert_eq!(condition.asks(context).len(), responses.len());
+            verdict = Some(condition.judged(context, &responses));
         });
         verdict.unwrap()
     }
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_stops_answering_is_not_taken_for_one_with_room() {
+    fn unreachable_host_is_not_assumed_to_have_space() {
         let failed = Observation::Failed(CallError::new(Fault::Connect, "look", "etcd-2", "no route"));
         assert!(matches!(judged(Some(1), [unit(Some(1 << 30)), failed]), Err(Unmet::Unknown(_))));
         assert!(judged(Some(1), [unit(Some(1 << 30)), unit(None)]).is_ok(), "it answers, and does not know");

@@ -13,16 +13,16 @@ use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 /// This much data can be written before any member's database reaches its quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Room {
+pub struct QuotaHeadroom {
     /// The amount of data to write.
     #[serde(rename = "for")]
     #[schemars(extend("x-bytes" = true))]
     pub more: u64,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Room>("room").acceptable();
+pub const KIND: ConditionKind = ConditionKind::of::<QuotaHeadroom>("room").acceptable();
 
-impl Room {
+impl QuotaHeadroom {
     /// The size of the database afterwards. New data goes into free pages first, and takes a little more than its own bytes.
     fn after(&self, state: &MemberState) -> Option<u64> {
         let size = state.db_size?;
@@ -31,7 +31,7 @@ impl Room {
     }
 }
 
-impl Condition for Room {
+impl Condition for QuotaHeadroom {
     fn text(&self, _context: &StepContext<'_>) -> String {
         format!("the databases have space for {} more", bytes(self.more))
     }
@@ -97,7 +97,7 @@ mod tests {
             (member.db_size, member.db_size_in_use, member.db_quota) = (Some(1 << 30), Some(in_use), quota);
             let mut verdict = None;
             with_context(|context| {
-                verdict = Some(Room { more }.judged(context, &cluster_observations(vec![member.clone()])))
+                verdict = Some(QuotaHeadroom { more }.judged(context, &cluster_observations(vec![member.clone()])))
             });
             verdict.unwrap()
         };
@@ -121,11 +121,11 @@ mod tests {
             let mut responses = cluster_observations(vec![member]);
             responses.push(Observation::Host(HostResponse::Service(Box::new(unit))));
             let mut verdict = None;
-            with_context(|context| verdict = Some(Room { more: 1 << 30 }.judged(context, &responses)));
+            with_context(|context| verdict = Some(QuotaHeadroom { more: 1 << 30 }.judged(context, &responses)));
             verdict.unwrap()
         };
         assert!(judged(true).is_ok());
         assert!(judged(false).is_err());
-        with_context(|context| assert!(Room { more: 0 }.asks(context).is_empty()));
+        with_context(|context| assert!(QuotaHeadroom { more: 0 }.asks(context).is_empty()));
     }
 }

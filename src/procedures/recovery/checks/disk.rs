@@ -146,7 +146,7 @@ impl DiskSpace {
         if self.backup_store <= 0.0 {
             return Ok(None);
         }
-        let free = *observations.read::<u64>(&Query::BackupStore(BackupStoreOp::Room))? as f64;
+        let free = *observations.read::<u64>(&Query::BackupStore(BackupStoreOp::FreeSpace))? as f64;
         let dir = context.cluster.backup_store_dir();
         let place = dir.map_or_else(String::new, |dir| format!(" in {}", dir.display()));
         Ok((free < self.backup_store).then(|| {

@@ -123,8 +123,8 @@ impl Action for RecoveryFromSurvivor {
         let last = LastState::of(&assessment, false, survivor.data_dir.ok());
         let rebuild =
             Rebuild::new(self, context, &remains, &assessment, survivor, survivor.data_dir.unwrap_or(&unread));
-        let has_room = free.ok().is_none_or(|free| free >= rebuild.archive_size());
-        Ok(rebuild.output(&last, has_room))
+        let has_free_space = free.ok().is_none_or(|free| free >= rebuild.archive_size());
+        Ok(rebuild.output(&last, has_free_space))
     }
 }
 
@@ -220,7 +220,7 @@ impl<'a> Rebuild<'a> {
         (self.wanted.raise && self.has_stale_caches()).then(raised)
     }
 
-    fn output(&self, last: &LastState<'_>, has_room: bool) -> Value {
+    fn output(&self, last: &LastState<'_>, has_free_space: bool) -> Value {
         let joiners = self.joiners();
         let next = joiners
             .iter()
@@ -228,14 +228,14 @@ impl<'a> Rebuild<'a> {
             .map(|(host, after)| ((*host).to_owned(), json!(joiners.get(after..=after).unwrap_or_default())));
         let leases = LeasePlan::new(&self.data_dir.leased, self.wanted.leases, !self.loss.is_nothing(), last);
         let mut briefing = self.briefing(&leases);
-        if !has_room {
+        if !has_free_space {
             let name = self.survivor.name;
             briefing
                 .warn(format!("{name} lacks the disk space for an archive. Its database is saved, but not its WAL."));
         }
         briefing.add_to(json!({
             "discarded": self.discarded,
-            "has_room": has_room,
+            "has_room": has_free_space,
             "revoke": leases.revoke(),
             "survivor": self.survivor.name,
             "stopped": self.stopped,

@@ -1,7 +1,7 @@
 //! The action `etcd.upgrade_path`.
 
+mod disk_space;
 pub mod gates;
-mod room;
 mod validation;
 
 use std::collections::BTreeMap;
@@ -70,15 +70,15 @@ fn versions_of_apt(offered: &str) -> Vec<Version> {
 }
 
 /// The binaries of etcd in a directory of this machine.
-fn list_local_binaries(dir: &str, observations: &Observations) -> Result<Vec<room::LocalBinary>, String> {
-    Ok(room::parse_binaries(&observations.bastion(room::list_command(dir), false)?.stdout))
+fn list_local_binaries(dir: &str, observations: &Observations) -> Result<Vec<disk_space::LocalBinary>, String> {
+    Ok(disk_space::parse_binaries(&observations.bastion(disk_space::list_command(dir), false)?.stdout))
 }
 
 impl UpgradePath {
     /// Queries the installable versions, either on this machine or on the hosts.
     fn offers<'s>(&self, context: &StepContext<'_>, observations: &'s Observations) -> Vec<QueryResult<'s, RunOutput>> {
         match install(self.from.as_ref(), context) {
-            Ok(Install::Binaries(dir)) => vec![observations.bastion(room::list_command(dir), false)],
+            Ok(Install::Binaries(dir)) => vec![observations.bastion(disk_space::list_command(dir), false)],
             Ok(Install::Package(name)) => {
                 let command = Command::Argv(["apt-cache", "madison", name].map(str::to_owned).to_vec());
                 let each = observations.ask_each(&self.hosts, &op::RunQuery { command, become_root: true });
@@ -99,8 +99,8 @@ impl UpgradePath {
             Install::Command(_) => Ok(None),
             Install::Binaries(dir) => {
                 let binaries = list_local_binaries(dir, observations)?;
-                let mut found = room::versions(&binaries);
-                if found.is_empty() && room::is_bare(&binaries, dir) {
+                let mut found = disk_space::versions(&binaries);
+                if found.is_empty() && disk_space::is_bare(&binaries, dir) {
                     if to.patch.is_none() {
                         return Err(format!(
                             "cannot tell which version is in {dir}. Give the full version, such as --to {}",
@@ -200,8 +200,8 @@ impl UpgradePath {
             "to": last,
             "sent": sent.is_some(),
             "cancels": cancels,
-            "room": room::needed(&units, &steps, sent.as_deref()),
-            "found": room::places(&units),
+            "room": disk_space::needed(&units, &steps, sent.as_deref()),
+            "found": disk_space::places(&units),
         }))
     }
 }

@@ -40,8 +40,8 @@ impl<S> Sessions<S> {
 
     /// A place for one more session. `None`: all connections are full.
     pub(super) fn take(&self) -> Option<Slot<S>> {
-        let has_room = |known: &&Slot<S>| self.limit.is_none_or(|limit| known.sessions() < limit);
-        let free = self.connections.iter().find(has_room)?;
+        let has_capacity = |known: &&Slot<S>| self.limit.is_none_or(|limit| known.sessions() < limit);
+        let free = self.connections.iter().find(has_capacity)?;
         Some(Slot { connection: free.connection.clone(), users: free.users.clone() })
     }
 

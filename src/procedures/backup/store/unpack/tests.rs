@@ -39,8 +39,8 @@ fn database_with_tail(size: usize) -> Vec<u8> {
 fn a_file_that_unpacks_to_more_than_the_free_space_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let packed = gzip(&database_with_tail(8 << 20));
-    let unpacked = |room| {
-        let unpacker = Unpacker::new(dir.path(), SPARE + room, Err(String::new()), &Unwatched);
+    let unpacked = |max_size| {
+        let unpacker = Unpacker::new(dir.path(), SPARE + max_size, Err(String::new()), &Unwatched);
         unpacker.unpacked(&packed).map(|found| found.unwrap().file.metadata().unwrap().len())
     };
     assert_eq!(unpacked(8 << 20), Ok(8 << 20));

@@ -45,13 +45,16 @@ fn the_fullest_disk_decides() {
 }
 
 #[test]
-fn this_machine_needs_room_for_backups() {
+fn bastion_needs_space_for_backups() {
     with_context(|context| {
         let disk = DiskSpace { backup_store: 5000.0, ..needs(1000.0) };
-        assert_eq!(disk.asks(context).last(), Some(&Query::BackupStore(BackupStoreOp::Room)));
-        let judged = |room| {
-            let observations =
-                [has(4096, None), has(4096, None), Observation::BackupStore(BackupStoreResponse::Room(room))];
+        assert_eq!(disk.asks(context).last(), Some(&Query::BackupStore(BackupStoreOp::FreeSpace)));
+        let judged = |free_space| {
+            let observations = [
+                has(4096, None),
+                has(4096, None),
+                Observation::BackupStore(BackupStoreResponse::FreeSpace(free_space)),
+            ];
             disk.judged(context, &observations)
         };
         assert!(judged(5000).is_ok());
@@ -125,7 +128,7 @@ fn binaries_need_space_where_they_are_installed() {
 
 /// Its need as a member and its need for others are on one disk, which must have space for both.
 #[test]
-fn the_helper_needs_additional_room() {
+fn helper_host_needs_additional_space() {
     with_context(|context| {
         let disk = DiskSpace { own: 300.0, helper: Some("etcd-2".to_owned()), helping: 500.0, ..needs(1000.0) };
         let on = |free| has(free, Some("1"));
@@ -146,7 +149,7 @@ fn the_helper_needs_additional_room() {
 }
 
 #[test]
-fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
+fn moved_data_frees_its_source_and_needs_space_at_its_destination() {
     let old = |packed: u64, data_used: u64| {
         Observation::Host(HostResponse::OldData(OldDataState {
             holds: true,
@@ -170,15 +173,15 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
     };
     with_context(|context| {
         assert_eq!(disk.asks(context).len(), 5, "what leaves, their disks, and that of the keeper");
-        let judge = |disk: &DiskSpace, one: u64, room: u64| {
-            let responses = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(room, None)];
+        let judge = |disk: &DiskSpace, one: u64, free_space: u64| {
+            let responses = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(free_space, None)];
             disk.judged(context, &responses)
         };
         assert!(judge(&disk, 400, 1400).is_ok());
-        for (one, room, fragment) in
+        for (one, free_space, fragment) in
             [(399, 1400, "etcd-1 has only 399 B free"), (400, 1399, "etcd-3 has only 1.4 KiB free for /srv/old")]
         {
-            let Err(Unmet::No { saw, hint }) = judge(&disk, one, room) else {
+            let Err(Unmet::No { saw, hint }) = judge(&disk, one, free_space) else {
                 panic!("{fragment}: it passed");
             };
             assert!(saw.contains(fragment) && hint.is_some_and(|hint| hint.ends_with("or so")), "{saw}");
@@ -190,7 +193,8 @@ fn old_data_counts_as_free_and_needs_room_on_the_keeper() {
             found: vec![found("etcd-1"), found("etcd-3")],
             ..disk.clone()
         };
-        let responses = |room| [old(700, 600), has(400, None), has(room, Some("1")), has(room, Some("1"))];
+        let responses =
+            |free_space| [old(700, 600), has(400, None), has(free_space, Some("1")), has(free_space, Some("1"))];
         assert!(both.judged(context, &responses(1700)).is_ok());
         assert!(matches!(both.judged(context, &responses(1699)), Err(Unmet::No { .. })));
     });
