@@ -60,8 +60,10 @@ fn list_readers() {
         let reader = output.join("reader");
         match build_reader(&reader) {
             Ok(()) => readers.push((var("CARGO_CFG_TARGET_ARCH").expect("cargo sets it"), reader)),
-            Err(why) => {
-                println!("cargo::warning=without the reader for hosts, recoveries read whole logs through ssh: {why}");
+            Err(reason) => {
+                println!(
+                    "cargo::warning=without the reader for hosts, recoveries read whole logs through ssh: {reason}"
+                );
             }
         }
     }

@@ -138,8 +138,8 @@ impl RealTransport {
                     done.map(Reply::BackupStore)
                 }
                 None => {
-                    let why = "the cluster has no backup store: set one with `backups: {store: …}`";
-                    Err(CallError::new(Fault::Missing, op.what(), THIS_MACHINE, why))
+                    let reason = "the cluster has no backup store: set one with `backups: {store: …}`";
+                    Err(CallError::new(Fault::Missing, op.what(), THIS_MACHINE, reason))
                 }
             },
             To::Bastion { command, .. } => Box::pin(run_locally(command, timeout)).await.map(Reply::Ran),
@@ -161,7 +161,7 @@ impl RealTransport {
         timeout: Duration,
         watch: &dyn Watch,
     ) -> Result<HostResponse, CallError> {
-        let failed = |fault, why: &str| CallError::new(fault, "use the shell", host, why);
+        let failed = |fault, reason: &str| CallError::new(fault, "use the shell", host, reason);
         let Some(hosts) = &self.hosts else {
             return Err(failed(Fault::Unsupported, "hosts cannot be reached from here"));
         };

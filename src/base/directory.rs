@@ -136,8 +136,8 @@ impl Entry {
             return Ok(opened?.into());
         }
         let refuse = |what: &str| {
-            let why = format!("{} is {what}, which is not allowed in a shared backup store", self.path.display());
-            Err(io::Error::new(io::ErrorKind::InvalidInput, why))
+            let reason = format!("{} is {what}, which is not allowed in a shared backup store", self.path.display());
+            Err(io::Error::new(io::ErrorKind::InvalidInput, reason))
         };
         if opened.is_err() && self.has_type(FileType::Symlink) {
             return refuse("a symbolic link");

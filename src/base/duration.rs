@@ -26,10 +26,10 @@ pub struct Span(pub Duration);
 
 /// The error for an invalid duration.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("`{text}` is not a duration: {why} (examples: `30s`, `1m30s`, `4h`)")]
+#[error("`{text}` is not a duration: {reason} (examples: `30s`, `1m30s`, `4h`)")]
 pub struct SpanError {
     text: String,
-    why: &'static str,
+    reason: &'static str,
 }
 
 impl Span {
@@ -54,7 +54,7 @@ impl FromStr for Span {
     type Err = SpanError;
 
     fn from_str(text: &str) -> Result<Self, SpanError> {
-        let fail = |why| SpanError { text: text.to_owned(), why };
+        let fail = |reason| SpanError { text: text.to_owned(), reason };
         let mut rest = text.trim();
         let mut total: u128 = 0;
         let mut shortest_so_far = u128::MAX;

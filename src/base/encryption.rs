@@ -35,7 +35,7 @@ impl Recipients {
             let lines = listed(Path::new(text)).map_err(|error| format!("recipients in {text}: {error}"))?;
             let own = lines.lines().enumerate().map(|(number, line)| (number + 1, line.trim()));
             for (number, line) in own.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
-                found.add(line).map_err(|why| format!("{text}, line {number}: {why}"))?;
+                found.add(line).map_err(|reason| format!("{text}, line {number}: {reason}"))?;
             }
         }
         if found.keys.is_empty() {
@@ -71,11 +71,11 @@ pub fn is_key(text: &str) -> bool {
 fn recipient(text: &str) -> Result<Box<dyn age::Recipient + Send + Sync>, String> {
     if text.starts_with("age1pq1") {
         let key: Result<age::pq::Recipient, _> = text.parse();
-        return key.map(|key| Box::new(key) as _).map_err(|why| format!("not a public key of age: {why}"));
+        return key.map(|key| Box::new(key) as _).map_err(|reason| format!("not a public key of age: {reason}"));
     }
     if text.starts_with("age1") {
         let key: Result<age::x25519::Recipient, _> = text.parse();
-        return key.map(|key| Box::new(key) as _).map_err(|why| format!("not a public key of age: {why}"));
+        return key.map(|key| Box::new(key) as _).map_err(|reason| format!("not a public key of age: {reason}"));
     }
     let key: Result<age::ssh::Recipient, _> = text.parse();
     key.map(|key| Box::new(key) as _)
@@ -131,7 +131,7 @@ impl PrivateKeys {
     pub fn read(path: &Path, ask: Option<&Arc<AskPassphrase>>) -> Result<Self, KeyError> {
         let content = private_bytes(path)?;
         let shown = path.display().to_string();
-        let other = |why: String| KeyError::Other(shown.clone(), why);
+        let other = |reason: String| KeyError::Other(shown.clone(), reason);
         let asking = Asking { ask: ask.cloned(), passphrases: Arc::default() };
         let bytes = content.expose().as_slice();
         if bytes.starts_with(b"-----BEGIN") && !bytes.starts_with(b"-----BEGIN AGE") {

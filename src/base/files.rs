@@ -42,8 +42,8 @@ pub enum FileError {
         mode: u32,
     },
     /// The file holds no usable secret.
-    #[error("{} holds no usable secret: {why}", path.display())]
-    NoSecret { path: PathBuf, why: &'static str },
+    #[error("{} holds no usable secret: {reason}", path.display())]
+    NoSecret { path: PathBuf, reason: &'static str },
 }
 
 impl FileError {
@@ -204,7 +204,7 @@ impl Appender {
 
 /// Reads a secret from a file that only its owner can read. Strips a byte-order mark and trailing newlines.
 pub fn read_private_secret(path: &Path) -> Result<Secret<String>, FileError> {
-    let no_secret = |why| FileError::NoSecret { path: path.to_owned(), why };
+    let no_secret = |reason| FileError::NoSecret { path: path.to_owned(), reason };
     let bytes = private_bytes(path)?;
     let bytes = plain(bytes.expose());
     let text = std::str::from_utf8(&bytes).map_err(|_| no_secret("it is not UTF-8 text"))?;
@@ -231,7 +231,7 @@ pub fn private_bytes(path: &Path) -> Result<Secret<Vec<u8>>, FileError> {
     let mut bytes = Vec::new();
     file.take(LONGEST_SECRET + 1).read_to_end(&mut bytes).map_err(failed("read", path))?;
     if bytes.len() as u64 > LONGEST_SECRET {
-        return Err(FileError::NoSecret { path: path.to_owned(), why: "it is longer than 64 KiB" });
+        return Err(FileError::NoSecret { path: path.to_owned(), reason: "it is longer than 64 KiB" });
     }
     Ok(Secret::new(bytes))
 }
@@ -385,7 +385,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("p");
         let long = vec![b'x'; 70_000];
-        for (content, why) in [
+        for (content, reason) in [
             (&b""[..], "empty"),
             (b"\n", "empty"),
             (b"a\nb", "more than one line"),
@@ -396,7 +396,7 @@ mod tests {
         ] {
             write_private(&path, content).unwrap();
             let error = read_private_secret(&path).unwrap_err().to_string();
-            assert!(error.contains(why), "{error}");
+            assert!(error.contains(reason), "{error}");
         }
         assert!(read_private_secret(&root.path().join("none")).is_err());
     }

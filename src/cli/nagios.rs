@@ -19,10 +19,10 @@ pub(super) fn is_requested(argv: &[OsString]) -> bool {
 }
 
 /// Prints that the state is unknown, and why.
-pub(super) fn unknown(why: &str) -> Exit {
+pub(super) fn unknown(reason: &str) -> Exit {
     // The text after a bar is performance data.
-    let why = why.replace('|', " ");
-    let words: Vec<&str> = why.split_whitespace().collect();
+    let reason = reason.replace('|', " ");
+    let words: Vec<&str> = reason.split_whitespace().collect();
     Ui::new(OutputOptions::default()).data(&format!("ETCD UNKNOWN - {}", words.join(" ")));
     Exit::Nagios(UNKNOWN)
 }

@@ -168,13 +168,13 @@ fn translate_command(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>
     let typed = &scan.positionals[..words.len()];
     let own = match meaning {
         Same(own) => own,
-        Differs(why, hint) => {
+        Differs(reason, hint) => {
             let typed: Vec<&str> = typed.iter().map(|(_, word)| word.as_str()).collect();
             let failure = match typed.split_last() {
                 Some((last, _)) if words.contains(&"*") => super::mistakes::unexpected_argument(last),
                 _ => super::mistakes::unknown("command", &typed.join(" ")),
             };
-            return Err(failure.cause(why).hint(hint));
+            return Err(failure.cause(reason).hint(hint));
         }
     };
     let mut edited = editable(line);
@@ -202,8 +202,8 @@ fn translate_flags(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>, 
         });
         match found {
             Some((_, Same(own))) => rename(scan.command, flag, own, &mut edited),
-            Some((_, Differs(why, hint))) => {
-                return Err(super::mistakes::unknown("flag", &flag.name).cause(why).hint(hint));
+            Some((_, Differs(reason, hint))) => {
+                return Err(super::mistakes::unknown("flag", &flag.name).cause(reason).hint(hint));
             }
             None => {}
         }

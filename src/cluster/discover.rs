@@ -65,8 +65,8 @@ pub async fn endpoints(
     in_time.unwrap_or_else(|_| Err(unanswered(&ssl, &format!("no response within {}", Span(timeout)))))
 }
 
-fn unanswered(records: &str, why: &str) -> String {
-    format!("cannot ask DNS for {records}: {why}")
+fn unanswered(records: &str, reason: &str) -> String {
+    format!("cannot ask DNS for {records}: {reason}")
 }
 
 /// `host:port` of each SRV record of a name; none if DNS says that there are none.
@@ -121,7 +121,7 @@ async fn lookup(resolver: &TokioResolver, records: &str, is_https: bool) -> Resu
             // A lone dot means that the service does not exist (RFC 2782).
             continue;
         }
-        let unusable = |why: &str| format!("the SRV record {records} is unusable: {why}");
+        let unusable = |reason: &str| format!("the SRV record {records} is unusable: {reason}");
         host_name(host).map_err(|error| unusable(&error.message))?;
         if srv.port == 0 {
             return Err(unusable(&format!("it gives port 0 for {host}")));

@@ -26,8 +26,8 @@ fn no_content(file: &str, path: &Path, wanted: &str, text: &[u8]) -> PemError {
     PemError(format!("the {file} {} contains no {wanted}{instead}", path.display()))
 }
 
-fn damaged(file: &str, path: &Path, why: &str) -> PemError {
-    PemError(format!("the {file} {} is damaged: {why}", path.display()))
+fn damaged(file: &str, path: &Path, reason: &str) -> PemError {
+    PemError(format!("the {file} {} is damaged: {reason}", path.display()))
 }
 
 /// The content of the files.
@@ -151,8 +151,8 @@ fn certificates(what: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>,
     for one in CertificateDer::pem_slice_iter(&text) {
         let one = one.map_err(|error| damaged(what, path, describe_pem_error(&error)))?;
         if let Err(error) = x509_parser::parse_x509_certificate(&one) {
-            let why = format!("certificate {} cannot be read: {error}", found.len() + 1);
-            return Err(damaged(what, path, &why));
+            let reason = format!("certificate {} cannot be read: {error}", found.len() + 1);
+            return Err(damaged(what, path, &reason));
         }
         found.push(one);
     }

@@ -190,7 +190,7 @@ mod tests {
 
     fn shown(steps: Result<Vec<WantedVersion>, String>) -> String {
         let steps = steps.map(|steps| steps.iter().map(WantedVersion::to_string).collect::<Vec<_>>().join(" "));
-        steps.unwrap_or_else(|why| why)
+        steps.unwrap_or_else(|reason| reason)
     }
 
     #[test]
@@ -237,13 +237,13 @@ mod tests {
             let steps = path_down(from.parse().unwrap(), to.parse().unwrap(), Some(&all));
             assert_eq!(shown(steps), path, "{from} to {to}");
         }
-        for (from, to, why) in [
+        for (from, to, reason) in [
             ("3.5.35", "3.4", "Restore a backup from before the upgrade"),
             ("3.7.1", "3.6", "first etcdops upgrade --to 3.7.2"),
             ("3.5.35", "3.6", "etcdops upgrade --to 3.6"),
         ] {
             let refused = path_down(from.parse().unwrap(), to.parse().unwrap(), Some(&all));
-            assert!(shown(refused).contains(why), "{from} to {to}");
+            assert!(shown(refused).contains(reason), "{from} to {to}");
         }
     }
 }

@@ -280,8 +280,8 @@ impl<'a> BackupCommands<'a> {
         } else {
             ui.data(&backups_view::table(ui, &found.backups, self.context.now()));
         }
-        for (name, why) in &found.broken {
-            ui.warn(&format!("cannot use backup {name}: {why}"));
+        for (name, reason) in &found.broken {
+            ui.warn(&format!("cannot use backup {name}: {reason}"));
         }
         self.show_copies(&found, &copies);
         Ok(Exit::Done)

@@ -224,8 +224,8 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     let read = read_limited(Path::new(key), LONGEST_TEXT)
         .map_err(|error| Failure::usage(format!("cannot read the CA key {key}: {error}")))?;
     let found = CertificateAuthority::of(&read, &all(new));
-    found.map(drop).map_err(|why| {
-        Failure::refused(format!("{key} cannot sign for {}: {why}", file.display())).cause("nothing was changed")
+    found.map(drop).map_err(|reason| {
+        Failure::refused(format!("{key} cannot sign for {}: {reason}", file.display())).cause("nothing was changed")
     })
 }
 

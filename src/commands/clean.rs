@@ -91,7 +91,7 @@ pub(super) async fn offer(
     let ui = &context.ui;
     for fate in &fates {
         let (host, data_dir) = (&fate.host, &fate.data_dir);
-        ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, bytes(data_dir.size), fate.why));
+        ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, bytes(data_dir.size), fate.reason));
     }
     let going: Vec<&CleanupDecision> = fates.iter().filter(|fate| fate.goes).collect();
     if going.is_empty() {

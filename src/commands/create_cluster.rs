@@ -81,22 +81,22 @@ async fn check_records(
     let members = settings.cluster.hosts.iter();
     let members = members.filter(|host| hosts.is_empty() || hosts.contains(&host.name));
     let peer_urls: Vec<String> = members.filter_map(|host| host.peer_url.clone()).collect();
-    if let Some(why) = impossible_record(discovery, &peer_urls) {
-        return Err(Failure::usage(why).hint("use DNS names instead of addresses in the hosts' `peer_url`"));
+    if let Some(reason) = impossible_record(discovery, &peer_urls) {
+        return Err(Failure::usage(reason).hint("use DNS names instead of addresses in the hosts' `peer_url`"));
     }
     let lines = needed(discovery, &peer_urls);
     context.ui.info(&format!("Required DNS records:\n  {}", lines.join("\n  ")));
     let records = discovery.record_name("server", peer_urls.iter().any(|url| url.starts_with("https:")));
     let resolver = context.surroundings().resolver()?;
     let found = tokio::time::timeout(LONGEST, service_records(&records, resolver, LONGEST)).await;
-    let why = match found {
+    let reason = match found {
         Ok(Ok(found)) => differing(&records, &found, &peer_urls),
         Ok(Err(error)) => Some(error),
         Err(_) => Some(format!("the DNS lookup of {records} timed out after {}", Span(LONGEST))),
     };
-    match why {
+    match reason {
         None => Ok(()),
-        Some(why) => Err(Failure::refused(why)
+        Some(reason) => Err(Failure::refused(reason)
             .cause("looked up from this machine; nothing was changed")
             .hint("create the records above, then run the same command again")),
     }

@@ -52,7 +52,7 @@ pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
         return Ok(FollowUp::End(exit));
     }
     // Whatever changes something shows its plan and asks.
-    let entries: Vec<(String, String)> = offers.iter().map(|offer| (join(&offer.argv), offer.why.clone())).collect();
+    let entries: Vec<(String, String)> = offers.iter().map(|offer| (join(&offer.argv), offer.reason.clone())).collect();
     context.ui.talk("");
     let chosen = Prompt::new(&context.ui).choose("What now?", &entries).await;
     Ok(match chosen {
@@ -65,7 +65,7 @@ pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
 #[derive(Debug)]
 struct Offer {
     argv: Vec<String>,
-    why: String,
+    reason: String,
 }
 
 /// Each runnable command of the hints once, with its condition or else the problem that it solves.
@@ -74,7 +74,7 @@ fn offers(problems: &[Problem]) -> Vec<Offer> {
     for problem in problems {
         for Suggestion { argv, when, runnable } in problem.hint.suggestions() {
             if runnable && offers.iter().all(|offer| offer.argv != argv) {
-                offers.push(Offer { argv, why: when.unwrap_or_else(|| problem.text.clone()) });
+                offers.push(Offer { argv, reason: when.unwrap_or_else(|| problem.text.clone()) });
             }
         }
     }
@@ -90,7 +90,7 @@ mod tests {
     fn offered(hint: Hint) -> Vec<String> {
         let problem = warning(Code::MemberUnreachable, "it is down", hint);
         let offers = offers(&[problem.clone(), problem]);
-        offers.iter().map(|offer| format!("{} ({})", offer.argv.join("|"), offer.why)).collect()
+        offers.iter().map(|offer| format!("{} ({})", offer.argv.join("|"), offer.reason)).collect()
     }
 
     #[test]

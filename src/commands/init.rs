@@ -60,7 +60,7 @@ impl Connect for Secrets {
 impl From<DiscoveryError> for Failure {
     fn from(error: DiscoveryError) -> Self {
         match error {
-            DiscoveryError::Draft(why) => refused(why),
+            DiscoveryError::Draft(reason) => refused(reason),
             DiscoveryError::Tls(error) => Self::of(Exit::Usage, &error),
             DiscoveryError::Host(error) => error.into(),
             DiscoveryError::File(error) => Self::of(Exit::Refused, &error),
@@ -68,8 +68,8 @@ impl From<DiscoveryError> for Failure {
     }
 }
 
-fn refused(why: String) -> Failure {
-    Failure::refused("cannot create the inventory").cause(why)
+fn refused(reason: String) -> Failure {
+    Failure::refused("cannot create the inventory").cause(reason)
 }
 
 pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {

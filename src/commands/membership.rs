@@ -182,7 +182,7 @@ impl<'a> ConnectedCluster<'a> {
         let Some(state) = found.filter(|_| observed.quorum_verified) else {
             return Ok(None);
         };
-        let why = match state.host.as_deref() {
+        let reason = match state.host.as_deref() {
             None => format!("the inventory has no host for {member}"),
             Some(home) if may_ask && state.standing != Standing::Healthy && self.is_unreachable(home).await => {
                 format!("{home} is unreachable")
@@ -195,7 +195,9 @@ impl<'a> ConnectedCluster<'a> {
         if state.host.is_some() {
             return Ok(None);
         }
-        Err(Failure::usage(why).cause("nothing was changed").hint("choose a host for the new member with --host HOST"))
+        Err(Failure::usage(reason)
+            .cause("nothing was changed")
+            .hint("choose a host for the new member with --host HOST"))
     }
 
     async fn is_unreachable(&self, host: &str) -> bool {

@@ -188,7 +188,7 @@ fn status_table(status: &Status, responses: &[(String, MemberResponse)]) -> Tabl
     for (host, (_, response)) in status.hosts.iter().zip(responses) {
         let (member, version, tone) = match response {
             MemberResponse::Healthy { role, version } => (format!("healthy, {role}"), version.as_str(), Tone::Good),
-            MemberResponse::Ill(why) => (why.clone(), "", Tone::Bad),
+            MemberResponse::Ill(reason) => (reason.clone(), "", Tone::Bad),
             MemberResponse::NoProcess => ("not running".to_owned(), "", Tone::Bad),
             MemberResponse::NoMember => ("none (spare)".to_owned(), "", Tone::Plain),
         };
@@ -208,7 +208,7 @@ fn status_json(root: &Path, status: &Status, responses: &[(String, MemberRespons
     let hosts = status.hosts.iter().zip(responses).map(|(host, (_, response))| {
         let (healthy, role, cause) = match response {
             MemberResponse::Healthy { role, .. } => (Some(true), Some(role), None),
-            MemberResponse::Ill(why) => (Some(false), None, Some(why.as_str())),
+            MemberResponse::Ill(reason) => (Some(false), None, Some(reason.as_str())),
             MemberResponse::NoProcess => (Some(false), None, Some("its process does not run")),
             MemberResponse::NoMember => (None, None, None),
         };

@@ -153,9 +153,9 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
     cleared?;
     match rehearsal.failure {
         None => Ok(Exit::Done),
-        Some(why) => {
+        Some(reason) => {
             Err(Failure::new(Exit::Failed, format!("the rehearsal failed; {} was not touched", rehearsal.cluster))
-                .cause(why)
+                .cause(reason)
                 .hint("a real recovery may fail the same way; fix the cause, then run: etcdops rehearse"))
         }
     }

@@ -114,8 +114,8 @@ fn remaining_steps(stored: &Stored, state: &State) -> String {
         let what = plan.in_names(&left::on_host(call));
         if found.in_doubt() {
             lines.push(format!("  Outcome unknown, will be checked first: {what}"));
-        } else if let Some(CallEnd::Failed { why, .. }) = &found.end {
-            lines.push(format!("  Failed, will be retried: {what}\n    {}", plan.in_names(why)));
+        } else if let Some(CallEnd::Failed { why: reason, .. }) = &found.end {
+            lines.push(format!("  Failed, will be retried: {what}\n    {}", plan.in_names(reason)));
         }
     }
     for broken in &stored.state.broken {

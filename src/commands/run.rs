@@ -74,7 +74,7 @@ const LONGEST_PLAN: u64 = 32 << 20;
 
 /// Carries out exactly that plan, or refuses because the cluster has changed.
 pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure> {
-    let wrong = |why: String| Failure::usage(format!("{} is not a plan", args.file.display())).cause(why);
+    let wrong = |reason: String| Failure::usage(format!("{} is not a plan", args.file.display())).cause(reason);
     let text = read_limited(&args.file, LONGEST_PLAN)
         .map_err(|error| Failure::usage(format!("cannot read {}", args.file.display())).cause(error.to_string()))?;
     let document: Value = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;

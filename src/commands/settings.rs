@@ -71,7 +71,7 @@ pub async fn run(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure
 async fn change(context: &Context, set: &[String], unset: &[String], options: &ChangeOptions) -> Result<Exit, Failure> {
     if let Err(rejection) = Change::parse(set, unset) {
         let exit = if rejection.is_usage { Exit::Usage } else { Exit::Refused };
-        let what = format!("cannot change the settings: {}", rejection.why);
+        let what = format!("cannot change the settings: {}", rejection.reason);
         return Err(Failure::new(exit, what).maybe_hint(rejection.hint));
     }
     let parameters = [("set", json!(set)), ("unset", json!(unset)), ("start_timeout", json!(options.start_timeout))];

@@ -90,7 +90,7 @@ fn hazard(header: &Header, path: &str) -> Option<&'static str> {
 }
 
 fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
-    let at = |offset: u64, why: &str| Damage::file(format!("archive, byte {offset}: {why}"));
+    let at = |offset: u64, reason: &str| Damage::file(format!("archive, byte {offset}: {reason}"));
     let unread = |offset: u64, error: &io::Error| match error.kind() {
         io::ErrorKind::UnexpectedEof => at(offset, "it is cut off"),
         io::ErrorKind::Other | io::ErrorKind::InvalidData => at(offset, &format!("no file begins there ({error})")),
@@ -115,8 +115,8 @@ fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
         let name = path.trim_start_matches("./");
         let is_file = kind.is_file() || sparse;
         let is_duplicate = is_file && !names.insert(name.to_owned());
-        if let Some(why) = hazard(file.header(), &path).or(is_duplicate.then_some("occurs more than once")) {
-            found.first_unsafe.get_or_insert_with(|| format!("{} {why}", path.escape_debug()));
+        if let Some(reason) = hazard(file.header(), &path).or(is_duplicate.then_some("occurs more than once")) {
+            found.first_unsafe.get_or_insert_with(|| format!("{} {reason}", path.escape_debug()));
         }
         if is_file {
             found.files.push(ArchiveFile {
@@ -236,7 +236,7 @@ mod tests {
             header.set_cksum();
             [&archive[..], header.as_bytes(), &[0; 1024]].concat()
         };
-        for (name, kind, mode, why) in [
+        for (name, kind, mode, reason) in [
             ("./member/wal/1.wal", EntryType::Symlink, 0o777, "is a symbolic link"),
             ("./member/wal/1.wal", EntryType::Link, 0o600, "is a hard link"),
             ("./member/disk", EntryType::Block, 0o600, "is a device"),
@@ -249,7 +249,7 @@ mod tests {
         ] {
             let archive = with(name, kind, mode);
             let refused = check_safe(archive.as_slice()).unwrap_err().to_string();
-            assert!(refused.contains(&format!("{name} {why}")), "{refused}");
+            assert!(refused.contains(&format!("{name} {reason}")), "{refused}");
             assert_eq!(entries(archive.as_slice()).unwrap()[0].path, "member/snap/db", "a stored backup still opens");
         }
         assert_eq!(check_safe(with("./member/", EntryType::Directory, 0o2750).as_slice()), Ok(()));

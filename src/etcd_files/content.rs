@@ -29,9 +29,9 @@ pub fn read<S: ReadAt + ?Sized>(database: &Database<'_, S>, needed: &[&str]) -> 
             reading.hash(key);
             reading.hash(value);
             reading.content.entries += 1;
-            reading.entry(&bucket.name, key, value).map_err(|why| {
+            reading.entry(&bucket.name, key, value).map_err(|reason| {
                 let name = String::from_utf8_lossy(&bucket.name);
-                Damage::page(page, format!("bucket {name}: {why}"))
+                Damage::page(page, format!("bucket {name}: {reason}"))
             })
         })?;
     }

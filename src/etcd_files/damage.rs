@@ -8,29 +8,33 @@ use std::io;
 pub struct Damage {
     /// The damaged page; `None`: the file as a whole.
     pub page: Option<u64>,
-    pub why: String,
+    pub reason: String,
     /// It could not be read, so it is unknown whether it is damaged.
     pub unreadable: bool,
 }
 
 impl Damage {
-    pub fn file(why: impl Into<String>) -> Self {
-        Self { page: None, why: why.into(), unreadable: false }
+    pub fn file(reason: impl Into<String>) -> Self {
+        Self { page: None, reason: reason.into(), unreadable: false }
     }
 
     /// The file could not be read. A file that ends too early counts as damaged, not as unreadable.
     pub fn reading(page: Option<u64>, error: &io::Error) -> Self {
-        Self { page, why: format!("cannot be read: {error}"), unreadable: error.kind() != io::ErrorKind::UnexpectedEof }
+        Self {
+            page,
+            reason: format!("cannot be read: {error}"),
+            unreadable: error.kind() != io::ErrorKind::UnexpectedEof,
+        }
     }
 
-    pub fn page(page: u64, why: impl Into<String>) -> Self {
-        Self { page: Some(page), why: why.into(), unreadable: false }
+    pub fn page(page: u64, reason: impl Into<String>) -> Self {
+        Self { page: Some(page), reason: reason.into(), unreadable: false }
     }
 
     /// Names the file, if there are several.
     #[must_use]
     pub fn within(self, path: &str) -> Self {
-        Self { page: None, why: format!("{path}: {self}"), unreadable: self.unreadable }
+        Self { page: None, reason: format!("{path}: {self}"), unreadable: self.unreadable }
     }
 }
 
@@ -43,8 +47,8 @@ impl From<io::Error> for Damage {
 impl fmt::Display for Damage {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.page {
-            Some(page) => write!(out, "page {page}: {}", self.why),
-            None => out.write_str(&self.why),
+            Some(page) => write!(out, "page {page}: {}", self.reason),
+            None => out.write_str(&self.reason),
         }
     }
 }

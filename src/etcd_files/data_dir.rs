@@ -107,7 +107,7 @@ impl<'a, S: ReadAt + ?Sized> DirReading<'a, S> {
         let segments: Vec<(SegmentName, &ArchiveFile)> =
             self.dir("member/wal").filter_map(|(name, entry)| Some((name.parse().ok()?, entry))).collect();
         let mut names: Vec<SegmentName> = segments.iter().map(|(name, _)| *name).collect();
-        wal::needed(&mut names, from).map_err(|why| Damage::file(format!("{}member/wal: {why}", self.prefix)))?;
+        wal::needed(&mut names, from).map_err(|reason| Damage::file(format!("{}member/wal: {reason}", self.prefix)))?;
         let mut reader = wal::SegmentReader::new(from, applied);
         for (place, name) in names.iter().enumerate() {
             let Some((_, entry)) = segments.iter().find(|(other, _)| other == name) else {

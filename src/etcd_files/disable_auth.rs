@@ -28,5 +28,5 @@ pub fn disable_auth<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Da
 }
 
 fn write_error(error: &io::Error) -> Damage {
-    Damage { page: None, why: format!("failed to write the new database: {error}"), unreadable: true }
+    Damage { page: None, reason: format!("failed to write the new database: {error}"), unreadable: true }
 }

@@ -73,8 +73,8 @@ pub fn inspect_any(file: File) -> Result<Inspected, Damage> {
         return Err(Damage::file(format!("it is {}, not a backup of etcd", kind.what)));
     }
     if source.size() > 0 && !Database::begins(&source) {
-        let why = "it is not a backup of etcd: neither a snapshot nor a database begins like this";
-        return Err(Damage::file(why));
+        let reason = "it is not a backup of etcd: neither a snapshot nor a database begins like this";
+        return Err(Damage::file(reason));
     }
     inspect(file, WantedDigests::Both)
 }

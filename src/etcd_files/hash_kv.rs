@@ -79,6 +79,6 @@ fn each<S: ReadAt + ?Sized>(
         Revision::read(key)
             .ok_or_else(|| "a key that is not a revision".to_owned())
             .and_then(|(at, deleted)| visit(at, deleted, key, value))
-            .map_err(|why| Damage::page(page, why))
+            .map_err(|reason| Damage::page(page, reason))
     })
 }

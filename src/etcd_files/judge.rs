@@ -83,7 +83,7 @@ impl Task {
         if !self.database.is_empty() {
             match self.pages() {
                 Ok(summary) => found.database = Some(summary),
-                Err(why) => found.database_damage = Some(why),
+                Err(reason) => found.database_damage = Some(reason),
             }
         }
         let applied = found.database.as_ref().map_or(0, |summary| summary.applied_index);

@@ -92,7 +92,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     let mut each = |name: &str, take: KeyVisitor<'_>| {
         let Some(bucket) = find(name) else { return Ok(()) };
         database.each(bucket, &mut visited, |page, key, value| {
-            take(key, value).map_err(|why| Damage::page(page, format!("bucket {name}: {why}")))
+            take(key, value).map_err(|reason| Damage::page(page, format!("bucket {name}: {reason}")))
         })
     };
     each("members", &mut |_, value| {

@@ -290,12 +290,12 @@ pub fn see<'a>(
                 );
             }
             Query::Health { .. } => {
-                let why = "only plans and runs can ask for the health checks";
+                let reason = "only plans and runs can ask for the health checks";
                 return Observation::Failed(CallError::new(
                     Fault::Unsupported,
                     "check the cluster",
                     &cluster.name,
-                    why,
+                    reason,
                 ));
             }
             Query::Host { host, op } => To::Host { host: host.clone(), op: op.clone(), tag: None },

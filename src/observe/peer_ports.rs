@@ -230,12 +230,12 @@ mod tests {
     #[tokio::test]
     async fn a_listener_is_waited_for_if_a_host_did_not_connect_or_there_is_none() {
         let queries = [listen(), reach("b")];
-        let why = Some("no answer in time");
+        let reason = Some("no answer in time");
         let observations =
-            in_parallel(&queries, Timestamp::default, |query| reported(query, why, tokio::task::yield_now())).await;
+            in_parallel(&queries, Timestamp::default, |query| reported(query, reason, tokio::task::yield_now())).await;
         assert_eq!(
             observations,
-            [peer(PeerVerification::Tcp, Some("its own words")), peer(PeerVerification::Tls, why)]
+            [peer(PeerVerification::Tcp, Some("its own words")), peer(PeerVerification::Tls, reason)]
         );
         let observations =
             in_parallel(&queries[..1], Timestamp::default, |query| reported(query, None, tokio::task::yield_now()))

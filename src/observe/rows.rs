@@ -114,7 +114,7 @@ impl Reports<'_> {
             .unwrap_or_default();
         let mut row = best.map_or_else(|| MemberState::unreachable(&url), fill);
         if row.cause.is_none() && best.is_none() {
-            row.cause = Some(why_not_asked(member, impostor));
+            row.cause = Some(cause_of_missing_response(member, impostor));
         }
         let list = self.endpoints.iter().find_map(|endpoint| {
             let status = endpoint.status_ok()?;
@@ -263,7 +263,7 @@ fn rank(endpoint: &EndpointResponses, own_url: bool) -> (bool, bool, bool) {
     (endpoint.status_ok().is_some(), own_url, endpoint.configured)
 }
 
-fn why_not_asked(member: &Member, impostor: Option<&EndpointResponses>) -> Cause {
+fn cause_of_missing_response(member: &Member, impostor: Option<&EndpointResponses>) -> Cause {
     match impostor.and_then(|endpoint| Some((endpoint, endpoint.status_ok()?))) {
         Some((endpoint, status)) => {
             etcd_cause(&format!("the client URL {} leads to another member ({:x})", endpoint.url, status.member_id))

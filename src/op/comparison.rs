@@ -48,7 +48,7 @@ impl Comparison {
         for (place, store) in stores {
             match store {
                 Ok(store) => known.push((place, store)),
-                Err(why) => found.unknown.push((place, why)),
+                Err(reason) => found.unknown.push((place, reason)),
             }
         }
         // A hash covers only what compaction has left. The members at the most common compact revision form the groups.
@@ -81,13 +81,13 @@ impl Comparison {
         groups.retain(|group| !group.places.is_empty());
         groups.sort_by_key(|group| Reverse(group.places.len()));
         let missing = places.iter().filter(|place| !groups.iter().any(|group| group.places.contains(place)));
-        let unknown = missing.map(|place| (place.clone(), self.why_unknown(place).to_owned())).collect();
+        let unknown = missing.map(|place| (place.clone(), self.unknown_reason(place).to_owned())).collect();
         Self { groups, unknown, by_count: Vec::new(), ..*self }
     }
 
-    fn why_unknown(&self, place: &String) -> &str {
+    fn unknown_reason(&self, place: &String) -> &str {
         match self.unknown.iter().find(|(unknown, _)| unknown == place) {
-            Some((_, why)) => why,
+            Some((_, reason)) => reason,
             None if self.by_count.contains(place) => "it is compacted up to a different revision",
             None => "it reported no hash",
         }

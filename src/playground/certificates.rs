@@ -36,7 +36,7 @@ pub(super) fn settings(root: &Path) -> [(&'static str, String); 8] {
 
 /// The CA's own key is never written.
 pub(super) fn write(root: &Path) -> Result<(), PlaygroundError> {
-    let issued = issue().map_err(|why| PlaygroundError::Certificates { why })?;
+    let issued = issue().map_err(|reason| PlaygroundError::Certificates { reason })?;
     create_private_dir(&root.join("pki"))?;
     for (file, text) in files(root).iter().zip([&issued.0, &issued.1.certificate, &issued.1.key]) {
         write_private(file, text.as_bytes())?;

@@ -42,8 +42,8 @@ pub enum PlaygroundError {
     TooOld { path: PathBuf, version: Version },
     #[error(transparent)]
     File(#[from] FileError),
-    #[error("{} cannot be read: {why}", path.display())]
-    BrokenState { path: PathBuf, why: String },
+    #[error("{} cannot be read: {reason}", path.display())]
+    BrokenState { path: PathBuf, reason: String },
     #[error("cannot use {}: it contains files that are not from a playground, such as `{example}`", path.display())]
     Foreign { path: PathBuf, example: String },
     #[error("another `etcdops playground` is running in {}", path.display())]
@@ -54,8 +54,8 @@ pub enum PlaygroundError {
     Members { asked: usize },
     #[error("no {count} free ports on 127.0.0.1 could be found")]
     NoPorts { count: usize },
-    #[error("no certificates could be made: {why}")]
-    Certificates { why: String },
+    #[error("no certificates could be made: {reason}")]
+    Certificates { reason: String },
     #[error("{host} cannot be started: port {port} on 127.0.0.1 is taken by another program")]
     PortTaken { host: String, port: u16 },
     #[error("{host} cannot be started: process {pid} already works in {}", path.display())]

@@ -99,7 +99,7 @@ impl PlaygroundState {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             Err(error) => return Err(failed("read", &path)(error)),
         };
-        let broken = |why: String| PlaygroundError::BrokenState { path: path.clone(), why };
+        let broken = |reason: String| PlaygroundError::BrokenState { path: path.clone(), reason };
         let state: Self = serde_json::from_str(&text).map_err(|error| broken(error.to_string()))?;
         if state.schema != SCHEMA {
             return Err(broken(format!("its schema is `{}`, not `{SCHEMA}`", state.schema)));

@@ -191,7 +191,7 @@ async fn wait_until_healthy(
                     let log = log::last_lines(&log_path(root, &host), 5);
                     return Err(PlaygroundError::Died { host, log });
                 }
-                MemberResponse::Ill(why) => ill.push(format!("{host}: {why}")),
+                MemberResponse::Ill(reason) => ill.push(format!("{host}: {reason}")),
             }
         }
         if ill.is_empty() {

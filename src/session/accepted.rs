@@ -48,7 +48,7 @@ pub(crate) fn share(context: &Context, cluster: &ClusterConfig, record: &LastKno
     let Some(store) = shared_store(cluster) else { return };
     let text = serde_json::to_vec_pretty(record).unwrap_or_default();
     let written = store.unless_hung(STORE_TIMEOUT, move |store| store.set_accepted_state(&text));
-    if let Err(why) = written.and_then(|written| written.map_err(|error| error.message)) {
-        context.ui.warn(&format!("other accounts do not see that this state is correct: {why}"));
+    if let Err(reason) = written.and_then(|written| written.map_err(|error| error.message)) {
+        context.ui.warn(&format!("other accounts do not see that this state is correct: {reason}"));
     }
 }

@@ -307,8 +307,8 @@ pub(crate) async fn show(
 
 /// Adds the inventory's own commands to a plan: its file does not contain them.
 pub(crate) fn take_commands(plan: &mut Plan, settings: &Settings) -> Result<(), Failure> {
-    plan.cluster.take_commands(&settings.cluster).map_err(|why| {
-        Failure::refused(why)
+    plan.cluster.take_commands(&settings.cluster).map_err(|reason| {
+        Failure::refused(reason)
             .cause("a saved plan takes these commands from the inventory; nothing was changed")
             .hint("etcdops config show")
     })
@@ -380,7 +380,9 @@ pub(crate) async fn carry_out(
 fn check_store(plan: &Plan) -> Result<(), Failure> {
     let takes_backup = plan.calls().any(|(_, call)| matches!(call.action.name.as_str(), "backup.take" | "backup.copy"));
     let Some(store) = BackupStore::of(&plan.cluster).filter(|_| takes_backup) else { return Ok(()) };
-    store.check_access().map_err(|denied| Failure::refused(denied.why).cause("nothing was changed").hint(denied.hint))
+    store
+        .check_access()
+        .map_err(|denied| Failure::refused(denied.reason).cause("nothing was changed").hint(denied.hint))
 }
 
 /// Creates the renderer that shows a run in this terminal and to other processes. `earlier` holds a resumed run's past

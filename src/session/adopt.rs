@@ -106,9 +106,9 @@ fn restrict_to_inventory(mut stored: Stored, own: &ClusterConfig) -> Result<Stor
         };
         host.freeze.clone_from(&known.freeze);
     }
-    stored.plan = stored.plan.redescribed().map_err(|why| {
+    stored.plan = stored.plan.redescribed().map_err(|reason| {
         Failure::refused(format!("run {run} was started by an incompatible version of etcdops"))
-            .cause(why)
+            .cause(reason)
             .cause("nothing was changed")
             .hint("resume it with the version that started it")
     })?;

@@ -124,12 +124,12 @@ impl Failure {
     }
 
     /// No cluster could be selected (2).
-    pub fn no_cluster(why: NoCluster) -> Self {
-        let what = match why {
+    pub fn no_cluster(reason: NoCluster) -> Self {
+        let what = match reason {
             NoCluster::NoneConfigured => "no cluster is configured",
             NoCluster::Ambiguous => "no cluster selected: the inventory has more than one",
         };
-        Self { no_cluster: Some(why), ..Self::usage(what) }
+        Self { no_cluster: Some(reason), ..Self::usage(what) }
     }
 
     /// Refused or unreachable, nothing changed (3).

@@ -123,7 +123,7 @@ pub(crate) async fn after(
     }
     let edited = match edited(&text, &cluster.name, &change) {
         Ok(edited) => edited,
-        Err(why) => return by_hand(file, write, &why),
+        Err(reason) => return by_hand(file, write, &reason),
     };
     if edited == text {
         if write {
@@ -206,13 +206,13 @@ fn nothing_to_write(cluster: &ClusterConfig, file: &str) -> String {
 }
 
 /// The file cannot be updated automatically. A requested write must not appear successful.
-fn by_hand(file: &str, write: bool, why: &str) -> Result<Option<NextStep>, Failure> {
+fn by_hand(file: &str, write: bool, reason: &str) -> Result<Option<NextStep>, Failure> {
     let members = etcdops("members").to_string();
     if write {
-        let failure = Failure::new(Exit::Failed, format!("cannot update {file}: {why}"));
+        let failure = Failure::new(Exit::Failed, format!("cannot update {file}: {reason}"));
         return Err(failure.cause("The run itself succeeded.").hint(format!("edit the endpoints to match: {members}")));
     }
-    let text = format!("{file} cannot be updated automatically ({why}). Edit its endpoints to match");
+    let text = format!("{file} cannot be updated automatically ({reason}). Edit its endpoints to match");
     Ok(Some(NextStep { text, command: Some(members) }))
 }
 

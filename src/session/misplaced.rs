@@ -74,7 +74,7 @@ pub(crate) fn refuse_other_cluster(
 /// A host whose etcd service could not be identified.
 pub(crate) struct UnknownService {
     pub(crate) host: String,
-    why: String,
+    reason: String,
     hint: String,
     if_moved: Option<String>,
 }
@@ -83,7 +83,7 @@ impl UnknownService {
     pub(crate) fn of(found: &Misplaced, cluster: &str) -> Self {
         Self {
             host: found.host.clone(),
-            why: found.text.clone(),
+            reason: found.text.clone(),
             hint: found.advice(cluster),
             if_moved: found.if_moved(),
         }
@@ -122,7 +122,7 @@ pub(crate) async fn unknown_services(
         if !is_listed && units.get(&host.name).is_some_and(is_missing) {
             unknown.push(UnknownService {
                 host: host.name.clone(),
-                why: format!("{} was not found on {}", ServiceName::of(&host.service, host.service.kind), host.name),
+                reason: format!("{} was not found on {}", ServiceName::of(&host.service, host.service.kind), host.name),
                 hint: "etcdops config check".to_owned(),
                 if_moved: None,
             });
@@ -145,5 +145,5 @@ pub(crate) fn require_known(goal: &str, unknown: &[UnknownService]) -> Result<()
         }
     }
     let failure = Failure::refused(format!("cannot {goal} of {}", hosts.join(", "))).hint(hints.join("\n"));
-    Err(unknown.iter().fold(failure, |failure, one| failure.cause(one.why.as_str())))
+    Err(unknown.iter().fold(failure, |failure, one| failure.cause(one.reason.as_str())))
 }

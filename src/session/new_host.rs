@@ -44,7 +44,7 @@ pub(crate) async fn offer(
     let like = members.iter().flat_map(|member| &member.peer_urls).next();
     let (Some(file), Some(like)) = (&settings.file, like) else { return Ok(false) };
     let refused =
-        |why: String| Failure::usage(format!("cannot add {name} to {file}: {why}")).cause("nothing was changed");
+        |reason: String| Failure::usage(format!("cannot add {name} to {file}: {reason}")).cause("nothing was changed");
     let peer_url = on_host(like, name).ok_or_else(|| refused("it is not a valid host name".to_owned()))?;
     if !confirms(context, &format!("Add {name} to {file}, with peer URL {peer_url}?")).await {
         return Ok(false);

@@ -74,11 +74,11 @@ async fn list_backups(cluster: &ClusterConfig) -> (BackupList, Vec<String>) {
         Err(hung) => return (all, vec![hung]),
     };
     let copies = Box::pin(store.copies(STORE_TIMEOUT)).await.into_iter();
-    let copies = copies.map(|place| place.found.map_err(|why| format!("{}: {why}", place.to)));
+    let copies = copies.map(|place| place.found.map_err(|reason| format!("{}: {reason}", place.to)));
     for listed in std::iter::once(local).chain(copies) {
         match listed {
             Ok(found) => all.backups.extend(found.backups),
-            Err(why) => errors.push(why),
+            Err(reason) => errors.push(reason),
         }
     }
     newest_first(&mut all.backups);
@@ -89,7 +89,7 @@ async fn list_backups(cluster: &ClusterConfig) -> (BackupList, Vec<String>) {
 /// stores that cannot be searched.
 async fn find_hidden(context: &Context, settings: &Settings) -> Option<(OtherStore, StoredBackup)> {
     let cluster = &settings.cluster;
-    let warn = |why: &str| context.ui.warn(&format!("newer backups may exist elsewhere: {why}"));
+    let warn = |reason: &str| context.ui.warn(&format!("newer backups may exist elsewhere: {reason}"));
     let (stores, failures) = find_stores(&context.surroundings(), settings);
     for failure in failures {
         warn(&failure.what);
@@ -98,8 +98,8 @@ async fn find_hidden(context: &Context, settings: &Settings) -> Option<(OtherSto
     for other in stores {
         let (backup_list, errors) = list_backups(&other.cluster).await;
         let is_related = other.cluster.name == cluster.name || is_same_cluster(cluster, &other.cluster);
-        for why in errors.iter().filter(|_| is_related && other.inventory.is_some()) {
-            warn(why);
+        for reason in errors.iter().filter(|_| is_related && other.inventory.is_some()) {
+            warn(reason);
         }
         if !backup_list.backups.is_empty() {
             listed.push((other, backup_list));

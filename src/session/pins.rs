@@ -50,7 +50,7 @@ pub(crate) async fn add(context: &Context, plan: &Plan) {
                 context.ui.warn(&format!("another machine may prune the off-site copy of this run's backup: {error}"));
             }
         }
-        Err(why) => context.ui.warn(&format!("if this run is interrupted, its backups may be pruned: {why}")),
+        Err(reason) => context.ui.warn(&format!("if this run is interrupted, its backups may be pruned: {reason}")),
     }
 }
 
@@ -91,8 +91,8 @@ pub(crate) async fn remove(context: &Context, store: &BackupStore, pin: &Pin) ->
     let run = pin.run.clone();
     let off_site = if pin.backups.is_empty() { Ok(()) } else { Box::pin(store.remove_pin_off_site(&run)).await };
     let removed = in_store(store, move |store| store.remove_pin(&run)).and(off_site.map_err(|error| error.to_string()));
-    if let Err(why) = &removed {
-        context.ui.warn(&format!("the backups of run {} may still be pinned: {why}", pin.run));
+    if let Err(reason) = &removed {
+        context.ui.warn(&format!("the backups of run {} may still be pinned: {reason}", pin.run));
         context.ui.hint(&format!("to release them later: etcdops runs abandon {}", pin.run));
     }
     removed.is_ok()

@@ -70,8 +70,8 @@ impl Context {
         if encryption.to.is_empty() {
             return Ok(());
         }
-        let recipients = Recipients::read(&encryption.to).map_err(|why| {
-            Failure::refused(format!("backups cannot be encrypted: {why}; nothing was changed"))
+        let recipients = Recipients::read(&encryption.to).map_err(|reason| {
+            Failure::refused(format!("backups cannot be encrypted: {reason}; nothing was changed"))
                 .hint("etcdops config check")
         })?;
         let missing = || {
@@ -84,7 +84,7 @@ impl Context {
                 (None, None) => return Some("no private key is configured".to_owned()),
             };
             let opened = try_out(&recipients, &keys);
-            opened.err().map(|why| why.to_string())
+            opened.err().map(|reason| reason.to_string())
         };
         self.find_key(settings, "the backup that will be restored", &missing).await
     }
@@ -96,7 +96,7 @@ impl Context {
         backup: &str,
         missing: &dyn Fn() -> Option<String>,
     ) -> Result<(), Failure> {
-        let Some(mut why) = missing() else { return Ok(()) };
+        let Some(mut reason) = missing() else { return Ok(()) };
         let prompt = Prompt::new(&self.ui);
         let passphrase = {
             let prompt = Prompt::new(&self.ui);
@@ -114,7 +114,7 @@ impl Context {
             let path = match file.take() {
                 Some(path) => path,
                 None => {
-                    self.ui.talk(&why);
+                    self.ui.talk(&reason);
                     let question = format!("Private key file for {backup} (Enter to cancel): ");
                     match prompt.text(&question).await.ok().flatten() {
                         Some(line) if !line.trim().is_empty() => PathBuf::from(line.trim()),
@@ -125,17 +125,17 @@ impl Context {
             match block_in_place(|| PrivateKeys::read(&path, Some(&passphrase))) {
                 Ok(keys) => give(keys),
                 Err(error) => {
-                    why = error.to_string();
+                    reason = error.to_string();
                     continue;
                 }
             }
             match missing() {
                 None => return Ok(()),
-                Some(still) => why = still,
+                Some(still) => reason = still,
             }
         }
         Err(Failure::new(Exit::Refused, format!("{backup} cannot be decrypted here; nothing was changed"))
-            .cause(why)
+            .cause(reason)
             .hint("the same command with --identity FILE"))
     }
 }

@@ -79,7 +79,7 @@ fn goal(runbook: &str, title: &str) -> String {
 
 /// The reason, and the lines that explain it.
 fn reason(runbook: &str, refusal: &Refusal) -> (String, Vec<String>) {
-    let text = refusal.detail.check.as_ref().map_or(&refusal.why, |check| &check.found);
+    let text = refusal.detail.check.as_ref().map_or(&refusal.reason, |check| &check.found);
     let mut lines = text.lines().map(str::to_owned);
     let first = lines.next().unwrap_or_default();
     let mut more: Vec<String> = lines.collect();
@@ -106,12 +106,12 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::engine::plan::request::Detail;
 
-    fn refusal(why: &str, hint: Option<&str>) -> Refusal {
+    fn refusal(reason: &str, hint: Option<&str>) -> Refusal {
         Refusal {
             hint: hint.map(str::to_owned),
             accept: Some("disk".to_owned()),
             detail: Box::new(Detail { title: "Restart a".to_owned(), ..Detail::default() }),
-            ..Refusal::at("each[a]/restart", why)
+            ..Refusal::at("each[a]/restart", reason)
         }
     }
 

@@ -167,7 +167,7 @@ impl Attempts {
             let errors = plan.calls().filter(|(_, call)| is_local(call)).filter_map(|(step, call)| {
                 // A call that a safety check has held back says nothing about its host.
                 match &state.call(&step.path, call.host.as_deref()).filter(|call| call.attempts > 0)?.end {
-                    Some(CallEnd::Failed { why, .. }) => Some((call.host.clone()?, plan.in_names(why))),
+                    Some(CallEnd::Failed { why: reason, .. }) => Some((call.host.clone()?, plan.in_names(reason))),
                     _ => None,
                 }
             });

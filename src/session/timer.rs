@@ -92,7 +92,7 @@ pub async fn install(
     if task == TimerTask::Backup {
         unattended::check_without_agent(context, &settings, &job.argv).await?;
     }
-    let units = job.units().map_err(|why| Failure::usage(why).cause("nothing was changed"))?;
+    let units = job.units().map_err(|reason| Failure::usage(reason).cause("nothing was changed"))?;
     let name = units::name(task, &settings.cluster.name);
     let timer = format!("{name}.timer");
     let work = Work {

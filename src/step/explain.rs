@@ -213,7 +213,8 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     if let Some(cause) = specific_cause(service, is_new) {
         return Some(cause);
     }
-    let no_container = service.config.why_no_container().filter(|_| service.kind == ServiceKind::StandaloneContainer);
+    let no_container =
+        service.config.missing_container_error().filter(|_| service.kind == ServiceKind::StandaloneContainer);
     if let Some(blocked) = service.config.blocked.as_ref().or(no_container.as_ref()) {
         return Some(because(Reason::CannotStart, blocked.message.clone(), format!("On {{host}}: {}", blocked.remedy)));
     }

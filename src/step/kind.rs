@@ -98,9 +98,9 @@ pub(crate) fn build<T: DeserializeOwned + JsonSchema>(given: &Value) -> Result<T
         serde_json::from_value(with).map_err(|_| error)
     });
     built.map_err(|error| {
-        let why = error.to_string();
-        let missing = why.starts_with("invalid type: null").then(|| without_value(given));
-        missing.flatten().unwrap_or(why)
+        let reason = error.to_string();
+        let missing = reason.starts_with("invalid type: null").then(|| without_value(given));
+        missing.flatten().unwrap_or(reason)
     })
 }
 

@@ -47,7 +47,7 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
     let after_start = |at: jiff::Timestamp| at.as_second() - since;
     // At debug level, the log grows so fast that the line about the change is soon no longer in the searched part.
     let unchanged = || match (&service.process_unread, log.from) {
-        (Some(why), _) => Level::Doubtful(why.clone()),
+        (Some(reason), _) => Level::Doubtful(reason.clone()),
         (None, None) => Level::Doubtful("its log holds nothing".to_owned()),
         (None, Some(from)) if after_start(from) > FIRST_LINES_WITHIN => Level::Doubtful(format!(
             "etcd was started before {}, the earliest time that can be searched in its log",

@@ -17,7 +17,7 @@ use crate::op::{Observations, Query};
 /// Why a change must not be made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DataRisk {
-    pub why: String,
+    pub reason: String,
     /// The commands to run instead, one on each line.
     pub hint: String,
     /// Hashes differ. Otherwise some are only missing, which may be temporary.
@@ -26,7 +26,7 @@ pub struct DataRisk {
 
 impl From<DataRisk> for Undone {
     fn from(risk: DataRisk) -> Self {
-        let text = format!("{}. Next: {}", risk.why, risk.hint.replace('\n', ", then "));
+        let text = format!("{}. Next: {}", risk.reason, risk.hint.replace('\n', ", then "));
         if risk.confirmed { Self::Conflict(text) } else { Self::Unknown(text) }
     }
 }
@@ -182,7 +182,7 @@ impl Majority {
             sentences.push(format!("Diverged: {}", diverged.join(", ")));
         }
         let unknown = self.comparison.unknown.iter();
-        sentences.extend(unknown.map(|(place, why)| format!("Not compared: {place} ({why})")));
+        sentences.extend(unknown.map(|(place, reason)| format!("Not compared: {place} ({reason})")));
         sentences.join(". ")
     }
 
@@ -243,7 +243,7 @@ impl Majority {
     }
 
     fn risk(&self, refusal: &str, hint: String) -> DataRisk {
-        DataRisk { why: format!("{refusal}. {}", self.summary()), hint, confirmed: self.comparison.differs() }
+        DataRisk { reason: format!("{refusal}. {}", self.summary()), hint, confirmed: self.comparison.differs() }
     }
 }
 

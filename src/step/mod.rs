@@ -102,8 +102,8 @@ pub enum Undone {
 
 /// A failed query leaves the state unknown.
 impl From<String> for Undone {
-    fn from(why: String) -> Self {
-        Self::Unknown(why)
+    fn from(reason: String) -> Self {
+        Self::Unknown(reason)
     }
 }
 
@@ -124,12 +124,12 @@ pub(crate) fn not_yet(saw: impl Into<String>) -> Probe {
     Err(Undone::NotYet(saw.into()))
 }
 
-pub(crate) fn conflict(why: impl Into<String>) -> Probe {
-    Err(Undone::Conflict(why.into()))
+pub(crate) fn conflict(reason: impl Into<String>) -> Probe {
+    Err(Undone::Conflict(reason.into()))
 }
 
-pub(crate) fn unknown(why: impl Into<String>) -> Probe {
-    Err(Undone::Unknown(why.into()))
+pub(crate) fn unknown(reason: impl Into<String>) -> Probe {
+    Err(Undone::Unknown(reason.into()))
 }
 
 /// A serde default.

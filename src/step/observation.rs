@@ -13,7 +13,7 @@ use super::{StepContext, Undone};
 /// Returns the service on the step's host, or a conflict if its unit is missing.
 pub(crate) fn unit<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Result<&'s ServiceState, Undone> {
     let service = observations.service(context.host_name())?;
-    service.lacks_unit().map_or(Ok(service), |why| Err(Undone::Conflict(why)))
+    service.lacks_unit().map_or(Ok(service), |reason| Err(Undone::Conflict(reason)))
 }
 
 /// The members in the member list.

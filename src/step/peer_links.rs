@@ -103,7 +103,7 @@ impl<'a> Tested<'a> {
 
     fn judge(&self, from: &str, to: &MemberState, link: &PeerLinkState) -> Outcome<LinkFault> {
         let fault = match &link.reply {
-            PeerReply::Untestable(why) => return Outcome::NotChecked(Gap::Unavailable(why.clone())),
+            PeerReply::Untestable(reason) => return Outcome::NotChecked(Gap::Unavailable(reason.clone())),
             PeerReply::Unknown(output) => return Outcome::NotChecked(Gap::Failed(output.clone())),
             PeerReply::Etcd(id) if self.observed.cluster_id.is_some_and(|own| own != *id) => {
                 Some(LinkFault::OtherCluster)

@@ -60,9 +60,9 @@ impl Etcd {
             let Err(error) = &ended else { return ended };
             let closed = with_notes(&link.notes, |notes| notes.settled.clone());
             if error.fault == Fault::Lost
-                && let Some(why) = Box::pin(self.dialer.refusal(&link.target, closed)).await
+                && let Some(reason) = Box::pin(self.dialer.refusal(&link.target, closed)).await
             {
-                return Err(why.in_call(what, endpoint));
+                return Err(reason.in_call(what, endpoint));
             }
             ended
         });

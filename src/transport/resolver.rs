@@ -18,19 +18,19 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 impl HostAccess<'_> {
     pub(crate) async fn service_records(&self, records: &str) -> Result<Vec<String>, CallError> {
         let what = format!("ask DNS for {records}");
-        let failed = |fault, why: String| CallError::new(fault, what.clone(), self.host, why);
+        let failed = |fault, reason: String| CallError::new(fault, what.clone(), self.host, reason);
         let settings = self.hosts.read_part(self.host, (SETTINGS, 0, 65536), self.timeout, self.watch);
         let (bytes, _) = settings.await?;
-        let sent = question(records).map_err(|why| failed(Fault::Refused, why))?;
-        let mut why = format!("{SETTINGS} names no name server");
+        let sent = question(records).map_err(|reason| failed(Fault::Refused, reason))?;
+        let mut reason = format!("{SETTINGS} names no name server");
         for server in name_servers(&String::from_utf8_lossy(&bytes)) {
             let asked = tokio::time::timeout(TIMEOUT, self.ask_server(&server, &sent)).await;
             match asked.unwrap_or_else(|_| Err("timed out".to_owned())) {
                 Ok(found) => return Ok(found),
-                Err(error) => why = format!("its name server {server}, over TCP: {error}"),
+                Err(error) => reason = format!("its name server {server}, over TCP: {error}"),
             }
         }
-        Err(failed(Fault::Name, why))
+        Err(failed(Fault::Name, reason))
     }
 
     async fn ask_server(&self, server: &str, sent: &[u8]) -> Result<Vec<String>, String> {

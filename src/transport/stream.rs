@@ -152,8 +152,8 @@ impl AsyncRead for Stream {
             && let Some(error) = inner_tls(error)
         {
             // With TLS 1.3 a refused client certificate shows only after the handshake.
-            let why = tls::explain(error, name, own.as_deref());
-            with_notes(&self.notes, |notes| notes.broke = Some(why));
+            let reason = tls::explain(error, name, own.as_deref());
+            with_notes(&self.notes, |notes| notes.broke = Some(reason));
         } else if has_data {
             with_notes(&self.notes, |notes| notes.broke = None);
         }

@@ -142,11 +142,11 @@ impl Tls {
     pub fn trusted_ca(&self, chain: &[CertificateDer<'static>]) -> Option<Certificate> {
         let ((leaf, intermediates), roots, now) = (chain.split_first()?, &self.verifier()?.roots, clock::now());
         let root = path::verify_server(leaf, intermediates, roots, now).ok()??;
-        if intermediates.is_empty() || root.why_not_valid(now).is_some() {
+        if intermediates.is_empty() || root.validity_error(now).is_some() {
             return Some(root);
         }
         // The verified path is valid now. Another one may be for later.
-        certificate::find_limiting_ca(chain, roots).filter(|ca| ca.why_not_valid(now).is_none()).or(Some(root))
+        certificate::find_limiting_ca(chain, roots).filter(|ca| ca.validity_error(now).is_none()).or(Some(root))
     }
 
     fn verifier(&self) -> Option<&Verifier> {
@@ -241,7 +241,7 @@ fn certificate_problem(error: &CertificateError, name: &str) -> String {
         CertificateError::BadSignature => {
             "server certificate is not signed by the given CA (same name, different key)".to_owned()
         }
-        CertificateError::Other(why) => format!("server certificate is not accepted: {why}"),
+        CertificateError::Other(reason) => format!("server certificate is not accepted: {reason}"),
         other => format!("server certificate is invalid: {other}"),
     }
 }
@@ -272,8 +272,8 @@ fn alert_problem(alert: AlertDescription, own: Option<&Certificate>) -> String {
         }
         _ if rejects_client(alert) => format!("server rejected the client certificate ({alert:?})"),
         // etcd says the same of a certificate that is not valid yet.
-        AlertDescription::CertificateExpired => match own.and_then(|own| own.why_not_valid(clock::now())) {
-            Some(why) => format!("server rejected the client certificate, which {why}"),
+        AlertDescription::CertificateExpired => match own.and_then(|own| own.validity_error(clock::now())) {
+            Some(reason) => format!("server rejected the client certificate, which {reason}"),
             None => "server rejected a valid client certificate as expired or not valid yet, so its clock differs"
                 .to_owned(),
         },

@@ -207,7 +207,8 @@ pub fn render_verified(kept: &StoredBackup) -> String {
 
 /// `copies`: the off-site copies, by place.
 pub fn list_json(cluster: &ClusterConfig, backup_list: &BackupList, copies: &[OffSiteCopies]) -> Value {
-    let broken: Vec<Value> = backup_list.broken.iter().map(|(name, why)| json!({ "name": name, "why": why })).collect();
+    let broken: Vec<Value> =
+        backup_list.broken.iter().map(|(name, reason)| json!({ "name": name, "why": reason })).collect();
     json!({
         "schema": LIST,
         "cluster": cluster.name,

@@ -21,7 +21,7 @@ pub fn table(fates: &[CleanupDecision]) -> Table {
             Cell::new(fate.data_dir.path.as_str()),
             Cell::new(bytes(fate.data_dir.size)),
             Cell::fate(!fate.goes),
-            Cell::new(fate.why.as_str()),
+            Cell::new(fate.reason.as_str()),
         ]);
     }
     table
@@ -37,7 +37,7 @@ pub fn json(cluster: &ClusterConfig, fates: &[CleanupDecision]) -> Value {
                 "size": fate.data_dir.size,
                 "run": fate.data_dir.run,
                 "keep": !fate.goes,
-                "why": fate.why,
+                "why": fate.reason,
                 "put_back": fate.put_back,
             })
         })

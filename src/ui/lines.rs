@@ -170,14 +170,14 @@ impl Lines {
                     self.put(&format!("{UNDER_TIME}    "), &line);
                 }
             }
-            CallEnd::Failed { why, hint } => {
-                self.timed(at, &format!("  {}{on} failed: {why}", paint.red("✗"), why = harmless(why)));
+            CallEnd::Failed { why: reason, hint } => {
+                self.timed(at, &format!("  {}{on} failed: {why}", paint.red("✗"), why = harmless(reason)));
                 if let Some(hint) = hint {
                     self.put(UNDER_TIME, &format!("  {} {hint}", paint.cyan("hint:"), hint = harmless(hint)));
                 }
             }
-            CallEnd::InDoubt { why } => {
-                self.timed(at, &format!("  {}{on} in doubt: {why}", paint.yellow("?"), why = harmless(why)));
+            CallEnd::InDoubt { why: reason } => {
+                self.timed(at, &format!("  {}{on} in doubt: {why}", paint.yellow("?"), why = harmless(reason)));
             }
         }
     }

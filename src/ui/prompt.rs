@@ -98,7 +98,7 @@ impl Prompt {
             match judge(&question.kind, &line) {
                 TypedAnswer::Agreed => return OperatorAnswer::Yes,
                 TypedAnswer::Declined => return OperatorAnswer::No,
-                TypedAnswer::Again(why) => self.ui.talk(&why),
+                TypedAnswer::Again(reason) => self.ui.talk(&reason),
             }
         }
         OperatorAnswer::No

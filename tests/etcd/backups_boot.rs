@@ -67,7 +67,7 @@ fn what_is_in_the_way_of_a_boot_is_not_held_against_the_backup() {
     let _ = cli.run(["backups", "add", &file.to_string_lossy()]).code(0);
     let before = manifest(&cli, "b");
     let version = "[ \"$1\" = --version ] || [ \"$1\" = version ] && exec $REAL \"$@\"";
-    for (program, ends, why) in [
+    for (program, ends, reason) in [
         (
             "etcdutl",
             "echo 'write data/member/snap/db: no space left on device' >&2; exit 1",
@@ -80,12 +80,12 @@ fn what_is_in_the_way_of_a_boot_is_not_held_against_the_backup() {
     ] {
         pretend(&cli, program, &format!("{version}\n{ends}"));
         let told = cli.run(["backups", "verify", "b", "--boot"]).code(1).stderr_contains(&[
-            why,
+            reason,
             "cannot verify 1 backup",
             "no corruption was found",
         ]);
         assert!(!told.stderr.contains("failed verification"), "{told:?}");
-        assert_eq!(manifest(&cli, "b"), before, "{why}");
+        assert_eq!(manifest(&cli, "b"), before, "{reason}");
         fs::remove_file(cli.work().join("bin").join(program)).unwrap();
     }
     let _ = cli

@@ -101,8 +101,8 @@ fn a_database_is_taken_out_with_what_only_the_log_has() {
 
 fn refused_and_nothing_is_left(cli: &Cli) {
     let before = dirs(cli);
-    let refused = |words: &[&str], why: &str| {
-        tells(&extract(cli, words, 3), &[why, "nothing was added"]);
+    let refused = |words: &[&str], reason: &str| {
+        tells(&extract(cli, words, 3), &[reason, "nothing was added"]);
         assert_eq!(dirs(cli), before);
     };
     refused(&["cold"], "there is a backup cold-db already");

@@ -177,8 +177,8 @@ fn another_ca(version: &str, carry_out: fn(&Lab, &[&str])) {
     let before = own(&lab);
     let old_key = pki.join("ca.key").display().to_string();
     let wrong = lab.etcdops(&["certs", "replace-ca", "--ca", &ca, "--ca-key", &old_key, "--yes"]);
-    let why = wrong.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(wrong.code == Some(3) && why.contains("cannot sign for"), "{wrong:#?}");
+    let reason = wrong.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(wrong.code == Some(3) && reason.contains("cannot sign for"), "{wrong:#?}");
     answering(lab.bastion(), &declined.join(" "), &[("p: full plan", "")], 4);
     assert_eq!(own(&lab), before);
     carry_out(&lab, &replace);

@@ -106,7 +106,8 @@ fn modules_name_only_lower_layers_and_pure_code_stays_pure() {
         }
         for path in source.named_paths() {
             wrong.extend(
-                violation(&source.module, &path).map(|why| format!("{} names {path}, which {why}", source.module)),
+                violation(&source.module, &path)
+                    .map(|reason| format!("{} names {path}, which {reason}", source.module)),
             );
         }
     }

@@ -65,7 +65,8 @@ fn planned(size: usize, down: &[&str], runbook: &str, parameters: Value) -> Resu
         world.scrap(host);
     }
     let catalogue = Catalogue::embedded();
-    let includes = |name: &str| catalogue.load(name).map(|found| found.runbook.clone()).map_err(|why| why.to_string());
+    let includes =
+        |name: &str| catalogue.load(name).map(|found| found.runbook.clone()).map_err(|reason| reason.to_string());
     let (name, runbook): (&str, Runbook) = match includes(runbook) {
         Ok(found) => (runbook, found),
         Err(_) => ("mine", serde_yaml::from_str(runbook).unwrap()),

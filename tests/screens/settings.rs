@@ -44,7 +44,8 @@ fn prod() -> (World, ClusterConfig) {
 fn planned(set: &[&str]) -> Result<Plan, Vec<Refusal>> {
     let (world, cluster) = prod();
     let catalogue = Catalogue::embedded();
-    let includes = |name: &str| catalogue.load(name).map(|found| found.runbook.clone()).map_err(|why| why.to_string());
+    let includes =
+        |name: &str| catalogue.load(name).map(|found| found.runbook.clone()).map_err(|reason| reason.to_string());
     let (name, parameters) = ("change-settings", &BTreeMap::from([("set".to_owned(), json!(set))]));
     let runbook = &includes(name).unwrap();
     Job { name, runbook, includes: &includes, cluster: &cluster, parameters, dead: &[] }.plan(&world, 1)

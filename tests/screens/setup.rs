@@ -157,11 +157,11 @@ fn certificates() {
 #[test]
 fn old_data() {
     let decisions = [("etcd-1", true, "backup nightly has all of its data"), ("etcd-2", false, "contains no database")];
-    let decisions = decisions.map(|(host, goes, why)| CleanupDecision {
+    let decisions = decisions.map(|(host, goes, reason)| CleanupDecision {
         host: host.to_owned(),
         data_dir: OldDataDir { path: "/var/lib/etcd.old".to_owned(), size: 412 << 20, ..OldDataDir::default() },
         goes,
-        why: why.to_owned(),
+        reason: reason.to_owned(),
         put_back: false,
     });
     insta::assert_snapshot!(clean_view::table(&decisions).render(ui().paint(), Some(80)));

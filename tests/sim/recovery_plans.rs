@@ -76,7 +76,7 @@ impl Asked<'_> {
     #[track_caller]
     fn refused(&self, world: &World, cluster: &ClusterConfig, words: &str) -> Refusal {
         let refusals = self.plan(world, cluster).map(|plan| plan.title).unwrap_err();
-        let found = refusals.iter().find(|refusal| refusal.why.contains(words));
+        let found = refusals.iter().find(|refusal| refusal.reason.contains(words));
         found.unwrap_or_else(|| panic!("{words}: {refusals:#?}")).clone()
     }
 }
@@ -125,8 +125,8 @@ fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
     assert!(!loss(&plan).contains(RISING) && afterwards(&plan).contains("Keep etcd-3 off the network"));
     // Asked for by name all the same.
     let both = Asked { dead: &["etcd-3"], parameters: json!({"members": "etcd-2,etcd-3"}), ..Asked::default() };
-    let why = both.refused(&world, &cluster, "etcd-3 is declared dead").why;
-    assert!(why.contains("leave out `--dead etcd-3`"), "{why}");
+    let reason = both.refused(&world, &cluster, "etcd-3 is declared dead").reason;
+    assert!(reason.contains("leave out `--dead etcd-3`"), "{reason}");
 
     world.scrap("etcd-2");
     let refusal = one.refused(&world, &cluster, "etcd-2");

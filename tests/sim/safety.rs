@@ -107,11 +107,11 @@ fn sweep_all(clusters: Clusters, wanted: impl Fn(&Outline) -> bool, first_place:
 /// Refused if expected, for the right reason, and without any change.
 fn judge_refusal(scenario: &Scenario, tally: &Tally, refusals: &[Refusal], untouched: bool) {
     tally.cases.fetch_add(1, Ordering::Relaxed);
-    let why: Vec<String> = refusals.iter().map(|refusal| refusal.why.clone()).collect();
+    let reason: Vec<String> = refusals.iter().map(|refusal| refusal.reason.clone()).collect();
     if !scenario.refused {
-        tally.fail(scenario, "undisturbed", &format!("no plan: {}", why.join("; ")), None);
-    } else if !why.iter().any(|why| why.contains(scenario.refusal)) {
-        let text = format!("refused, but not for `{}`: {}", scenario.refusal, why.join("; "));
+        tally.fail(scenario, "undisturbed", &format!("no plan: {}", reason.join("; ")), None);
+    } else if !reason.iter().any(|reason| reason.contains(scenario.refusal)) {
+        let text = format!("refused, but not for `{}`: {}", scenario.refusal, reason.join("; "));
         tally.fail(scenario, "undisturbed", &text, None);
     } else if !untouched {
         tally.fail(scenario, "undisturbed", "refused, and yet something was changed", None);

@@ -188,8 +188,8 @@ impl State {
         if self.damaged.contains(&member_data) {
             return Err((1, "failed to read WAL, cannot be repaired: crc mismatch".to_owned()));
         }
-        if let Some(why) = self.unfit(member_data, version) {
-            return Err((1, why));
+        if let Some(reason) = self.unfit(member_data, version) {
+            return Err((1, reason));
         }
         let data = &mut self.data_dirs[member_data];
         let cleans = version >= Version::new(3, 5, 26) && version < Version::new(3, 6, 0);

@@ -100,7 +100,7 @@ impl State {
         host: usize,
         renewal: &op::RenewCertificates,
     ) -> Result<(), (Fault, String)> {
-        let wrong = |why: String| (Fault::Refused, why);
+        let wrong = |reason: String| (Fault::Refused, reason);
         let found = match &renewal.by {
             Issuer::Ca(key) => find_ca(key)?.pem,
             // Whatever the command is, it uses the first CA.
@@ -138,7 +138,7 @@ impl State {
         let target = &mut self.hosts[host];
         target.space_for(op::MakeCertificates::KEY)?;
         let made = known.ca().and_then(|ca| ca.issue(&target.name, terms));
-        let made = made.map_err(|why| (Fault::Refused, why))?;
+        let made = made.map_err(|reason| (Fault::Refused, reason))?;
         target.certificates = ["peer-cert-file", "peer-trusted-ca-file", "cert-file", "trusted-ca-file"]
             .map(|setting| CertificateState {
                 setting: setting.to_owned(),

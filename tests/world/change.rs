@@ -22,10 +22,10 @@ impl State {
                 self.change_unit(host, &op::Restart.into())?;
             }
             HostOp::SetOverride(op::SetOverride { name, settings }) => {
-                if let Some(why) = override_conflict(&self.hosts[host].overrides, name) {
-                    return Err((Fault::Refused, why));
+                if let Some(reason) = override_conflict(&self.hosts[host].overrides, name) {
+                    return Err((Fault::Refused, reason));
                 }
-                self.set_override(host, name, settings).map_err(|why| (Fault::Refused, why))?;
+                self.set_override(host, name, settings).map_err(|reason| (Fault::Refused, reason))?;
             }
             HostOp::Reboot(op::Reboot { boot }) => {
                 if boot.trim() == format!("boot-{}", self.hosts[host].boots) {
@@ -95,8 +95,8 @@ impl State {
         let lines = self.hosts[host].journals.entry(run.as_str().to_owned()).or_default();
         let before = usize::try_from(from_seq.saturating_sub(1)).unwrap_or(usize::MAX);
         if lines.len() < before {
-            let why = format!("the copy of the journal ends at record {}, before {from_seq}", lines.len());
-            return Err((Fault::Refused, why));
+            let reason = format!("the copy of the journal ends at record {}, before {from_seq}", lines.len());
+            return Err((Fault::Refused, reason));
         }
         // Existing lines stay unchanged: attempts that share their past share its lines.
         let (mut kept, mut new) = (before, text.as_str());

@@ -262,8 +262,8 @@ impl State {
         match there.sha256 {
             None => Err((Fault::Missing, format!("{file} is not there on {from}"))),
             Some(found) if found != sha256 => {
-                let why = format!("the file that arrived has SHA-256 {found}, not {sha256}");
-                Err((Fault::Refused, why))
+                let reason = format!("the file that arrived has SHA-256 {found}, not {sha256}");
+                Err((Fault::Refused, reason))
             }
             Some(_) => self.hosts[host].write_file(path, &format!("sha256:{sha256}"), Some("600"), None),
         }

@@ -213,8 +213,8 @@ impl State {
         };
         match mishap {
             Mishap::Refused => {
-                let why = "Connection refused (os error 111)";
-                return Some(refused(Fault::Connect, &what, &place, why));
+                let reason = "Connection refused (os error 111)";
+                return Some(refused(Fault::Connect, &what, &place, reason));
             }
             Mishap::Silence => return lost("the connection ended before an answer came"),
             Mishap::Killed => {
@@ -357,8 +357,8 @@ impl World {
         let waited = length.min(call.timeout.0);
         etcdops::transport::Transport::pause(self, waited).await;
         if waited < length {
-            let why = "it still runs on the host";
-            return Err(CallError::new(Fault::Timeout, op.what(), host.clone(), why));
+            let reason = "it still runs on the host";
+            return Err(CallError::new(Fault::Timeout, op.what(), host.clone(), reason));
         }
         let mut state = self.state();
         let place = state.find(host);

@@ -172,7 +172,7 @@ impl State {
                 let size = target.files.get(path).map_or(0, |entry| entry.content.len());
                 HostResponse::Part(FilePart { bytes: Vec::new(), size: size as u64 })
             }
-            HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => match self.inspect(host).why_data_unknown() {
+            HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => match self.inspect(host).unknown_data_reason() {
                 Some(hidden) => return Err(hidden),
                 None => HostResponse::DataDir(Box::new(self.read_data_dir(host))),
             },

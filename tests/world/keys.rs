@@ -50,8 +50,8 @@ impl State {
         let (host, missing) = self.open_keys(&restore.backup, &restore.endpoint)?;
         for number in &missing {
             if !self.propose(host, Change::Restore(*number)) {
-                let why = "etcdserver: request timed out";
-                return Err(CallError::new(Fault::Timeout, "write keys", &restore.endpoint, why));
+                let reason = "etcdserver: request timed out";
+                return Err(CallError::new(Fault::Timeout, "write keys", &restore.endpoint, reason));
             }
         }
         self.settle();

@@ -15,8 +15,8 @@ fn saved_prefix(id: &str) -> String {
 impl State {
     pub(super) fn reconfigure(&mut self, host: usize, change: &Reconfigure) -> Result<(), (Fault, String)> {
         let prefix = saved_prefix(&change.id);
-        let why = match &change.what {
-            Reconfiguration::Restore { why } => why.clone(),
+        let reason = match &change.what {
+            Reconfiguration::Restore { reason } => reason.clone(),
             Reconfiguration::Apply(edits) => {
                 self.write_configuration(host, &prefix, edits)?;
                 self.reload_and_restart(host);
@@ -30,14 +30,14 @@ impl State {
         let saved = files.range(prefix.clone()..).take_while(|(path, _)| path.starts_with(&prefix));
         let saved: Vec<(String, FileEntry)> = saved.map(|(path, entry)| (path.clone(), entry.clone())).collect();
         if saved.is_empty() {
-            return Err((Fault::Refused, format!("{why}. There is nothing to restore")));
+            return Err((Fault::Refused, format!("{reason}. There is nothing to restore")));
         }
         for (path, entry) in saved {
             files.remove(&path);
             files.insert(path[prefix.len()..].to_owned(), entry);
         }
         self.reload_and_restart(host);
-        Err((Fault::Refused, format!("{why}. The previous configuration was restored")))
+        Err((Fault::Refused, format!("{reason}. The previous configuration was restored")))
     }
 
     fn write_configuration(

@@ -72,8 +72,8 @@ impl State {
         };
         let mut data = founder(&listed, mine, &restore.token, snapshot.version);
         let members: Vec<_> = listed.into_iter().collect();
-        data.cluster =
-            etcdops::etcd_files::restore::cluster_id(&members, &restore.token).map_err(|why| (Fault::Refused, why))?;
+        data.cluster = etcdops::etcd_files::restore::cluster_id(&members, &restore.token)
+            .map_err(|reason| (Fault::Refused, reason))?;
         let writes = snapshot.writes.iter().copied().map(Change::Write);
         let bump = snapshot.bumped + restore.bump;
         for change in writes.chain((bump > 0).then_some(Change::Bump(bump))) {

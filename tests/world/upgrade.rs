@@ -112,7 +112,7 @@ impl State {
         if self.hosts[host].process.is_some() {
             return Ok(());
         }
-        let why = self.hosts[host].log.last().map(|(_, line)| line.clone()).unwrap_or_default();
+        let reason = self.hosts[host].log.last().map(|(_, line)| line.clone()).unwrap_or_default();
         for (path, entry) in replaced {
             self.hosts[host].files.remove(&path);
             if let Some(entry) = entry {
@@ -120,7 +120,7 @@ impl State {
             }
         }
         self.restart_as(host, old);
-        Err((Fault::Refused, format!("etcd {new} ended at its start: {why}; etcd {old} runs again")))
+        Err((Fault::Refused, format!("etcd {new} ended at its start: {reason}; etcd {old} runs again")))
     }
 
     fn restart_as(&mut self, host: usize, version: Version) {

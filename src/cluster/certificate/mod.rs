@@ -57,7 +57,7 @@ impl Certificate {
     }
 
     /// Returns a message if `now` is outside the validity period.
-    pub fn why_not_valid(&self, now: Timestamp) -> Option<String> {
+    pub fn validity_error(&self, now: Timestamp) -> Option<String> {
         if now < self.not_before {
             return Some(format!("is valid only from {} on: is a clock wrong?", rfc3339(self.not_before)));
         }

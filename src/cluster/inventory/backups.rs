@@ -60,8 +60,8 @@ fn recipient<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<String
     if !encryption::is_key(&text) {
         return reader.local_path(node).map(|path| path.display().to_string());
     }
-    if let Err(why) = encryption::check_key(&text) {
-        reader.refuse(node, why, None);
+    if let Err(reason) = encryption::check_key(&text) {
+        reader.refuse(node, reason, None);
         return None;
     }
     Some(text)

@@ -55,7 +55,7 @@ impl Marker {
         let unread = |error: serde_json::Error| format!("the run marker cannot be read: {error}");
         let head: Head = serde_json::from_str(text.trim()).map_err(unread)?;
         format::known(head.schema.as_deref(), MARKER_FORMAT, head.etcdops.as_deref())
-            .map_err(|why| format!("the run marker there was written by a newer etcdops: {why}"))?;
+            .map_err(|reason| format!("the run marker there was written by a newer etcdops: {reason}"))?;
         serde_json::from_str(text.trim()).map_err(unread)
     }
 
@@ -80,7 +80,7 @@ pub fn held_by(marker: &str) -> String {
         Ok(marker) => {
             format!("run {} of {} holds this host since {} ({})", marker.run, marker.who, marker.since, marker.doing)
         }
-        Err(why) => why,
+        Err(reason) => reason,
     }
 }
 

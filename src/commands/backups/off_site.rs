@@ -38,8 +38,8 @@ impl BackupCommands<'_> {
         for place in copies {
             let there = match &place.found {
                 Ok(there) => there,
-                Err(why) => {
-                    ui.warn(&format!("cannot list the copies in {}: {why}", place.to));
+                Err(reason) => {
+                    ui.warn(&format!("cannot list the copies in {}: {reason}", place.to));
                     ui.hint("etcdops config check");
                     continue;
                 }
@@ -55,8 +55,8 @@ impl BackupCommands<'_> {
                 ui.data(&format!("\nOnly in {}:\n{table}", place.to));
                 ui.hint("to download one: etcdops backups fetch BACKUP");
             }
-            for (name, why) in &there.broken {
-                ui.warn(&format!("cannot use off-site copy {name}: {why}"));
+            for (name, reason) in &there.broken {
+                ui.warn(&format!("cannot use off-site copy {name}: {reason}"));
             }
         }
     }
@@ -87,9 +87,9 @@ impl BackupCommands<'_> {
         }
         let unknown = copies.iter().find_map(|place| Some((&place.to, place.found.as_ref().err()?)));
         if plan {
-            if let Some((to, why)) = unknown {
+            if let Some((to, reason)) = unknown {
                 return Err(
-                    Failure::refused(format!("cannot list the copies in {to}: {why}")).hint("etcdops config check")
+                    Failure::refused(format!("cannot list the copies in {to}: {reason}")).hint("etcdops config check")
                 );
             }
             if work == 0 {
@@ -124,7 +124,7 @@ impl BackupCommands<'_> {
         for place in &copies {
             match &place.found {
                 Ok(there) => all.backups.extend(there.backups.iter().cloned()),
-                Err(why) => self.context.ui.warn(&format!("cannot list the copies in {}: {why}", place.to)),
+                Err(reason) => self.context.ui.warn(&format!("cannot list the copies in {}: {reason}", place.to)),
             }
         }
         crate::etcd_files::off_site::newest_first(&mut all.backups);

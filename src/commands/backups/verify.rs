@@ -31,8 +31,8 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
     } else {
         wanted.into_iter().map(full_name).collect::<Result<_, _>>()?
     };
-    let unreadable = |(name, why): &(String, String)| {
-        (name.clone(), Err(CallError::new(Fault::Garbage, "read the manifest", THIS_MACHINE, why)))
+    let unreadable = |(name, reason): &(String, String)| {
+        (name.clone(), Err(CallError::new(Fault::Garbage, "read the manifest", THIS_MACHINE, reason)))
     };
     let mut results: Vec<Verified> = backup_list.broken.iter().filter(|_| all).map(unreadable).collect();
     if chosen.is_empty() && results.is_empty() {

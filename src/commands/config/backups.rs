@@ -19,18 +19,19 @@ pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
     }
     let recipients = match Recipients::read(&encrypt.to) {
         Ok(recipients) => recipients,
-        Err(why) => return found(CheckVerdict::Wrong, format!("backups cannot be encrypted: {why}")),
+        Err(reason) => return found(CheckVerdict::Wrong, format!("backups cannot be encrypted: {reason}")),
     };
     let to = format!("encrypted to {}", text::count(recipients.names().len(), "key"));
     let Some((path, keys)) = keys else {
-        let why = "no private key is configured. Test the key that a recovery will need: etcdops backups verify --identity FILE";
-        return found(CheckVerdict::Warning, format!("{to}; {why}"));
+        let reason = "no private key is configured. Test the key that a recovery will need: etcdops backups verify --identity FILE";
+        return found(CheckVerdict::Warning, format!("{to}; {reason}"));
     };
     match keys.map(|keys| try_out(&recipients, &keys)) {
         Ok(Ok(())) => found(CheckVerdict::Ok, format!("{to}; {path} decrypts them")),
-        Ok(Err(why)) => {
-            found(CheckVerdict::Wrong, format!("{to}; {path} does not decrypt them, so a recovery would fail: {why}"))
-        }
+        Ok(Err(reason)) => found(
+            CheckVerdict::Wrong,
+            format!("{to}; {path} does not decrypt them, so a recovery would fail: {reason}"),
+        ),
         Err(error @ KeyError::Passphrase(_)) => {
             found(CheckVerdict::Warning, format!("{to}; the private key was not tested: {error}"))
         }

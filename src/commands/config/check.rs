@@ -71,12 +71,12 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
                 let remedy = if has_expired { "; renew it: etcdops certs renew --client" } else { "" };
                 let expired_ca = material.own_limiting_ca().filter(|ca| ca.not_after < now);
                 let expired_ca = expired_ca.map(|ca| format!("has an expired CA, `{}`", ca.subject.escape_debug()));
-                found.push(match own.and_then(|own| own.why_not_valid(now)).or(expired_ca) {
-                    Some(why) => finding(
+                found.push(match own.and_then(|own| own.validity_error(now)).or(expired_ca) {
+                    Some(reason) => finding(
                         "here",
                         "certificates",
                         CheckVerdict::Wrong,
-                        format!("the client certificate {why}{remedy}"),
+                        format!("the client certificate {reason}{remedy}"),
                     ),
                     None => finding("here", "certificates", CheckVerdict::Ok, format!("{trusted}{identity}")),
                 });
@@ -126,7 +126,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     for (host, service_state) in cluster.hosts.iter().zip(hosts) {
         match &service_state {
             Ok(service) => found.extend(check_service(host, service, observed.is_new_on(&host.name))),
-            Err(why) => found.push(why.clone()),
+            Err(reason) => found.push(reason.clone()),
         }
         services.push(service_state.ok());
     }
@@ -199,8 +199,8 @@ fn check_service(host: &Host, service: &ServiceState, is_new: bool) -> Vec<Findi
         let verdict = if unmet.requirement.is_essential() { CheckVerdict::Wrong } else { CheckVerdict::Warning };
         finding(name, "tools", verdict, format!("{}; install {}", unmet.error, unmet.requirement.name))
     }));
-    if let Some(why) = service.why_masked() {
-        found.push(finding(name, "unit", CheckVerdict::Wrong, why));
+    if let Some(reason) = service.masked_unit_error() {
+        found.push(finding(name, "unit", CheckVerdict::Wrong, reason));
         return found;
     }
     if !service.exists {
@@ -220,8 +220,8 @@ fn check_service(host: &Host, service: &ServiceState, is_new: bool) -> Vec<Findi
 /// Why the host has no etcd, and the remedy.
 fn missing_etcd(host: &Host, service: &ServiceState, is_new: bool) -> String {
     let name = &host.name;
-    if let Some(why) = host.service.container().and_then(|_| service.lacks_unit()) {
-        return why;
+    if let Some(reason) = host.service.container().and_then(|_| service.lacks_unit()) {
+        return reason;
     }
     let unnamed = format!("unit `{}` not found; set `service: {{unit: NAME}}` in the inventory", host.service.unit);
     match service.absence() {

@@ -30,7 +30,7 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
     // Up to etcd 3.4 a member reports its status without a login, so it looks healthy.
     let looks_healthy = evidence.observed.members.iter().any(|state| state.standing == Standing::Healthy);
     match &evidence.login_failure {
-        Some(why) if looks_healthy => found.push(finding("here", "login", CheckVerdict::Wrong, why)),
+        Some(reason) if looks_healthy => found.push(finding("here", "login", CheckVerdict::Wrong, reason)),
         None if looks_healthy && !evidence.observed.quorum_verified => {
             found.push(finding("here", "quorum", CheckVerdict::Warning, "not checked: no linearizable read succeeded"));
         }

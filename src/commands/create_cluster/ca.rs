@@ -58,7 +58,7 @@ pub(super) async fn prepare(
 
 /// The CA, its key, the client certificate, its key: whether each is secret, and its content.
 fn generate(context: &Context, settings: &Settings, args: &CreateClusterArgs) -> Result<[(bool, String); 4], Failure> {
-    let wrong = |why: String| Failure::new(Exit::Failed, format!("failed to create a CA: {why}"));
+    let wrong = |reason: String| Failure::new(Exit::Failed, format!("failed to create a CA: {reason}"));
     let ca = new_ca(&format!("etcd {}", settings.cluster.name), context.now()).map_err(wrong)?;
     let terms = Terms { names: &[], now: context.now(), valid_for: args.valid_for };
     let issuing = CertificateAuthority::of(ca.key.as_bytes(), &all(&ca.certificate)).map_err(wrong)?;

@@ -27,6 +27,6 @@ pub(super) fn finish(context: &Context, settings: &Settings, evidence: &Evidence
     match store.unless_hung(STORE_TIMEOUT, clear).and_then(|cleared| cleared.map_err(|error| error.message)) {
         Ok(cleared) if cleared.is_empty() => {}
         Ok(cleared) => ui.info(&format!("No longer suspect: {}.", and_list(&cleared))),
-        Err(why) => ui.warn(&format!("backups may still be marked as suspect: {why}")),
+        Err(reason) => ui.warn(&format!("backups may still be marked as suspect: {reason}")),
     }
 }

@@ -49,7 +49,7 @@ impl<'a> Questions<'a> {
         while let Some(answer) = self.text(label, default).await? {
             match read(&answer) {
                 Ok(value) => return Ok(Some(value)),
-                Err(why) => self.explain(&format!("  {why}")),
+                Err(reason) => self.explain(&format!("  {reason}")),
             }
         }
         Ok(None)
@@ -81,7 +81,7 @@ impl<'a> Questions<'a> {
             let files = TlsFiles { ca: None, cert: Some(path_of(&cert)), key: Some(path_of(&key)) };
             match usable(&files) {
                 Ok(()) => return Ok(files.cert.zip(files.key)),
-                Err(why) => self.explain(&format!("  {why}")),
+                Err(reason) => self.explain(&format!("  {reason}")),
             }
             previous = Some(cert);
         }

@@ -66,9 +66,9 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
 
 fn plan(restorer: &Restorer<'_>, survey: &Survey) -> Result<Sequence, Failure> {
     survey.planner(restorer).plan_full().map_err(|impasse| {
-        let why = impasse.explain(&survey.goal);
-        let failure = Failure::refused(format!("cannot recover {}: {}", restorer.settings.cluster.name, why.saw));
-        add_alternative(restorer, survey, failure.cause("nothing was changed").hint(why.hint))
+        let reason = impasse.explain(&survey.goal);
+        let failure = Failure::refused(format!("cannot recover {}: {}", restorer.settings.cluster.name, reason.saw));
+        add_alternative(restorer, survey, failure.cause("nothing was changed").hint(reason.hint))
     })
 }
 
@@ -217,7 +217,7 @@ async fn check_writes(restorer: &Restorer<'_>, sequence: &Sequence) -> Result<Ex
     let evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Thorough).await;
     let health = verdict(&evidence, cluster, Circumstances { now: context.now(), inventory: true, voters: None });
     match health.writes.refusal() {
-        Some(why) => Err(Failure::new(Exit::Degraded, format!("{} still refuses writes: {why}", cluster.name))
+        Some(reason) => Err(Failure::new(Exit::Degraded, format!("{} still refuses writes: {reason}", cluster.name))
             .hint("etcdops health")),
         None => Ok(Exit::Done),
     }

@@ -12,8 +12,8 @@ use crate::transport::ask_host;
 /// Fetches the backup in the directory `path`, unless the backup store has it or the plan is only shown.
 pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> Result<Chosen, Failure> {
     let (ui, cluster, transport) = (&restorer.context.ui, &restorer.settings.cluster, restorer.transport);
-    let refused = |why: &str| {
-        Failure::refused(format!("cannot restore {host}:{path}: {why}"))
+    let refused = |reason: &str| {
+        Failure::refused(format!("cannot restore {host}:{path}: {reason}"))
             .cause("nothing was changed")
             .hint("list the options: etcdops recover --plan")
     };

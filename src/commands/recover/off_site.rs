@@ -74,7 +74,7 @@ pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: BackupList) ->
                     }
                 }
             }
-            Err(why) => context.ui.warn(&format!("failed to list the off-site backups in {}: {why}", place.to)),
+            Err(reason) => context.ui.warn(&format!("failed to list the off-site backups in {}: {reason}", place.to)),
         }
     }
     newest_first(&mut all.backups);

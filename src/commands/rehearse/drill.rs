@@ -29,10 +29,10 @@ pub(super) struct DrillResult {
 
 pub(super) async fn run(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> DrillResult {
     let began = Instant::now();
-    let failed = |why: String| DrillResult {
+    let failed = |reason: String| DrillResult {
         took_ms: milliseconds(began.elapsed()),
         without_service_ms: None,
-        failure: Some(why),
+        failure: Some(reason),
     };
     if let Err(error) = lost_cluster(context, chosen, &place.root()).await {
         return failed(format!("failed to create the temporary cluster: {error}"));
@@ -47,7 +47,7 @@ pub(super) async fn run(context: &Context, settings: &Settings, chosen: &Rehears
     let without_service = stored.as_ref().and_then(downtime);
     match ended {
         Ok(()) => DrillResult { took_ms, without_service_ms: without_service.map(milliseconds), failure: None },
-        Err(why) => failed(stored.as_ref().and_then(final_message).unwrap_or(why)),
+        Err(reason) => failed(stored.as_ref().and_then(final_message).unwrap_or(reason)),
     }
 }
 

@@ -72,14 +72,14 @@ impl Workspace {
     pub(super) async fn remove(mut self) -> Result<(), Failure> {
         drop(self.watcher.stdin.take());
         let ended = self.watcher.wait_with_output().await;
-        let why = match ended {
+        let reason = match ended {
             Ok(ended) if ended.status.success() => return Ok(()),
             Ok(ended) => String::from_utf8_lossy(&ended.stderr).trim().to_owned(),
             Err(error) => error.to_string(),
         };
         let dir = self.draft.dir().display();
         Err(Failure::new(Exit::Failed, format!("failed to delete the temporary cluster in {dir}"))
-            .cause(why)
+            .cause(reason)
             .cause("it contains all data of the backup, including secrets")
             .hint("the next `etcdops rehearse` removes it"))
     }

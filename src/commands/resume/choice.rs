@@ -55,8 +55,8 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<Stored, Fai
     }
     let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
     for row in rows.iter().filter(|row| row.state == RunStanding::Unreadable) {
-        let why = row.problem.as_deref().unwrap_or_default();
-        context.ui.warn(&format!("skipping run {}: {why}", row.id));
+        let reason = row.problem.as_deref().unwrap_or_default();
+        context.ui.warn(&format!("skipping run {}: {reason}", row.id));
     }
     let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == RunStanding::Running).collect();
     let has_replaced =

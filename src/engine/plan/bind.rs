@@ -96,7 +96,7 @@ impl<'a> Scope<'a> {
 
     /// Evaluates an expression, which must not depend on step output.
     pub fn decide(&self, text: &str) -> Result<Value, String> {
-        let wrong = |why: String| format!("`{text}`: {why}");
+        let wrong = |reason: String| format!("`{text}`: {reason}");
         let expression = Expr::parse(unwrapped(text).0).map_err(|error| wrong(error.to_string()))?;
         let context = self.context(&expression, 0).map_err(wrong)?;
         match expression.lookup(&context) {

@@ -218,7 +218,7 @@ impl<'a> Builder<'a> {
             .collect();
         match scope.text(&request.runbook.title) {
             Ok(title) => self.title = title,
-            Err(why) => self.refusals.push(Refusal::in_runbook("title", why)),
+            Err(reason) => self.refusals.push(Refusal::in_runbook("title", reason)),
         }
         self.requires("", &request.runbook.requires, &scope);
         self.walk(&request.runbook.steps, "", &[], &mut scope);

@@ -108,9 +108,9 @@ fn bind_one(
                 return Err(no_backup(cache));
             }
             if value.is_null() && text.trim() != "none" {
-                let why =
+                let reason =
                     format!("parameter `{name}` is needed: --set {name}=… (its default, `{text}`, evaluates to none)");
-                return Err(why.into());
+                return Err(reason.into());
             }
             value
         }
@@ -193,35 +193,36 @@ fn secret(name: &str, text: &str) -> Result<Value, Refusal> {
     if let Ok(source) = text.parse::<SecretSource>() {
         return Ok(Value::String(source.to_string()));
     }
-    let why = format!("parameter `{name}` is a secret, and other users can read the command line");
+    let reason = format!("parameter `{name}` is a secret, and other users can read the command line");
     Err(Refusal {
         hint: Some(format!("use --set {name}=env:VARIABLE or --set {name}=file:PATH, or omit it to be prompted")),
-        ..Refusal::usage(why)
+        ..Refusal::usage(reason)
     })
 }
 
 fn no_backup(cache: &ExpressionCache<'_>) -> Refusal {
-    if let Err(why) = cache.sources.backups {
-        return Refusal::usage(format!("failed to read the backup store: {why}"));
+    if let Err(reason) = cache.sources.backups {
+        return Refusal::usage(format!("failed to read the backup store: {reason}"));
     }
     let backups = cache.sources.backup_list();
-    let why = "no verified backup of this cluster found";
+    let reason = "no verified backup of this cluster found";
     let hint = "list the backups: etcdops backups list\nor import a snapshot: etcdops backups add FILE";
     if let Some(kept) = backups.newest_verified(None, cache.sources.run.reference_time()) {
         let backup = &kept.manifest.name;
         let anyway = format!("or use it anyway: etcdops recover --from-backup {backup} --accept backup");
-        let why = format!("{why}\nThe newest backup, {backup}, is of another cluster.");
-        return Refusal { hint: Some(format!("{hint}\n{anyway}")), ..Refusal::usage(why) };
+        let reason = format!("{reason}\nThe newest backup, {backup}, is of another cluster.");
+        return Refusal { hint: Some(format!("{hint}\n{anyway}")), ..Refusal::usage(reason) };
     }
     if let Some(kept) = backups.backups.iter().find(|kept| kept.manifest.is_good() && !kept.manifest.is_regular()) {
-        let why = format!("{why}\n{} was saved to undo a change, and is used only if you name it.", kept.manifest.name);
-        return Refusal { hint: Some(hint.to_owned()), ..Refusal::usage(why) };
+        let reason =
+            format!("{reason}\n{} was saved to undo a change, and is used only if you name it.", kept.manifest.name);
+        return Refusal { hint: Some(hint.to_owned()), ..Refusal::usage(reason) };
     }
     let damaged = backups.backups.iter().find_map(|kept| {
         let damage = kept.manifest.damage.as_ref()?;
         Some(format!("\n{} is damaged: {damage}", kept.manifest.name))
     });
-    let mut refusal = Refusal::usage(format!("{why}{}", damaged.unwrap_or_default()));
+    let mut refusal = Refusal::usage(format!("{reason}{}", damaged.unwrap_or_default()));
     refusal.detail.lacks_backup = true;
     Refusal { hint: Some(hint.to_owned()), ..refusal }
 }
@@ -234,8 +235,8 @@ fn known_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusa
         return Err(no_backup(cache));
     }
     let names = cache.sources.backup_list().backups.iter().map(|kept| kept.manifest.name.as_str());
-    let why = no_such(format!("backup `{text}` not found"), nearest(text, names), "");
-    Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(why) })
+    let reason = no_such(format!("backup `{text}` not found"), nearest(text, names), "");
+    Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(reason) })
 }
 
 /// Accepts a host name or a member name.
@@ -255,7 +256,7 @@ fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Val
     let names = config.hosts.iter().map(|host| host.name.as_str());
     let other = format!(" (hosts: {})", names.clone().collect::<Vec<_>>().join(", "));
     let what = format!("host `{text}` not found in the inventory");
-    let why = no_such(what, nearest_host(text, names), &other);
+    let reason = no_such(what, nearest_host(text, names), &other);
     // Usually the host is a new one.
     let is_https = config.endpoints.iter().any(|url| url.starts_with("https:"));
     let scheme = if is_https { "https" } else { "http" };
@@ -263,7 +264,7 @@ fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Val
         "for a new host, add this under `hosts:` of cluster {} in the inventory:\n{text}: {{peer_url: \"{scheme}://{text}:2380\"}}",
         config.name
     );
-    Err(Refusal { hint: Some(hint).filter(|_| !text.is_empty()), ..Refusal::usage(why) })
+    Err(Refusal { hint: Some(hint).filter(|_| !text.is_empty()), ..Refusal::usage(reason) })
 }
 
 /// Accepts a host name or a member ID. The minimum length rules out ordinary words that happen to be valid hex.
@@ -322,8 +323,8 @@ mod tests {
         let found = |text: &str| known_host("hosts", text, &cache);
         assert_eq!(found("etcd-2"), Ok("10.0.0.2".into()));
         assert_eq!(found("10.0.0.2"), Ok("10.0.0.2".into()));
-        assert!(found("etcd-3").unwrap_err().why.contains("no host for member `etcd-3`"));
+        assert!(found("etcd-3").unwrap_err().reason.contains("no host for member `etcd-3`"));
         assert!(found("etcd-4").unwrap_err().hint.unwrap().contains("a new host"));
-        assert!(found("").unwrap_err().why.contains("not found"));
+        assert!(found("").unwrap_err().reason.contains("not found"));
     }
 }

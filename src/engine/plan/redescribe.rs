@@ -23,7 +23,7 @@ impl Plan {
         for (step, new) in self.steps.iter().zip(&mut redescribed.steps) {
             let mut actions = Vec::new();
             for (call, new_call) in step.calls.iter().zip(&mut new.calls) {
-                let action = registry::action(&call.action).map_err(|why| format!("{}: {why}", step.path))?;
+                let action = registry::action(&call.action).map_err(|reason| format!("{}: {reason}", step.path))?;
                 let context = self.context(step, call);
                 let is_idle = action.nothing_to_do(&context).is_some();
                 new.risk = new.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
@@ -40,7 +40,9 @@ impl Plan {
             // The loss of the quorum is always allowed here, so that the operator is asked about it.
             let simulated = match quorum::simulate(&model, &calls, step.at_once, &[Allow::QuorumLoss]) {
                 Ok(simulated) => simulated,
-                Err(Impossible::Effect(why) | Impossible::Outage(why)) => return Err(format!("{}: {why}", step.path)),
+                Err(Impossible::Effect(reason) | Impossible::Outage(reason)) => {
+                    return Err(format!("{}: {reason}", step.path));
+                }
             };
             new.outage = simulated.outage;
             new.model_before = Some(model);

@@ -46,7 +46,7 @@ impl Request<'_> {
 pub struct Refusal {
     /// The step or `requires` that is refused; empty for parameters.
     pub at: String,
-    pub why: String,
+    pub reason: String,
     pub hint: Option<String>,
     /// The name with which `--accept` overrides this.
     pub accept: Option<String>,
@@ -85,21 +85,21 @@ pub struct FailedCheck {
 }
 
 impl From<String> for Refusal {
-    fn from(why: String) -> Self {
-        Self::usage(why)
+    fn from(reason: String) -> Self {
+        Self::usage(reason)
     }
 }
 
 impl Refusal {
-    pub(super) fn usage(why: impl Into<String>) -> Self {
-        Self { usage: true, ..Self::at("", why) }
+    pub(super) fn usage(reason: impl Into<String>) -> Self {
+        Self { usage: true, ..Self::at("", reason) }
     }
 
-    pub fn at(at: &str, why: impl Into<String>) -> Self {
-        Self { at: at.to_owned(), why: why.into(), ..Self::default() }
+    pub fn at(at: &str, reason: impl Into<String>) -> Self {
+        Self { at: at.to_owned(), reason: reason.into(), ..Self::default() }
     }
 
-    pub(super) fn in_runbook(at: &str, why: impl Into<String>) -> Self {
-        Self { detail: Box::new(Detail { in_runbook: true, ..Detail::default() }), ..Self::at(at, why) }
+    pub(super) fn in_runbook(at: &str, reason: impl Into<String>) -> Self {
+        Self { detail: Box::new(Detail { in_runbook: true, ..Detail::default() }), ..Self::at(at, reason) }
     }
 }

@@ -29,7 +29,7 @@ pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
 /// Builds an action from its name and bound parameters.
 pub fn action(named: &Named) -> Result<Box<dyn Action>, String> {
     let kind = action_kind(&named.name).ok_or_else(|| format!("unknown action `{}`", named.name))?;
-    (kind.build)(&named.with).map_err(|why| format!("{}: {why}", named.name))
+    (kind.build)(&named.with).map_err(|reason| format!("{}: {reason}", named.name))
 }
 
 /// Returns `None` if the action cannot be built from these parameters.
@@ -129,7 +129,7 @@ const HOST_MARK: &str = "x-host";
 /// Builds a condition from its name and bound parameters.
 pub fn condition(named: &Named) -> Result<Box<dyn Condition>, String> {
     let kind = condition_kind(&named.name).ok_or_else(|| format!("unknown condition `{}`", named.name))?;
-    (kind.build)(&named.with).map_err(|why| format!("{}: {why}", named.name))
+    (kind.build)(&named.with).map_err(|reason| format!("{}: {reason}", named.name))
 }
 
 #[cfg(test)]
@@ -177,8 +177,8 @@ mod tests {
             let mut named = Named { name: name.to_owned(), with };
             name_steps_host(&mut named, "etcd-1");
             assert!(named.with.to_string().contains("etcd-1"), "{named:?}");
-            if let Err(why) = condition(&named) {
-                panic!("{why}");
+            if let Err(reason) = condition(&named) {
+                panic!("{reason}");
             }
         }
     }

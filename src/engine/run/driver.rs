@@ -108,7 +108,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             Err(_) => None,
         };
         let end = match &lost {
-            Some(LockLost::Adopted(why)) => Err(Halt::Taken(why.clone())),
+            Some(LockLost::Adopted(reason)) => Err(Halt::Taken(reason.clone())),
             _ => end,
         };
         let taken = matches!(end, Err(Halt::Taken(_)));
@@ -228,7 +228,7 @@ impl<'a, 'r> Driver<'a, 'r> {
                 let end = match (refusal, CallExecutor::new(self, step, call)) {
                     (Some(refusal), _) => refusal.clone(),
                     (None, Ok(executor)) => Box::pin(executor.carry_out()).await?,
-                    (None, Err(why)) => CallEnd::Failed { why, hint: None },
+                    (None, Err(reason)) => CallEnd::Failed { why: reason, hint: None },
                 };
                 self.recorder.record(EventKind::CallEnded { step: step.path.clone(), host, end: end.clone() })?;
                 end

@@ -28,7 +28,7 @@ use self::doubt::is_change_on_host;
 use self::guards::{EarlyGuards, not_begun};
 pub(super) use self::release::{give_back, hold_lost, probe};
 use self::reply::check_exit_status;
-pub(super) use self::revert::{ELECTION, why_not_start};
+pub(super) use self::revert::{ELECTION, find_start_hazard};
 use self::wait::SILENCE;
 use super::driver::{Driver, Halt};
 use super::state::CallState;
@@ -104,10 +104,10 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     pub(super) async fn carry_out(mut self) -> Result<CallEnd, Halt> {
         let mut end = self.run_to_end().await?;
         // Lost quorum may be the root cause, because it makes guards fail and new members exit.
-        if let CallEnd::Failed { why, hint } = &mut end
+        if let CallEnd::Failed { why: reason, hint } = &mut end
             && let Some(lost) = self.watchdog.explain_lost_quorum().await
         {
-            *why = format!("{}\n{why}", lost.why);
+            *reason = format!("{}\n{reason}", lost.reason);
             *hint = Some(lost.hint);
         }
         Ok(end)
@@ -180,8 +180,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
                 let already = so_far.attempts == 0 && self.action.risk() > crate::step::Risk::ReadOnly;
                 Ok(Turn::End(CallEnd::Done { output, already }))
             }
-            Err(Undone::Conflict(why)) => Ok(Turn::End(CallEnd::Failed { why, hint: None })),
-            Err(Undone::Unknown(why)) => Ok(self.unknown(why, &so_far, &observations)),
+            Err(Undone::Conflict(reason)) => Ok(Turn::End(CallEnd::Failed { why: reason, hint: None })),
+            Err(Undone::Unknown(reason)) => Ok(self.unknown(reason, &so_far, &observations)),
             Err(Undone::NotYet(saw)) => self.not_yet(saw, &so_far, &observations, early_guards).await,
         }?;
         // A call that was just made is probed first.
@@ -197,28 +197,32 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         let host =
             self.call.host.clone().filter(|_| observations.all().any(|(query, _)| observations.has_failed(query)));
         let needs = Needs { host, quorum, ..Needs::default() };
-        let DeadEnd { why, hint } = self.watchdog.check(|_| needs).await?;
+        let DeadEnd { reason, hint } = self.watchdog.check(|_| needs).await?;
         let is_in_doubt = self.with_so_far(CallState::in_doubt) && !self.refused;
-        Some(if is_in_doubt { CallEnd::InDoubt { why } } else { CallEnd::Failed { why, hint: Some(hint) } })
+        Some(if is_in_doubt {
+            CallEnd::InDoubt { why: reason }
+        } else {
+            CallEnd::Failed { why: reason, hint: Some(hint) }
+        })
     }
 
     /// Retries an inconclusive probe for up to [`STALL_TIMEOUT`]. After that, the call is in doubt if it was started,
     /// and fails otherwise.
-    fn unknown(&mut self, mut why: String, so_far: &CallState, observations: &Observations) -> Turn {
+    fn unknown(&mut self, mut reason: String, so_far: &CallState, observations: &Observations) -> Turn {
         let now = self.driver.transport.now();
         let since = *self.unknown_since.get_or_insert(now);
         if self.has_time() {
             if now < later(since, SILENCE.0) {
-                self.waiting(&why);
+                self.waiting(&reason);
                 return Turn::Again;
             }
-            why = format!("no response for {SILENCE}: {why}");
+            reason = format!("no response for {SILENCE}: {reason}");
         }
         if so_far.in_doubt() {
-            return Turn::End(CallEnd::InDoubt { why });
+            return Turn::End(CallEnd::InDoubt { why: reason });
         }
         let hint = self.action.instead(observations).unwrap_or_else(|| FIND_OUT.to_owned());
-        Turn::End(CallEnd::Failed { why, hint: Some(hint) })
+        Turn::End(CallEnd::Failed { why: reason, hint: Some(hint) })
     }
 
     async fn not_yet(
@@ -246,8 +250,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         let next = self.action.call(&self.context(), observations);
         match next.filter(|next| self.last_call.as_ref() != Some(next)) {
             Some(call) if self.unanswered && is_change_on_host(&call) => {
-                let why = format!("{saw}; an earlier attempt may still be running on {}", self.place());
-                Ok(self.unknown(why, so_far, observations))
+                let reason = format!("{saw}; an earlier attempt may still be running on {}", self.place());
+                Ok(self.unknown(reason, so_far, observations))
             }
             Some(call) => self.start(call, so_far, observations, early_guards).await,
             None => Ok(self.wait_for_effect(&saw)),

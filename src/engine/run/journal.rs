@@ -56,10 +56,10 @@ pub enum JournalError {
     Write(#[from] FileError),
     #[error("failed to read {path}: {source}")]
     Read { path: PathBuf, source: std::io::Error },
-    #[error("{path}, line {line}: {why}")]
-    Damaged { path: PathBuf, line: usize, why: String },
-    #[error("{path}: {why}")]
-    Newer { path: PathBuf, why: String },
+    #[error("{path}, line {line}: {reason}")]
+    Damaged { path: PathBuf, line: usize, reason: String },
+    #[error("{path}: {reason}")]
+    Newer { path: PathBuf, reason: String },
     #[error("{path} is too large for a journal: {mebibytes} MiB, the limit is {} MiB", LONGEST >> 20)]
     TooLong { path: PathBuf, mebibytes: u64 },
     #[error("{0}")]
@@ -149,12 +149,12 @@ fn format_of(line: &str) -> Result<u32, String> {
 
 /// All records of a journal. An incomplete last line is ignored; any other damage is an error with its line number.
 pub fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Event>, JournalError> {
-    let damaged = |line: usize, why: String| JournalError::Damaged { path: path.to_owned(), line, why };
+    let damaged = |line: usize, reason: String| JournalError::Damaged { path: path.to_owned(), line, reason };
     let end = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
     let text = std::str::from_utf8(&bytes[..end]).map_err(|error| damaged(0, error.to_string()))?;
     let mut events: Vec<Event> = Vec::new();
     if let Some(first) = text.lines().next() {
-        format_of(first).map_err(|why| JournalError::Newer { path: path.to_owned(), why })?;
+        format_of(first).map_err(|reason| JournalError::Newer { path: path.to_owned(), reason })?;
     }
     for (place, line) in text.lines().enumerate() {
         let event: Event = serde_json::from_str(line).map_err(|error| damaged(place + 1, error.to_string()))?;

@@ -31,8 +31,8 @@ pub enum LockError {
         .marker.doing, .marker.who, .marker.since, run = .marker.run
     )]
     Taken { host: String, marker: Box<Marker> },
-    #[error("cannot check whether another run has locked {host}: {why}")]
-    Unread { host: String, why: String },
+    #[error("cannot check whether another run has locked {host}: {reason}")]
+    Unread { host: String, reason: String },
     #[error("failed to lock {host}: {error}")]
     Failed { host: String, error: CallError, next: String },
 }
@@ -182,7 +182,7 @@ impl Locking<'_> {
             Ok(Some(own)) if own.attempt() == self.marker.attempt() => (ours, None),
             // A newer version of etcdops has written the marker.
             Err(unread) if unread.fault == Fault::Garbage => {
-                (Locked::default(), Some(LockError::Unread { host: host.to_owned(), why: unread.message }))
+                (Locked::default(), Some(LockError::Unread { host: host.to_owned(), reason: unread.message }))
             }
             // The host stopped responding, possibly after writing the marker.
             Err(_) if !needed => {

@@ -64,14 +64,14 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
                 break;
             }
         }
-        let why = "planning does not finish because a fact depends on itself".to_owned();
-        Err(vec![Refusal::at("", why)])
+        let reason = "planning does not finish because a fact depends on itself".to_owned();
+        Err(vec![Refusal::at("", reason)])
     })
 }
 
 /// Refuses if a proxy or sshd hides the cluster or a requested member, which the planner would mistake for being down.
 fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal> {
-    let refusal = |why: String, hint: &str| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", why) };
+    let refusal = |reason: String, hint: &str| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) };
     if let Some(proxy) = observed.hidden_by_proxy() {
         return Some(refusal(proxy, USE_MEMBERS));
     }

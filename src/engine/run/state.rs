@@ -138,7 +138,7 @@ impl State {
     pub fn replayed<'e>(plan: &Plan, events: impl IntoIterator<Item = &'e Event>) -> Result<Self, (u64, String)> {
         let mut state = Self::default();
         for event in events {
-            state.allows(plan, &event.kind).map_err(|why| (event.seq, why))?;
+            state.allows(plan, &event.kind).map_err(|reason| (event.seq, reason))?;
             state.add(plan, event);
         }
         Ok(state)

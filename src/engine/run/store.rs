@@ -210,14 +210,14 @@ impl Store {
 fn stored(path: &Path, bytes: &[u8]) -> Result<Stored, StoreError> {
     let events = journal::parse(path, bytes)?;
     let Some(EventKind::Created { plan, .. }) = events.first().map(|event| &event.kind) else {
-        let why = "the journal does not begin with its plan".to_owned();
-        return Err(JournalError::Damaged { path: path.to_owned(), line: 1, why }.into());
+        let reason = "the journal does not begin with its plan".to_owned();
+        return Err(JournalError::Damaged { path: path.to_owned(), line: 1, reason }.into());
     };
     let plan = plan.as_ref().clone();
-    let state = State::replayed(&plan, &events).map_err(|(record, why)| JournalError::Damaged {
+    let state = State::replayed(&plan, &events).map_err(|(record, reason)| JournalError::Damaged {
         path: path.to_owned(),
         line: usize::try_from(record).unwrap_or_default(),
-        why,
+        reason,
     })?;
     Ok(Stored { id: plan.run.clone(), plan, events, state, bytes: bytes.len() as u64 })
 }

@@ -173,7 +173,7 @@ impl Driver<'_, '_> {
             if let Some(last) = broken().next_back().cloned()
                 && let Some(end) = watchdog.check(|_| Needs { host: None, members, quorum: true }).await
             {
-                issues.push(Issue { found: format!("{}.", end.why), timeout: AT_ONCE, ..last });
+                issues.push(Issue { found: format!("{}.", end.reason), timeout: AT_ONCE, ..last });
                 return Ok(issues);
             }
             self.transport.pause(pause).await;

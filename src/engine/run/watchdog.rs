@@ -39,7 +39,7 @@ pub(super) struct Needs {
 
 /// Why a wait cannot succeed.
 pub(super) struct DeadEnd {
-    pub(super) why: String,
+    pub(super) reason: String,
     pub(super) hint: String,
 }
 
@@ -68,7 +68,7 @@ struct Failure {
     is_host_dead: bool,
     /// How long the failure must last to be certain.
     grace: Duration,
-    why: String,
+    reason: String,
     hint: String,
 }
 
@@ -153,9 +153,9 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         }
         failed_hosts.extend(causes.iter().map(|failure| failure.host.clone()));
         self.has_named_quorum = is_quorum_lost;
-        let why = causes.iter().map(|failure| failure.why.as_str()).collect::<Vec<_>>().join(". ");
+        let reason = causes.iter().map(|failure| failure.reason.as_str()).collect::<Vec<_>>().join(". ");
         Some(DeadEnd {
-            why: if is_quorum_lost { format!("the cluster has no quorum because {why}") } else { why },
+            reason: if is_quorum_lost { format!("the cluster has no quorum because {reason}") } else { reason },
             hint,
         })
     }
@@ -206,7 +206,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         };
         let context = self.driver.plan.context(self.step, self.step.calls.first()?);
         let obstacle = Watch { context: &context, latest, watched: latest }.exited(host, unit);
-        Some(Failure { host: host.to_owned(), is_host_dead: false, grace, why: obstacle.text, hint: obstacle.hint })
+        Some(Failure { host: host.to_owned(), is_host_dead: false, grace, reason: obstacle.text, hint: obstacle.hint })
     }
 
     fn judge_silence(&self, host: &str, error: &CallError, observed: &Observed) -> Option<Failure> {
@@ -222,7 +222,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
             host: host.to_owned(),
             is_host_dead: true,
             grace: DEAD_AFTER,
-            why: format!("{host} is down or unreachable ({})", error.message),
+            reason: format!("{host} is down or unreachable ({})", error.message),
             hint: format!("check the power and network of {host}, then run: {}", etcdops("health")),
         })
     }

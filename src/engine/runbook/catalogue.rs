@@ -55,8 +55,8 @@ pub enum CatalogueError {
     Broken { name: String, text: String },
     #[error("`{name}` cannot be used alone because it relies on the checks of the runbook that includes it")]
     Part { name: String },
-    #[error("cannot read {}: {why}", path.display())]
-    Unreadable { path: PathBuf, why: String },
+    #[error("cannot read {}: {reason}", path.display())]
+    Unreadable { path: PathBuf, reason: String },
 }
 
 /// All runbooks by name.
@@ -202,5 +202,5 @@ fn is_yaml(path: &Path) -> bool {
 }
 
 fn unreadable(path: &Path, error: &std::io::Error) -> CatalogueError {
-    CatalogueError::Unreadable { path: path.to_owned(), why: error.to_string() }
+    CatalogueError::Unreadable { path: path.to_owned(), reason: error.to_string() }
 }

@@ -14,7 +14,7 @@ pub struct Gap {
     pub from: Vec<u8>,
     /// All missing keys are below this; `None`: up to the end.
     pub below: Option<Vec<u8>>,
-    pub why: String,
+    pub reason: String,
     /// The damaged page was a branch, whose leaves may still be in the file.
     pub branch: bool,
 }
@@ -146,7 +146,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let mut reading = DamagedReading::new(visited, &mut numbered);
         match Page::inline(bucket.page, &bucket.inline) {
             Ok(page) => reading.leaf((&page, 0), Bounds::ALL, &mut Vec::new()),
-            Err(damage) => reading.add_gap((bucket.page, 0), Bounds::ALL, damage.why),
+            Err(damage) => reading.add_gap((bucket.page, 0), Bounds::ALL, damage.reason),
         }
         reading.gaps
     }
@@ -172,7 +172,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let page = match self.page(id, &mut buffer) {
             Ok(page) if depth < DEEPEST => page,
             Ok(_) => return reading.add_gap((id, depth), bounds, "the tree is deeper than any".to_owned()),
-            Err(damage) => return reading.add_gap((id, depth), bounds, damage.why),
+            Err(damage) => return reading.add_gap((id, depth), bounds, damage.reason),
         };
         let end = id + page_count(&page, self.meta.page_size);
         if (id..end).any(|id| reading.visited.has(id)) {
@@ -237,14 +237,14 @@ impl<'r> DamagedReading<'r> {
         Self { visited, take, gaps: Vec::new(), gap_depths: Vec::new(), leaf_depth: None }
     }
 
-    fn add_gap(&mut self, (page, depth): (u64, usize), bounds: Bounds<'_>, why: String) {
+    fn add_gap(&mut self, (page, depth): (u64, usize), bounds: Bounds<'_>, reason: String) {
         self.gap_depths.push(depth);
         self.gaps.push(Gap {
             branch: false,
             page,
             from: bounds.from.to_vec(),
             below: bounds.below.map(<[u8]>::to_vec),
-            why,
+            reason,
         });
     }
 
@@ -257,7 +257,7 @@ impl<'r> DamagedReading<'r> {
             let leaf = match leaf {
                 Ok(leaf) => leaf,
                 Err(damage) => {
-                    invalid.add(None, damage.why);
+                    invalid.add(None, damage.reason);
                     continue;
                 }
             };
@@ -269,7 +269,7 @@ impl<'r> DamagedReading<'r> {
                 match bucket(page.id, &leaf) {
                     Ok(found) => buckets.push(found),
                     Err(damage) => {
-                        invalid.add(None, damage.why);
+                        invalid.add(None, damage.reason);
                         continue;
                     }
                 }
@@ -287,17 +287,17 @@ impl<'r> DamagedReading<'r> {
     /// Adds gaps for the invalid entries between two valid ones. An overwritten entry may have any key, so its key is used only if it is in
     /// order.
     fn add_gaps(&mut self, place: (u64, usize), invalid: InvalidEntries, before: Option<&[u8]>, bounds: Bounds<'_>) {
-        let Some(why) = invalid.why else { return };
+        let Some(reason) = invalid.reason else { return };
         let from = after(before, bounds.from);
         let has_ends = !from.is_empty() && bounds.below.is_some();
         let in_order = invalid.keys.is_sorted() && invalid.keys.last().map(Vec::as_slice) < bounds.below;
         if invalid.has_lost_keys || !has_ends || !in_order {
-            return self.add_gap(place, Bounds { from: &from, ..bounds }, why);
+            return self.add_gap(place, Bounds { from: &from, ..bounds }, reason);
         }
         for key in invalid.keys {
             let below = [&key[..], &[0]].concat();
             let only = Bounds { from: &key, below: Some(&below) };
-            self.add_gap(place, only, why.clone());
+            self.add_gap(place, only, reason.clone());
         }
     }
 }
@@ -306,7 +306,7 @@ impl<'r> DamagedReading<'r> {
 #[derive(Default)]
 struct InvalidEntries {
     /// The fault of the first one.
-    why: Option<String>,
+    reason: Option<String>,
     /// Keys of entries whose value cannot be right.
     keys: Vec<Vec<u8>>,
     /// The key of one of them could not be read.
@@ -314,8 +314,8 @@ struct InvalidEntries {
 }
 
 impl InvalidEntries {
-    fn add(&mut self, key: Option<&[u8]>, why: String) {
-        self.why.get_or_insert(why);
+    fn add(&mut self, key: Option<&[u8]>, reason: String) {
+        self.reason.get_or_insert(reason);
         match key {
             Some(key) => self.keys.push(key.to_vec()),
             None => self.has_lost_keys = true,

@@ -17,7 +17,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         if id == NO_FREELIST {
             return Ok(());
         }
-        let invalid = |why: String| Damage::page(id, format!("invalid freelist: {why}"));
+        let invalid = |reason: String| Damage::page(id, format!("invalid freelist: {reason}"));
         self.check_id(id).map_err(|_| invalid("it is outside the database".to_owned()))?;
         let size = u64::from(self.meta.page_size);
         let read = |length: usize| {

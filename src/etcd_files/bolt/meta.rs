@@ -52,7 +52,7 @@ pub(super) fn read<S: ReadAt + ?Sized>(source: &S) -> Result<Meta, Damage> {
         (Err(unreadable), Err(_)) if unreadable.unreadable => Err(unreadable),
         (Err(one), Err(other)) => Err(Damage::file(format!(
             "not an etcd database: both meta pages are corrupt (page 0: {}; page 1: {})",
-            one.why, other.why
+            one.reason, other.reason
         ))),
     }
 }
@@ -86,7 +86,7 @@ fn read_page<S: ReadAt + ?Sized>(source: &S, offset: u32, number: u64) -> Result
     let offset = u64::from(offset);
     let mut bytes = [0; HEAD + BODY];
     source.read_at(offset, &mut bytes).map_err(|error| Damage::reading(Some(number), &error))?;
-    parse(&bytes, offset, number).map_err(|why| Damage::page(number, why))
+    parse(&bytes, offset, number).map_err(|reason| Damage::page(number, reason))
 }
 
 fn parse(bytes: &[u8; HEAD + BODY], offset: u64, number: u64) -> Result<Meta, String> {

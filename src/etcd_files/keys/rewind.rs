@@ -70,5 +70,5 @@ fn revive(needed: &mut Sorted, next: Option<&[u8]>, writer: &mut Writer) -> io::
 }
 
 fn write_error(error: &io::Error) -> Damage {
-    Damage { page: None, why: format!("failed to write the new database: {error}"), unreadable: true }
+    Damage { page: None, reason: format!("failed to write the new database: {error}"), unreadable: true }
 }

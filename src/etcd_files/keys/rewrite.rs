@@ -76,5 +76,5 @@ fn mark_compacted(writer: &mut Writer, last: &[u8], before: &[u8]) -> io::Result
 }
 
 fn write_error(error: &io::Error) -> Damage {
-    Damage { page: None, why: format!("the new database cannot be written: {error}"), unreadable: true }
+    Damage { page: None, reason: format!("the new database cannot be written: {error}"), unreadable: true }
 }

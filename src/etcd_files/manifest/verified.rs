@@ -60,7 +60,7 @@ impl BootVerification {
             Self::Booted { version, v2_keys: Some(keys) } => {
                 format!(", etcd {version} starts from it, with {} of the v2 API", counted(*keys, "key", "keys"))
             }
-            Self::NotTried(why) => format!(", boot test skipped: {why}"),
+            Self::NotTried(reason) => format!(", boot test skipped: {reason}"),
         }
     }
 }

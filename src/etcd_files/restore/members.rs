@@ -90,7 +90,7 @@ mod tests {
     fn a_peer_url_that_etcd_rejects_is_an_error() {
         assert!(members(&listed(&["https://[::1]:2380", "unix://peer:0"]), "t").is_ok());
         for url in ["http://a", "http://a:2380/", "a:2380", "ftp://a:2380", "http://[::1]"] {
-            assert!(members(&listed(&[url]), "t").is_err_and(|why| why.contains(url)), "{url}");
+            assert!(members(&listed(&[url]), "t").is_err_and(|reason| reason.contains(url)), "{url}");
         }
     }
 }

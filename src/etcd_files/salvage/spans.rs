@@ -154,7 +154,7 @@ mod tests {
             page: 3,
             from: key.clone(),
             below: Some([&key[..], &[0]].concat()),
-            why: String::new(),
+            reason: String::new(),
             branch: false,
         };
         let one = RevisionRange::of(&gap);

@@ -14,12 +14,12 @@ pub struct Broken {
     pub segment: String,
     /// The position in the segment, in bytes.
     pub offset: u64,
-    pub why: String,
+    pub reason: String,
 }
 
 impl fmt::Display for Broken {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(out, "{}, byte {}: {}", self.segment, self.offset, self.why)
+        write!(out, "{}, byte {}: {}", self.segment, self.offset, self.reason)
     }
 }
 
@@ -160,7 +160,7 @@ impl SegmentReader {
                 self.end_torn("")?;
                 Ok(None)
             }
-            Err(why) => Err(self.broken(why)),
+            Err(reason) => Err(self.broken(reason)),
         }
     }
 
@@ -186,17 +186,17 @@ impl SegmentReader {
     }
 
     /// Ends the log at a torn record. This is normal after a crash at the end of the last segment, and an error anywhere else.
-    fn end_torn(&mut self, why: &str) -> Result<(), Broken> {
+    fn end_torn(&mut self, reason: &str) -> Result<(), Broken> {
         if !self.last {
-            return Err(self.broken(why.to_owned()));
+            return Err(self.broken(reason.to_owned()));
         }
         self.log.torn = Some((self.segment.clone(), self.at));
         self.ended = true;
         Ok(())
     }
 
-    fn broken(&self, why: String) -> Broken {
-        Broken { segment: self.segment.clone(), offset: self.at, why }
+    fn broken(&self, reason: String) -> Broken {
+        Broken { segment: self.segment.clone(), offset: self.at, reason }
     }
 }
 

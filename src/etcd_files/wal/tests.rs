@@ -218,7 +218,7 @@ fn entries_before_the_raft_snapshot_may_be_missing() {
     assert_eq!(log.last, Some(Position { term: 2, index: 27 }));
     assert!(voters(&log, 25, 27).unwrap().voters.contains(&0xb1));
     for short in [0, 24] {
-        assert!(after(short).unwrap_err().why.contains("found entry 26 in the place"));
+        assert!(after(short).unwrap_err().reason.contains("found entry 26 in the place"));
     }
 }
 
@@ -233,10 +233,10 @@ fn the_chain_of_checksums_continues_across_segments() {
     let alone = &[second.bytes];
     assert_eq!(read_from(6, alone, 100).unwrap().last.unwrap().index, 6);
     let gap = read_from(5, alone, 100).unwrap_err();
-    assert!(gap.why.contains("found entry 6 in the place of entry 5"), "{gap:?}");
+    assert!(gap.reason.contains("found entry 6 in the place of entry 5"), "{gap:?}");
     let foreign = Writer::begin(first.crc ^ 1);
     let broken = read(&[first.bytes.clone(), foreign.bytes], 100).unwrap_err();
-    assert!(broken.why.contains("chain of checksums"), "{broken}");
+    assert!(broken.reason.contains("chain of checksums"), "{broken}");
     let mut cut = first.bytes;
     cut.truncate(cut.len() - 3);
     let broken = read(&[cut, Writer::begin(first.crc).bytes], 100).unwrap_err();
@@ -260,7 +260,7 @@ fn a_torn_end_is_accepted_and_a_changed_byte_is_not() {
     let place = before - 700;
     bytes[place] ^= 1;
     let broken = read(&[bytes], 1000).unwrap_err();
-    assert!(broken.why.contains("checksum"), "{broken}");
+    assert!(broken.reason.contains("checksum"), "{broken}");
     assert!(broken.offset < place as u64);
 }
 
@@ -349,8 +349,8 @@ fn a_torn_raft_snapshot_is_skipped_if_the_log_goes_back_far_enough() {
     assert!(found(first, &whole).unwrap().v2_data, "the one before it was read");
     assert!(!found(first, &[]).unwrap().v2_data);
     let later = "wal/0000000000000001-0000000000000002.wal";
-    let why = found(later, &[]).unwrap_err().to_string();
-    assert!(why.contains("no raft snapshot that can be read covers"), "{why}");
+    let reason = found(later, &[]).unwrap_err().to_string();
+    assert!(reason.contains("no raft snapshot that can be read covers"), "{reason}");
 }
 
 proptest! {

@@ -56,12 +56,12 @@ impl ServiceManager for Process {
     }
 
     fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
-        let why = match action {
+        let reason = match action {
             "host.reboot" => "it is a process of this machine, which etcdops does not reboot",
             "etcd.upgrade" => "it runs a local binary: select another one with etcdops playground up --etcd DIR",
             _ => return None,
         };
-        Some(why.to_owned())
+        Some(reason.to_owned())
     }
 
     fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {

@@ -108,9 +108,9 @@ impl ServiceManager for Standalone {
     }
 
     fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
-        let why = "the container's image determines etcd's version. On one host at a time, run `etcdops stop HOST`, recreate the \
+        let reason = "the container's image determines etcd's version. On one host at a time, run `etcdops stop HOST`, recreate the \
                    container with the new image, and run `etcdops start HOST`";
-        (action == "etcd.upgrade").then(|| why.to_owned())
+        (action == "etcd.upgrade").then(|| reason.to_owned())
     }
 }
 

@@ -196,7 +196,7 @@ impl ServiceState {
     }
 
     /// Why etcd would fail to start on this host, whatever the rest of the cluster does.
-    pub fn why_start_fails(&self) -> Option<String> {
+    pub fn start_error(&self) -> Option<String> {
         let mut faults = self.next_start(&KnownCluster::default()).faults.into_iter();
         let fatal = faults.find(|fault| fault.outcome == StartOutcome::Fails && self.config.blocked.is_none());
         self.masked.as_ref().map(|unit| format!("the unit {unit} is masked")).or(fatal.map(|fault| fault.message))
@@ -249,7 +249,7 @@ impl ServiceState {
     }
 
     /// Returns a message with the remedy if the unit is masked.
-    pub fn why_masked(&self) -> Option<String> {
+    pub fn masked_unit_error(&self) -> Option<String> {
         let unit = self.masked.as_ref()?;
         Some(format!("its unit is masked, so that nothing can start it: systemctl unmask {unit}"))
     }
@@ -257,12 +257,14 @@ impl ServiceState {
     /// The reason why there is no unit to start or stop.
     pub fn lacks_unit(&self) -> Option<String> {
         let missing = || {
-            let no_container = self.config.why_no_container().filter(|_| self.kind == ServiceKind::StandaloneContainer);
+            let no_container =
+                self.config.missing_container_error().filter(|_| self.kind == ServiceKind::StandaloneContainer);
             (!self.exists).then(|| {
-                no_container.map_or_else(|| NO_UNIT.to_owned(), |why| format!("{}: {}", why.message, why.remedy))
+                no_container
+                    .map_or_else(|| NO_UNIT.to_owned(), |reason| format!("{}: {}", reason.message, reason.remedy))
             })
         };
-        self.why_masked().or_else(missing)
+        self.masked_unit_error().or_else(missing)
     }
 
     /// One of etcd's ports is open, although a search of all processes has found no etcd server.
@@ -280,7 +282,7 @@ impl ServiceState {
     }
 
     /// Describes the evidence that etcd may still be running. Returns `None` if it is verified to be stopped.
-    pub fn why_not_stopped(&self) -> Option<String> {
+    pub fn not_stopped_reason(&self) -> Option<String> {
         if self.is_active() {
             return Some(format!("unit is {} ({})", self.active, self.sub));
         }

@@ -72,8 +72,8 @@ impl ServiceManager for StaticPod {
     }
 
     fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
-        let why = "kubeadm chooses the version of a static pod: kubeadm upgrade brings another one";
-        (action == "etcd.upgrade").then(|| why.to_owned())
+        let reason = "kubeadm chooses the version of a static pod: kubeadm upgrade brings another one";
+        (action == "etcd.upgrade").then(|| reason.to_owned())
     }
 }
 

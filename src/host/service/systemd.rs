@@ -59,9 +59,9 @@ impl ServiceManager for Systemd {
     }
 
     fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
-        let why = "etcd's version is that of its image: name another one in the unit of each host, one after the other, then: systemctl \
+        let reason = "etcd's version is that of its image: name another one in the unit of each host, one after the other, then: systemctl \
                    daemon-reload && etcdops restart HOST";
-        (self.in_container && action == "etcd.upgrade").then(|| why.to_owned())
+        (self.in_container && action == "etcd.upgrade").then(|| reason.to_owned())
     }
 }
 

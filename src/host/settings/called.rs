@@ -42,7 +42,7 @@ impl<'a> AdvertisedUrl<'a> {
     }
 
     /// The reason why connections would fail, and the line that corrects it.
-    pub fn why_not(&self, config: &ConfigState) -> Option<(String, String)> {
+    pub fn connection_problem(&self, config: &ConfigState) -> Option<(String, String)> {
         let set = config.known(self.setting).value()?;
         if self.is_served_by(Some(set)) {
             return None;

@@ -130,7 +130,7 @@ pub fn read(
             }
             None => config.doubts.push(Doubt {
                 place: Some(Place::new(&path, edit::line_of(&text, at.trim_end_matches("/value")))),
-                why: format!("{name} gets its value from elsewhere"),
+                reason: format!("{name} gets its value from elsewhere"),
                 about: About::Variable(name),
             }),
         }

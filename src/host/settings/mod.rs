@@ -152,7 +152,7 @@ pub struct Place {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Doubt {
     pub place: Option<Place>,
-    pub why: String,
+    pub reason: String,
     /// The variables that it could set.
     pub about: About,
 }
@@ -175,15 +175,15 @@ impl fmt::Display for Place {
 impl fmt::Display for Doubt {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.place {
-            Some(place) => write!(out, "{place}: {}", self.why),
-            None => out.write_str(&self.why),
+            Some(place) => write!(out, "{place}: {}", self.reason),
+            None => out.write_str(&self.reason),
         }
     }
 }
 
 impl Doubt {
-    pub fn of_all(why: impl Into<String>) -> Self {
-        Self { place: None, why: why.into(), about: About::Anything }
+    pub fn of_all(reason: impl Into<String>) -> Self {
+        Self { place: None, reason: reason.into(), about: About::Anything }
     }
 }
 

@@ -99,7 +99,7 @@ pub fn draft(
             return Err(format!("`{key}` cannot be set to `{value}`"));
         }
     }
-    attempt(config, to, settings).map_err(|why| by_hand(&why, config, settings))
+    attempt(config, to, settings).map_err(|reason| by_hand(&reason, config, settings))
 }
 
 /// Like `draft` for valid settings, with only the reason as its error.
@@ -109,7 +109,7 @@ pub fn attempt(
     settings: &BTreeMap<String, String>,
 ) -> Result<Override, String> {
     if let Some(standalone) = config.container.as_ref().and_then(Container::standalone) {
-        return Err(standalone.why_fixed());
+        return Err(standalone.immutable_reason());
     }
     if let Some(doubt) = settings.keys().find_map(|key| config.doubt_about(key)) {
         return Err(doubt.to_string());
@@ -250,13 +250,13 @@ impl Override {
     }
 }
 
-fn by_hand(why: &str, config: &ConfigState, settings: &BTreeMap<String, String>) -> String {
+fn by_hand(reason: &str, config: &ConfigState, settings: &BTreeMap<String, String>) -> String {
     if config.container.is_some() && config.not_understood().is_none() {
         let lines = writer::by_hand(config, &settings.iter().collect(), &[]);
-        return format!("{why}. Set by hand, and revert it afterwards:\n{}", lines.join("\n"));
+        return format!("{reason}. Set by hand, and revert it afterwards:\n{}", lines.join("\n"));
     }
     let wanted: Vec<String> = settings.iter().map(|(key, value)| format!("--{key}={value}")).collect();
-    format!("{why}; change it by hand to {} and restart the member", wanted.join(" "))
+    format!("{reason}; change it by hand to {} and restart the member", wanted.join(" "))
 }
 
 #[cfg(test)]
@@ -327,8 +327,8 @@ mod tests {
     fn an_unreadable_unit_is_refused_with_the_flags_to_set() {
         let config =
             ConfigState { doubts: vec![Doubt::of_all("the quote after `A=` never ends")], ..ConfigState::default() };
-        let why = draft(&config, TO, &single("log-level", "debug")).unwrap_err();
-        assert!(why.contains("never ends") && why.contains("--log-level=debug"), "{why}");
+        let reason = draft(&config, TO, &single("log-level", "debug")).unwrap_err();
+        assert!(reason.contains("never ends") && reason.contains("--log-level=debug"), "{reason}");
     }
 
     #[test]

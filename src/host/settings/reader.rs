@@ -113,7 +113,7 @@ impl UnitReading<'_> {
         let read = env_file::read(found.text.as_deref().unwrap_or_default());
         self.config.doubts.extend(read.doubtful.into_iter().map(|doubt| Doubt {
             place: Some(Place::new(path, Some(doubt.line))),
-            why: doubt.why,
+            reason: doubt.reason,
             about: doubt.about,
         }));
         for one in read.values {
@@ -131,8 +131,8 @@ impl UnitReading<'_> {
         let (command, unknown) = self.specifiers().expand(command);
         let values_of = values_of(&self.environment);
         let Some(arguments) = systemd::arguments(&command, expand, &values_of) else {
-            let why = format!("ExecStart= cannot be read: a quote never ends in `{command}`");
-            self.config.doubts.push(Doubt::of_all(why));
+            let reason = format!("ExecStart= cannot be read: a quote never ends in `{command}`");
+            self.config.doubts.push(Doubt::of_all(reason));
             return Vec::new();
         };
         for flag in flags(&arguments, |argument| &argument.text) {
@@ -177,7 +177,7 @@ impl UnitReading<'_> {
 fn unknown_specifier(variable: &str, unknown: &[String]) -> Doubt {
     Doubt {
         place: None,
-        why: format!("{variable} holds a specifier of systemd that is not understood: {}", unknown.join(", ")),
+        reason: format!("{variable} holds a specifier of systemd that is not understood: {}", unknown.join(", ")),
         about: About::Variable(variable.to_owned()),
     }
 }
@@ -305,8 +305,8 @@ pub(super) fn to_outside(container: &Container, settings: &mut BTreeMap<String, 
     }
 }
 
-fn config_file_doubt(path: &str, why: &str) -> Doubt {
-    Doubt { place: Some(Place::new(path, None)), ..Doubt::of_all(why) }
+fn config_file_doubt(path: &str, reason: &str) -> Doubt {
+    Doubt { place: Some(Place::new(path, None)), ..Doubt::of_all(reason) }
 }
 
 /// A flag on a command line. It has one dash or two, and its value after `=` or as the next word; without a value it is `true`.

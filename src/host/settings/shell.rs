@@ -68,8 +68,8 @@ pub(super) fn started(line: &[Argument], context: &ShellContext<'_>) -> Option<S
 }
 
 fn unknown(program: &str) -> StartLine {
-    let why = format!("the unit starts {program}, and what that starts etcd with is not known");
-    StartLine { arguments: vec![literal(program)], doubts: vec![Doubt::of_all(why)], ..StartLine::default() }
+    let reason = format!("the unit starts {program}, and what that starts etcd with is not known");
+    StartLine { arguments: vec![literal(program)], doubts: vec![Doubt::of_all(reason)], ..StartLine::default() }
 }
 
 /// Reads a command such as `env A=b nice -n 5 /usr/bin/etcd --name x`.
@@ -93,11 +93,11 @@ impl StartLine {
 }
 
 fn doubt_about(variable: &str, place: Option<Place>) -> Doubt {
-    let why = match place {
+    let reason = match place {
         Some(_) => format!("sets {variable}"),
         None => format!("ExecStart= sets {variable} before it starts etcd"),
     };
-    Doubt { place, why, about: About::Variable(variable.to_owned()) }
+    Doubt { place, reason, about: About::Variable(variable.to_owned()) }
 }
 
 /// `NAME=value`.
@@ -149,8 +149,8 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &She
         }
     }
     if found.arguments.is_empty() {
-        let why = "no command that starts etcd was found in what the unit starts";
-        found.doubts.push(Doubt { place: path.map(|path| Place::new(path, None)), ..Doubt::of_all(why) });
+        let reason = "no command that starts etcd was found in what the unit starts";
+        found.doubts.push(Doubt { place: path.map(|path| Place::new(path, None)), ..Doubt::of_all(reason) });
     }
     found
 }
@@ -182,7 +182,7 @@ impl StartLine {
                     if let Some(flag) = word.strip_prefix('-') {
                         let key = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
                         let mut doubt = doubt_about(&variable_of(key), place.cloned());
-                        doubt.why = match place {
+                        doubt.reason = match place {
                             Some(_) => format!("sets --{key}"),
                             None => format!("ExecStart= starts etcd through a shell, with --{key}"),
                         };

@@ -40,7 +40,7 @@ impl Edit {
 /// The settings cannot be changed safely.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Refused {
-    pub why: String,
+    pub reason: String,
     /// The lines to write by hand.
     pub lines: Vec<String>,
 }
@@ -58,16 +58,16 @@ pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Resul
     if differing.is_empty() && unwanted.is_empty() && within.is_none() {
         return Ok(Vec::new());
     }
-    let refuse = |why: String| Refused { why, lines: by_hand(config, &differing, &unwanted) };
+    let refuse = |reason: String| Refused { reason, lines: by_hand(config, &differing, &unwanted) };
     if let Some(standalone) = config.container.as_ref().and_then(Container::standalone) {
-        let why = match config.value("config-file") {
+        let reason = match config.value("config-file") {
             Some(file) => format!(
                 "etcdops cannot change the settings of the container {}, which come from {file}",
                 standalone.name
             ),
-            None => standalone.why_fixed(),
+            None => standalone.immutable_reason(),
         };
-        return Err(refuse(why));
+        return Err(refuse(reason));
     }
     // Doubts about other settings are no reason to refuse.
     let mut keys = unwanted.iter().copied().chain(differing.keys().copied());
@@ -78,8 +78,9 @@ pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Resul
         && !config.settings.contains_key("config-file")
     {
         if manifest.target != manifest.path {
-            let why = format!("etcd has settings for a while, from {}, in place of {}", manifest.target, manifest.path);
-            return Err(refuse(why));
+            let reason =
+                format!("etcd has settings for a while, from {}, in place of {}", manifest.target, manifest.path);
+            return Err(refuse(reason));
         }
         return manifest::edits(manifest, &differing, &unwanted, within).map_err(refuse);
     }

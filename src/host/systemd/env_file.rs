@@ -21,7 +21,7 @@ pub struct EnvFile {
 pub struct MisleadingLine {
     /// Its number, from 1 on.
     pub line: usize,
-    pub why: String,
+    pub reason: String,
     pub about: About,
 }
 
@@ -144,8 +144,8 @@ pub fn read(text: &str) -> EnvFile {
                 In::Key
             }
             In::Key if newline => {
-                let why = format!("`{}` sets nothing", open.name.trim());
-                file.doubt(text, open.begin, why, About::Nothing);
+                let reason = format!("`{}` sets nothing", open.name.trim());
+                file.doubt(text, open.begin, reason, About::Nothing);
                 line = after;
                 In::PreKey
             }
@@ -215,11 +215,11 @@ pub fn read(text: &str) -> EnvFile {
                 In::PreKey
             }
             In::CommentEscape if newline => {
-                let why =
+                let reason =
                     "a comment ends with a backslash: older versions of systemd take the next line for a comment too";
                 let next = text[after..].lines().next().unwrap_or_default();
                 let about = next.split_once('=').map_or(About::Nothing, |(name, _)| exported(name.trim()));
-                file.doubt(text, line, why.to_owned(), about);
+                file.doubt(text, line, reason.to_owned(), about);
                 line = after;
                 In::PreKey
             }
@@ -228,8 +228,8 @@ pub fn read(text: &str) -> EnvFile {
     }
     match state {
         In::Single | In::Double | In::DoubleEscape => {
-            let why = format!("the quote after `{}=` never ends", open.name.trim());
-            file.doubt(text, open.begin, why, About::Anything);
+            let reason = format!("the quote after `{}=` never ends", open.name.trim());
+            file.doubt(text, open.begin, reason, About::Anything);
         }
         In::PreValue | In::Value | In::ValueEscape => {
             file.doubt(text, open.begin, open.goes_on(), exported(open.name.trim()));
@@ -240,21 +240,21 @@ pub fn read(text: &str) -> EnvFile {
 }
 
 impl EnvFile {
-    fn doubt(&mut self, text: &str, at: usize, why: String, about: About) {
+    fn doubt(&mut self, text: &str, at: usize, reason: String, about: About) {
         let line = line_number(text, at);
-        self.doubtful.push(MisleadingLine { line, why, about });
+        self.doubtful.push(MisleadingLine { line, reason, about });
     }
 
     /// The doubtful parts, regardless of their lines.
     fn doubts(&self) -> Vec<&str> {
-        self.doubtful.iter().map(|doubt| doubt.why.as_str()).collect()
+        self.doubtful.iter().map(|doubt| doubt.reason.as_str()).collect()
     }
 
     fn add(&mut self, open: &mut OpenAssignment, text: &str, at: usize, after: usize) {
         let name = open.name.trim();
         if !is_name(name) {
-            let why = format!("`{name}` is not a variable name: systemd ignores the line");
-            self.doubt(text, open.begin, why, exported(name));
+            let reason = format!("`{name}` is not a variable name: systemd ignores the line");
+            self.doubt(text, open.begin, reason, exported(name));
             return;
         }
         self.values.push(Assignment {

@@ -36,8 +36,8 @@ pub(super) fn fill(endpoint: &EndpointResponses) -> MemberState {
         Some(Err(error)) if error.fault == Fault::Auth => fill_without_login(&mut row, endpoint),
         Some(Err(error)) => {
             let waits = is_mute(endpoint);
-            row.cause = Some(if let Some(why) = refused_by_others(endpoint) {
-                why
+            row.cause = Some(if let Some(reason) = refused_by_others(endpoint) {
+                reason
             } else if waits {
                 etcd_cause(&format!(
                     "the client port accepts connections but does not respond. Only the {} responds",

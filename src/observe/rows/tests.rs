@@ -35,7 +35,7 @@ fn member_is_unhealthy_if_reads_time_out() {
 
 #[test]
 fn stalled_member_reports_expired_certificate() {
-    let failed = |fault, why| CallError::new(fault, "ask", "https://etcd-1", why);
+    let failed = |fault, reason| CallError::new(fault, "ask", "https://etcd-1", reason);
     let waiting = |peer| EndpointResponses {
         status: Some(Err(failed(Fault::Silent, "no answer"))),
         peer_version: Some(Err(peer)),

@@ -79,11 +79,12 @@ fn readiness(records: &Frame) -> Option<Readiness> {
     if let Some(response) = records.text("readyz") {
         return Some(from_response(&response));
     }
-    let mut why = kubelet::not_started("the API server", kubelet::reason(&records.text("kubelet_error")?).as_deref());
+    let mut reason =
+        kubelet::not_started("the API server", kubelet::reason(&records.text("kubelet_error")?).as_deref());
     if let Some(line) = records.filled("last_line") {
-        why.push_str(&format!(". Last log line: {}", line.trim()));
+        reason.push_str(&format!(". Last log line: {}", line.trim()));
     }
-    Some(Readiness::NotReady(why))
+    Some(Readiness::NotReady(reason))
 }
 
 fn from_response(response: &str) -> Readiness {
@@ -117,7 +118,7 @@ mod tests {
             ("HTTP/1.1 500 Error\r\n\r\n[-]etcd failed\n[-]etcd-readiness failed\n", "check etcd and 1 more"),
         ] {
             let found = from_response(response);
-            assert!(matches!(&found, Readiness::NotReady(why) if why.contains(evidence)), "{found:?}");
+            assert!(matches!(&found, Readiness::NotReady(reason) if reason.contains(evidence)), "{found:?}");
         }
     }
 }

@@ -35,9 +35,9 @@ impl HostQuery for InspectService {
 
 impl ServiceState {
     /// The reason why it is unknown whether the host has data.
-    pub fn why_data_unknown(&self) -> Option<(Fault, String)> {
+    pub fn unknown_data_reason(&self) -> Option<(Fault, String)> {
         let doubt = self.data_dir_doubt()?;
         let unknown = || self.exists.then(|| (Fault::Missing, format!("{}: {}", doubt.message, doubt.remedy)));
-        self.why_masked().map(|why| (Fault::Masked, why)).or_else(unknown)
+        self.masked_unit_error().map(|reason| (Fault::Masked, reason)).or_else(unknown)
     }
 }

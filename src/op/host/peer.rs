@@ -46,7 +46,7 @@ impl PeerState {
             }
             PeerReply::Connected => Self { verification: PeerVerification::Tcp, ..self },
             PeerReply::Failed(fault) => Self { fault: Some(fault), ..self },
-            PeerReply::Untestable(why) | PeerReply::Unknown(why) => Self { error: Some(why), ..self },
+            PeerReply::Untestable(reason) | PeerReply::Unknown(reason) => Self { error: Some(reason), ..self },
         }
     }
 }

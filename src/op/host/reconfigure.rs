@@ -18,7 +18,7 @@ pub enum Reconfiguration {
     /// Writes the files and restarts etcd. If etcd exits, the host continues as for `Restore`.
     Apply(Vec<SettingsEdit>),
     /// Restores the files and restarts etcd. The operation then fails with `reason` and the outcome.
-    Restore { why: String },
+    Restore { reason: String },
 }
 
 impl Reconfigure {
@@ -46,7 +46,9 @@ impl Op for Reconfigure {
         ];
         let script = match &self.what {
             Reconfiguration::Apply(_) => Script::new(&functions, "op_reconfigure"),
-            Reconfiguration::Restore { why } => Script::new(&functions, "op_restore_configuration").with("reason", why),
+            Reconfiguration::Restore { reason } => {
+                Script::new(&functions, "op_restore_configuration").with("reason", reason)
+            }
         };
         let manifest = self.edits().iter().find_map(|edit| static_pod::replaced_by(&edit.path));
         Ok(script.with("change_id", &self.id).maybe("replaces", manifest))

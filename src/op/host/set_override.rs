@@ -31,8 +31,8 @@ impl Op for SetOverride {
 
     fn values(&self, host: &Host, service: &ServiceState) -> Result<Values, String> {
         let Self { name, settings } = self;
-        if let Some(why) = override_conflict(&service.overrides, name) {
-            return Err(why);
+        if let Some(reason) = override_conflict(&service.overrides, name) {
+            return Err(reason);
         }
         let to = override_target(host, name);
         let draft = draft(&service.config, to, settings)?;
@@ -89,7 +89,7 @@ mod tests {
             text.ends_with("ExecStart=\nExecStart=/usr/bin/etcd --log-level=debug --heartbeat-interval=10\n"),
             "{text}"
         );
-        let why = beside("force-new-cluster", "debug-log").unwrap_err();
-        assert!(why.contains("`force-new-cluster` is in place"), "{why}");
+        let reason = beside("force-new-cluster", "debug-log").unwrap_err();
+        assert!(reason.contains("`force-new-cluster` is in place"), "{reason}");
     }
 }

@@ -50,14 +50,14 @@ pub fn doubt(manifest: &Manifest, cluster: &ClusterConfig, whose: ClusterIdentit
     let mut known: Vec<String> =
         members.iter().map(|member| format!("{} ({})", member.name, member.peer_urls.join(", "))).collect();
     known.sort();
-    let why = if known.is_empty() {
+    let reason = if known.is_empty() {
         "it names no member".to_owned()
     } else if has_known_member {
         format!("none of its member IDs is known in this cluster: {}", known.join(", "))
     } else {
         format!("this cluster knows none of its members: {}", known.join(", "))
     };
-    Some(format!("backup {name} does not name its cluster, and {why}"))
+    Some(format!("backup {name} does not name its cluster, and {reason}"))
 }
 
 impl BackupList {

@@ -61,9 +61,9 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
     if let Some(place) = restorable.filter(|_| restorable != verified) {
         reasons[place].push("default backup for recovery".to_owned());
     }
-    for (place, why) in last_of_clusters(backups) {
+    for (place, reason) in last_of_clusters(backups) {
         if reasons[place].is_empty() {
-            reasons[place].push(why);
+            reasons[place].push(reason);
         }
     }
     for (rule, limit, period) in rules(keep) {
@@ -76,7 +76,7 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
     }
     let no_rules = *keep == Keep::default();
     let fate = |(kept, reasons): (&StoredBackup, Vec<String>)| {
-        let why = if no_rules {
+        let reason = if no_rules {
             Some("no retention policy is set".to_owned())
         } else if !reasons.is_empty() {
             Some(reasons.join(", "))
@@ -85,8 +85,8 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
         };
         BackupDecision {
             name: kept.manifest.name.clone(),
-            keep: why.is_some(),
-            why: why.unwrap_or_else(|| "no rule keeps it".to_owned()),
+            keep: reason.is_some(),
+            why: reason.unwrap_or_else(|| "no rule keeps it".to_owned()),
         }
     };
     backups.iter().zip(reasons).map(fate).collect()
@@ -175,7 +175,7 @@ fn counts(kept: &StoredBackup) -> bool {
 
 /// The reason why no rule may remove this backup.
 fn exempt(kept: &StoredBackup, now: Timestamp) -> Option<String> {
-    let why = match kept.manifest.how {
+    let reason = match kept.manifest.how {
         _ if kept.manifest.damage.is_some() => "corrupt (never pruned)",
         _ if kept.manifest.is_altered() => "derived from another backup (never pruned)",
         _ if kept.manifest.is_suspect() => "suspect (never pruned)",
@@ -187,7 +187,7 @@ fn exempt(kept: &StoredBackup, now: Timestamp) -> Option<String> {
         }
         How::Live | How::History => return None,
     };
-    Some(why.to_owned())
+    Some(reason.to_owned())
 }
 
 #[cfg(test)]
@@ -303,7 +303,7 @@ mod tests {
     #[test]
     fn the_last_backup_of_a_cluster_always_stays() {
         let one = keep_last(1);
-        for (id, why) in [(0x2b, "the newest one of cluster 1a"), (0x1a, "the highest revision of cluster 1a")] {
+        for (id, reason) in [(0x2b, "the newest one of cluster 1a"), (0x1a, "the highest revision of cluster 1a")] {
             let mut backups = hourly(8);
             for (place, kept) in backups.iter_mut().enumerate() {
                 let old = place >= 3;
@@ -311,7 +311,7 @@ mod tests {
                 kept.manifest.content.revision = if old { 500 } else { 1 };
             }
             assert_eq!(kept(&backups, &one), ["b0", "b3"]);
-            assert_eq!(decide(&backups, &one, NOW)[3].why, why);
+            assert_eq!(decide(&backups, &one, NOW)[3].why, reason);
         }
     }
 

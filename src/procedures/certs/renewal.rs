@@ -50,8 +50,8 @@ impl HostAccess<'_> {
         self.hosts.perform(self.host, op, tag, self.timeout, self.watch).await
     }
 
-    fn refused(&self, what: &str, why: impl Into<String>) -> CallError {
-        CallError::new(Fault::Refused, what, self.host, why)
+    fn refused(&self, what: &str, reason: impl Into<String>) -> CallError {
+        CallError::new(Fault::Refused, what, self.host, reason)
     }
 
     /// The certificates that the ports of a running etcd send.
@@ -67,7 +67,7 @@ impl HostAccess<'_> {
                 Ok(certificate) => ServedCertificate {
                     fingerprint: Some(sha256_hex(&certificate)),
                     fault: if setting == "cert-file" {
-                        self.dialer.why_rejected(&state.url, self.host).await
+                        self.dialer.rejection_reason(&state.url, self.host).await
                     } else {
                         None
                     },
@@ -94,7 +94,7 @@ impl HostAccess<'_> {
         );
         if let Some(place) = &wanted.key {
             let key = self.key(place).await?;
-            return Signer::new(&key, place, &among).map_err(|why| self.refused(what, format!("{place}: {why}")));
+            return Signer::new(&key, place, &among).map_err(|reason| self.refused(what, format!("{place}: {reason}")));
         }
         for path in key_candidates(trusted.iter().map(|file| file.path.as_str())) {
             let place = format!("{}:{path}", self.host);
@@ -104,14 +104,14 @@ impl HostAccess<'_> {
                 return Ok(signer);
             }
         }
-        let why = "no key was found next to the CA certificates that etcd trusts";
-        Err(CallError::new(Fault::Missing, what, self.host, why))
+        let reason = "no key was found next to the CA certificates that etcd trusts";
+        Err(CallError::new(Fault::Missing, what, self.host, reason))
     }
 
     async fn issued(&self, issue: &op::IssueCertificate) -> Result<CaState, CallError> {
         let signer = self.signer(&issue.ca, &issue.old).await?;
         let terms = Terms { names: &[], now: self.ask(op::Certificates).await?.now, valid_for: issue.valid_for };
-        let pem = signer.renew_file(&issue.old, terms).map_err(|why| self.refused("issue a certificate", why))?;
+        let pem = signer.renew_file(&issue.old, terms).map_err(|reason| self.refused("issue a certificate", reason))?;
         Ok(CaState { pem, key: signer.key_location })
     }
 
@@ -142,12 +142,12 @@ impl HostAccess<'_> {
             }
             Issuer::Command(command) => self.by_command(command, renewal, tag).await?,
         }
-        let Some(why) = self.why_not_in_use().await? else {
+        let Some(reason) = self.why_not_in_use().await? else {
             return Ok(());
         };
         self.put_back(renewal, tag).await?;
-        let why = format!("{why}; the old certificates were restored");
-        Err(self.refused("renew etcd's certificates", why))
+        let reason = format!("{reason}; the old certificates were restored");
+        Err(self.refused("renew etcd's certificates", reason))
     }
 
     /// The new content of a file: the old certificate is replaced by the new one.
@@ -164,14 +164,14 @@ impl HostAccess<'_> {
             return Err(self.refused(&what, "it is not a text file"));
         };
         if text.contains("PRIVATE KEY") {
-            let why =
+            let reason =
                 "it holds the private key too, which does not leave the host: renew it with a command of your own";
-            return Err(self.refused(&what, why));
+            return Err(self.refused(&what, reason));
         }
         let terms = Terms { names: &file.names, now: state.now, valid_for: renewal.valid_for };
         Ok(op::WriteFile {
             path: file.path.clone(),
-            content: signer.renew_file(&text, terms).map_err(|why| self.refused(&what, why))?,
+            content: signer.renew_file(&text, terms).map_err(|reason| self.refused(&what, reason))?,
             mode: None,
             owner: None,
             was: Some(FileState::File(sha256)),
@@ -188,7 +188,7 @@ impl HostAccess<'_> {
         let keep = op::KeepFiles { paths: paths(renewal) };
         self.change(&keep.into(), sub_tag(tag, 0).as_ref()).await?;
         let run = op::Run { command: Command::Script(command.to_owned()), become_root: true };
-        let why = match self.change(&run.into(), sub_tag(tag, 1).as_ref()).await? {
+        let reason = match self.change(&run.into(), sub_tag(tag, 1).as_ref()).await? {
             HostResponse::Ran(ran) if ran.code == 0 => {
                 let state = self.ask(op::Certificates).await?;
                 match renewal.files.iter().find(|file| is_old(file, &state)) {
@@ -202,7 +202,7 @@ impl HostAccess<'_> {
             _ => "unexpected reply from the host".to_owned(),
         };
         self.put_back(renewal, tag).await?;
-        Err(self.refused("renew etcd's certificates", why))
+        Err(self.refused("renew etcd's certificates", reason))
     }
 
     async fn put_back(&self, renewal: &op::RenewCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
@@ -215,9 +215,9 @@ impl HostAccess<'_> {
         let until = Instant::now() + RELOAD_TIMEOUT;
         loop {
             let (state, shown) = (self.ask(op::Certificates).await?, self.served_certificates().await?);
-            let why = certificate_mismatch(&state.files, &shown);
-            if why.is_none() || Instant::now() >= until {
-                return Ok(why);
+            let reason = certificate_mismatch(&state.files, &shown);
+            if reason.is_none() || Instant::now() >= until {
+                return Ok(reason);
             }
             tokio::time::sleep(PAUSE).await;
         }

@@ -193,7 +193,7 @@ fn sentence(incident: &Incident, times: &[Timestamp], period: &str) -> String {
         What::Restart => format!("{name} restarted"),
     };
     let subject = if incident.what == What::Restart { "it" } else { name.as_str() };
-    let why = match incident.reason {
+    let reason = match incident.reason {
         Reason::Transfer => format!("after a requested transfer from {name}"),
         Reason::Stopped => format!("after {subject} was stopped on request"),
         Reason::OutOfMemory => format!("after {subject} ran out of memory"),
@@ -212,7 +212,7 @@ fn sentence(incident: &Incident, times: &[Timestamp], period: &str) -> String {
     let shown: Vec<String> =
         times[times.len().saturating_sub(3)..].iter().map(|at| at.strftime("%T").to_string()).collect();
     let more = if times.len() > shown.len() { "last at " } else { "" };
-    format!("{happened} {often} in {period}, {why} ({more}{} UTC).", shown.join(", "))
+    format!("{happened} {often} in {period}, {reason} ({more}{} UTC).", shown.join(", "))
 }
 
 #[cfg(test)]

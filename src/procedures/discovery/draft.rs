@@ -121,7 +121,7 @@ impl ClusterDraft {
             let unit = host.unit.iter().map(|unit| format!("service: {}", service(unit)));
             let keys: Vec<String> = keys.chain(unit).collect();
             let unsure = host.unsure.as_ref();
-            let unsure = unsure.map_or_else(String::new, |why| format!("      # {why}"));
+            let unsure = unsure.map_or_else(String::new, |reason| format!("      # {reason}"));
             let _ = writeln!(out, "      {}: {{{}}}{unsure}", scalar(&host.name), keys.join(", "));
         }
         out

@@ -194,10 +194,10 @@ fn from_responses(
     // etcd has several members with one name, and a machine may have several members.
     let id = member.as_ref().map(|member| member.id.to_string());
     let name = names.iter().chain(&id).find(|name| is_free(name)).or(names.first()).cloned().unwrap_or_default();
-    let why = "the member has no usable host name";
+    let reason = "the member has no usable host name";
     let mut found = FoundHost {
         member,
-        ssh: Err(CallError::new(Fault::Name, "use the shell", &name, why)),
+        ssh: Err(CallError::new(Fault::Name, "use the shell", &name, reason)),
         name,
         service: None,
         no_sudo: None,

@@ -201,7 +201,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
         let file = self.certificates(&pair.certificate).await?;
         let leaf = file.certificates.first()?;
         let is_usable = allows_clients(leaf)
-            && Certificate::read(leaf)?.why_not_valid(now).is_none()
+            && Certificate::read(leaf)?.validity_error(now).is_none()
             && trusted.is_none_or(|trusted| is_trusted(&file, &trusted.certificates));
         if !is_usable {
             return None;

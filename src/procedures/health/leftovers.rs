@@ -26,10 +26,11 @@ pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span) -> V
 /// The leftovers that an examination has read. A host that was not asked is left out.
 pub fn from_responses(responses: &[HostResponse]) -> Vec<LeftOnHost> {
     let left = |(host, response): &HostResponse| {
-        let failed = |why: &String| CallError::new(Fault::Refused, "look for what was left behind", host, why.clone());
+        let failed =
+            |reason: &String| CallError::new(Fault::Refused, "look for what was left behind", host, reason.clone());
         let left = match response {
             Ok(service) => service.leftovers.as_ref()?.as_deref().cloned().map_err(failed),
-            Err(Gap::Failed(why)) => Err(failed(why)),
+            Err(Gap::Failed(reason)) => Err(failed(reason)),
             Err(Gap::NotRequested(_) | Gap::Unavailable(_)) => return None,
         };
         Some((host.clone(), left))

@@ -162,8 +162,8 @@ pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstanc
     let verdict = decide(evidence, quorum);
     let mut report = Report::default();
     report.add(problems::all(evidence, cluster, (verdict, quorum), around));
-    if let Some(why) = &evidence.login_failure {
-        report_failed_login(&mut report, why);
+    if let Some(reason) = &evidence.login_failure {
+        report_failed_login(&mut report, reason);
     }
     // The problems are those of a cluster with a leader, so none of their hints leads to a recovery.
     let serves_nothing =
@@ -176,12 +176,12 @@ pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstanc
 }
 
 /// Replaces what the members report about denied access with its one cause.
-fn report_failed_login(report: &mut Report, why: &str) {
+fn report_failed_login(report: &mut Report, reason: &str) {
     let is_result = |code| matches!(code, Code::AuthenticationFailed | Code::QuorumUnverified);
     report.results.retain(|result| !matches!(&result.outcome, Outcome::Failed(problem) if is_result(problem.code)));
     let problem = critical(
         Code::AuthenticationFailed,
-        format!("etcd rejected the login, so the state of the cluster is unknown. The error was: {why}."),
+        format!("etcd rejected the login, so the state of the cluster is unknown. The error was: {reason}."),
         Hint::when("Check --user and --password-file. To see where they are set", etcdops("config show"))
             .line(lost_password_hint()),
     );
@@ -272,7 +272,8 @@ fn cannot_vote(evidence: &Evidence, state: &MemberState) -> bool {
     evidence.service_of(state).is_some_and(|service| {
         let crashes =
             state.standing == Standing::Unreachable && (service.is_restarting() || service.has_just_crashed());
-        service.is_verified_stopped() || crashes && explain(service, false).is_some_and(|why| why.reason.is_lost())
+        service.is_verified_stopped()
+            || crashes && explain(service, false).is_some_and(|reason| reason.reason.is_lost())
     })
 }
 

@@ -56,7 +56,7 @@ pub struct CleanupDecision {
     pub host: String,
     pub data_dir: OldDataDir,
     pub goes: bool,
-    pub why: String,
+    pub reason: String,
     /// `recover --put-back` could use it now.
     pub put_back: bool,
 }
@@ -106,8 +106,8 @@ pub fn decide(found: &[OldDataOnHost], observed: &Observed, backup_list: &Backup
         let name = covering.or_else(|| judged.is_err().then(|| format!("{} on {host}, which stays,", data_dir.path)));
         covers.extend(history.zip(name).map(|(history, name)| Cover { history, taken: None, v2_data: true, name }));
         let goes = judged.is_ok();
-        let (Ok(why) | Err(why)) = judged;
-        fates.push(CleanupDecision { host: host.clone(), data_dir: data_dir.clone(), goes, why, put_back: false });
+        let (Ok(reason) | Err(reason)) = judged;
+        fates.push(CleanupDecision { host: host.clone(), data_dir: data_dir.clone(), goes, reason, put_back: false });
     }
     keep_logs_with_their_data(&mut fates);
     fates.sort_by(|one, other| (&one.host, &one.data_dir.path).cmp(&(&other.host, &other.data_dir.path)));
@@ -253,7 +253,7 @@ fn keep_logs_with_their_data(fates: &mut [CleanupDecision]) {
         let own = ending(fate);
         if let Some(data) = data.iter().find(|data| own.is_some() && ending(data) == own) {
             fate.goes = data.goes;
-            fate.why = format!("WAL of {}", data.data_dir.path);
+            fate.reason = format!("WAL of {}", data.data_dir.path);
         }
     }
 }

@@ -68,8 +68,8 @@ impl Rehearsal {
     /// Reports a failed rehearsal, and one that is long ago.
     pub fn problems(&self, now: Timestamp) -> Vec<Problem> {
         let command = etcdops("rehearse");
-        if let Some(why) = &self.failure {
-            let text = format!("The last recovery rehearsal failed {} ago: {why}", self.age(now));
+        if let Some(reason) = &self.failure {
+            let text = format!("The last recovery rehearsal failed {} ago: {reason}", self.age(now));
             return vec![warning(Code::RehearsalFailed, text, command)];
         }
         if now.duration_since(self.at) > LONG_AGO {

@@ -11,19 +11,19 @@ pub struct Change(pub BTreeMap<String, Option<String>>);
 /// Why a change is not made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
-    pub why: String,
+    pub reason: String,
     pub hint: Option<String>,
     /// The request is malformed, as opposed to unsafe.
     pub is_usage: bool,
 }
 
 impl Rejection {
-    pub(super) fn new(why: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self { why: why.into(), hint: Some(hint.into()), is_usage: false }
+    pub(super) fn new(reason: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self { reason: reason.into(), hint: Some(hint.into()), is_usage: false }
     }
 
-    fn usage(why: String) -> Self {
-        Self { why, hint: None, is_usage: true }
+    fn usage(reason: String) -> Self {
+        Self { reason, hint: None, is_usage: true }
     }
 }
 
@@ -93,7 +93,7 @@ fn changeable(typed: &str) -> Result<String, Rejection> {
 
 fn unsafe_setting(name: &str, what: Structural) -> Rejection {
     const BY_HAND: &str = "edit it on one host at a time, then run: etcdops restart HOST";
-    let (why, hint) = match what {
+    let (reason, hint) = match what {
         Structural::Name => ("identifies a single member", "to get a new member: etcdops replace-member MEMBER"),
         Structural::Directory => (
             "locates the data of a member, and a restart does not move the data",
@@ -119,7 +119,7 @@ fn unsafe_setting(name: &str, what: Structural) -> Rejection {
         Structural::PeerAccess => ("can make a member reject its peers", BY_HAND),
         Structural::Mode => ("changes how etcd is started", BY_HAND),
     };
-    Rejection::new(format!("{name} {why}"), hint)
+    Rejection::new(format!("{name} {reason}"), hint)
 }
 
 fn value_of(name: &str, typed: &str) -> Result<String, Rejection> {

@@ -85,8 +85,8 @@ impl<'a> MemberChange<'a> {
                 "add the settings to `etcd-arg` in their config.yaml, then restart one server at a time",
             ));
         }
-        if let Some(why) = self.service.lacks_unit() {
-            return Err(Rejection::new(format!("{host}: {why}"), "etcdops config check"));
+        if let Some(reason) = self.service.lacks_unit() {
+            return Err(Rejection::new(format!("{host}: {reason}"), "etcdops config check"));
         }
         // The edits would go to the override's files, which disappear with it.
         if let Some(name) = self.service.overrides.keys().next() {
@@ -95,14 +95,14 @@ impl<'a> MemberChange<'a> {
                 if name == "debug-log" { "etcdops debug-log off" } else { "to remove them, see: etcdops health" },
             ));
         }
-        let by_hand = |why: String, lines: &[String]| {
+        let by_hand = |reason: String, lines: &[String]| {
             let restart = || format!("then run: etcdops restart {}", quote(host));
             let apply = self.config.how_to_apply(host).unwrap_or_else(restart);
             let lines = if lines.is_empty() { String::new() } else { format!(": {}", lines.join(" ")) };
-            Rejection::new(format!("{host}: {why}"), format!("edit the configuration of {host}{lines}\n{apply}"))
+            Rejection::new(format!("{host}: {reason}"), format!("edit the configuration of {host}{lines}\n{apply}"))
         };
         let edits = writer::edits(self.unit, self.config, &self.wanted());
-        let edits = edits.map_err(|refused| by_hand(refused.why, &refused.lines))?;
+        let edits = edits.map_err(|refused| by_hand(refused.reason, &refused.lines))?;
         // A part that cannot be read may set any setting, so the absence of edits proves nothing.
         match self.config.not_understood() {
             Some(doubt) => Err(by_hand(doubt.to_string(), &[])),

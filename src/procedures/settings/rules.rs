@@ -70,7 +70,7 @@ fn is_supported(
             Err(Rejection::new(format!("{installed} does not support {name}"), hint))
         }
         (_, Some(reason)) => {
-            Err(Rejection { why: format!("{installed} rejects {name}: {reason}"), hint: None, is_usage: false })
+            Err(Rejection { reason: format!("{installed} rejects {name}: {reason}"), hint: None, is_usage: false })
         }
         _ => Ok(()),
     }
@@ -126,7 +126,7 @@ fn timeouts(member: &MemberChange<'_>) -> Checked {
     let number = |value: Option<String>, default: u64| value.and_then(|value| value.parse().ok()).unwrap_or(default);
     let (heartbeat, election) = (number(member.next(HEARTBEAT), 100), number(member.next(ELECTION), 1000));
     let present = number(member.configured(HEARTBEAT), 100);
-    let (why, hint) = if election > 50_000 {
+    let (reason, hint) = if election > 50_000 {
         (format!("{ELECTION} ({election} ms) exceeds etcd's limit of 50000 ms"), format!("lower {ELECTION}"))
     } else if election < heartbeat.saturating_mul(5) {
         (
@@ -141,7 +141,7 @@ fn timeouts(member: &MemberChange<'_>) -> Checked {
     } else {
         return Ok(());
     };
-    Err(Rejection::new(why, hint))
+    Err(Rejection::new(reason, hint))
 }
 
 /// The mode decides whether the retention counts time or revisions.
@@ -152,14 +152,17 @@ fn compaction(member: &MemberChange<'_>) -> Checked {
     };
     let by_revision = |mode: Option<String>| mode.as_deref() == Some("revision");
     let (was, will_be) = (by_revision(member.configured(MODE)), by_revision(member.next(MODE)));
-    let why = if will_be && retention.parse::<u64>().is_err() {
+    let reason = if will_be && retention.parse::<u64>().is_err() {
         format!("{MODE}=revision needs a number of revisions, but {RETENTION} is {retention}")
     } else if was != will_be && !member.change.has(RETENTION) {
         format!("changing {MODE} changes the meaning of {RETENTION}={retention} on {}", member.host)
     } else {
         return Ok(());
     };
-    Err(Rejection::new(why, format!("set both together, such as: etcdops settings set {MODE}=periodic {RETENTION}=1h")))
+    Err(Rejection::new(
+        reason,
+        format!("set both together, such as: etcdops settings set {MODE}=periodic {RETENTION}=1h"),
+    ))
 }
 
 fn above_database(member: &MemberChange<'_>) -> Checked {
@@ -238,5 +241,7 @@ fn dependencies(member: &MemberChange<'_>, version: Version) -> Checked {
     ];
     let broken =
         rules.iter().find(|(names, is_broken, _)| *is_broken && names.iter().any(|name| member.change.has(name)));
-    broken.map_or(Ok(()), |(.., why)| Err(Rejection::new(format!("{}: {why}", member.host), "etcdops settings --all")))
+    broken.map_or(Ok(()), |(.., reason)| {
+        Err(Rejection::new(format!("{}: {reason}", member.host), "etcdops settings --all"))
+    })
 }

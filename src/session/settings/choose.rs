@@ -49,10 +49,10 @@ fn first_place(surroundings: &Surroundings) -> Result<Loaded, Failure> {
     for path in &surroundings.places {
         // Only the current directory can belong to another user. The other paths belong to this user or root.
         if path.is_relative()
-            && let Some(why) = Trusted::of_process(&surroundings.environment).reason_for_distrust(path)
+            && let Some(reason) = Trusted::of_process(&surroundings.environment).reason_for_distrust(path)
         {
             if fs::symlink_metadata(path).is_ok() {
-                return Err(untrusted(path, &why));
+                return Err(untrusted(path, &reason));
             }
             continue;
         }
@@ -83,10 +83,10 @@ fn read(path: &Path, surroundings: &Surroundings) -> Result<Option<Loaded>, Fail
     }
 }
 
-fn untrusted(path: &Path, why: &str) -> Failure {
+fn untrusted(path: &Path, reason: &str) -> Failure {
     let name = path.display();
     Failure::usage(format!("cannot trust the inventory {name}: another user could make it run commands as you"))
-        .cause(why)
+        .cause(reason)
         .hint(format!("if you trust this file, add --config {name}"))
 }
 

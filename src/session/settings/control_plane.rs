@@ -212,7 +212,7 @@ fn tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
     }
     let is_valid = |(cert, _): &&(PathBuf, PathBuf)| {
         let certificate = fs::read_to_string(cert).ok().and_then(|pem| Certificate::first(&pem));
-        certificate.is_some_and(|certificate| certificate.why_not_valid(clock::now()).is_none())
+        certificate.is_some_and(|certificate| certificate.validity_error(clock::now()).is_none())
     };
     let (cert, key) = usable.iter().find(is_valid).or(usable.first()).cloned().unzip();
     Ok(TlsFiles { ca, cert, key })

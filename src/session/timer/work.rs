@@ -100,8 +100,8 @@ impl Work {
         }
         for (nth, command) in self.commands.iter().enumerate() {
             let argv: Vec<&str> = command.iter().map(String::as_str).collect();
-            let failed = |why: String| {
-                Failure::new(Exit::Failed, format!("`{}` failed", join(command))).cause(why).hint(if self.of_user {
+            let failed = |reason: String| {
+                Failure::new(Exit::Failed, format!("`{}` failed", join(command))).cause(reason).hint(if self.of_user {
                     "if you have no systemd user session, run: loginctl enable-linger"
                 } else {
                     "run the same command again to continue"

@@ -90,7 +90,7 @@ fn probe(context: &StepContext<'_>, observations: &Observations, wanted: bool) -
         // Another tool has frozen the host before this run: the freeze stays.
         (Some(true), _) if found.succeeded => Some(true),
         (None, None) if found.succeeded => Some(wanted),
-        (None, Some(why)) => return unknown(why),
+        (None, Some(reason)) => return unknown(reason),
         _ => None,
     };
     match at_end {

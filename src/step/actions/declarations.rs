@@ -116,7 +116,7 @@ impl Declaration {
             name if name == NEXT_STEP.name => build(with).map(Self::NextStep),
             _ => Err("not a `plan.*` action".to_owned()),
         };
-        read.map_err(|why| format!("{}: {why}", named.name))
+        read.map_err(|reason| format!("{}: {reason}", named.name))
     }
 }
 

@@ -86,8 +86,8 @@ impl EtcdConfigure {
                 refused.lines.push("(each as a flag or as a variable, wherever etcd gets its settings)".to_owned());
             }
             if config.container.is_some() || config.not_understood().is_some() {
-                let (why, host, lines) = (refused.why, context.host_name(), refused.lines.join("\n"));
-                return format!("{why}. Change by hand on {host}:\n{lines}");
+                let (reason, host, lines) = (refused.reason, context.host_name(), refused.lines.join("\n"));
+                return format!("{reason}. Change by hand on {host}:\n{lines}");
             }
             refusal(context.host_name(), &refused)
         })
@@ -104,7 +104,7 @@ fn summary(edits: &[Edit]) -> String {
 
 /// The message about refused edits, with the lines to change by hand.
 fn refusal(host: &str, refused: &Refused) -> String {
-    format!("{}; nothing was written. Change by hand on {host}: {}", refused.why, refused.lines.join("  "))
+    format!("{}; nothing was written. Change by hand on {host}: {}", refused.reason, refused.lines.join("  "))
 }
 
 impl Action for EtcdConfigure {
@@ -148,7 +148,7 @@ impl Action for EtcdConfigure {
             return not_yet("systemd has not reloaded the unit yet");
         }
         match self.edits(context, config) {
-            Err(why) => conflict(why),
+            Err(reason) => conflict(reason),
             Ok(edits) if edits.is_empty() => Ok(before
                 .cloned()
                 .filter(|before| !before.is_null())
@@ -231,9 +231,9 @@ mod tests {
         for (key, url) in
             [("listen-peer-urls", "https://0.0.0.0:2379"), ("listen-metrics-urls", "http://10.0.0.3:2379")]
         {
-            let why = outlook(key, url);
-            assert!(why.contains("both need port 2379: etcd would not start; nothing was written"), "{why}");
-            assert!(why.contains(key) && why.contains("listen-client-urls"), "{why}");
+            let reason = outlook(key, url);
+            assert!(reason.contains("both need port 2379: etcd would not start; nothing was written"), "{reason}");
+            assert!(reason.contains(key) && reason.contains("listen-client-urls"), "{reason}");
         }
     }
 }

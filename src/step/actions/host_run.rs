@@ -191,12 +191,12 @@ mod tests {
         let ran = RunOutput { code: 2, stdout: "begins\n".to_owned(), stderr: stderr.to_owned() };
         crate::step::membership::tests::with_context(|context| {
             let observations = [Observation::Host(HostResponse::Ran(ran.clone()))];
-            let Err(Undone::Conflict(why)) =
+            let Err(Undone::Conflict(reason)) =
                 parsed(json!({ "argv": ["x"], "risk": "look" })).probed(context, None, &observations)
             else {
                 panic!()
             };
-            assert_eq!(why, format!("the command ended with status 2:\nbegins\n{}", stderr.trim_end()));
+            assert_eq!(reason, format!("the command ended with status 2:\nbegins\n{}", stderr.trim_end()));
         });
     }
 

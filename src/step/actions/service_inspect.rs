@@ -93,16 +93,16 @@ impl Action for ServiceInspect {
             self.log_level.then(|| crate::step::log_level::log(context, observations)),
         );
         let service = service?;
-        if let Some(why) = service.process_unread.as_ref().filter(|_| self.process) {
-            return unknown(why.clone());
+        if let Some(reason) = service.process_unread.as_ref().filter(|_| self.process) {
+            return unknown(reason.clone());
         }
         if let Some(host) = context.host.filter(|_| self.required && !service.exists && service.masked.is_none()) {
             let missing = ServiceName::of(&host.service, host.service.kind);
             return conflict(format!("{missing} was not found on {}; run `etcdops config check`", host.name));
         }
         if self.by_unit {
-            if let Some(why) = service.why_masked().filter(|_| !service.is_verified_stopped()) {
-                return conflict(format!("{}: {why}", context.host_name()));
+            if let Some(reason) = service.masked_unit_error().filter(|_| !service.is_verified_stopped()) {
+                return conflict(format!("{}: {reason}", context.host_name()));
             }
             // A unit that is stopping still has its process.
             if service.main_pid.is_none() && !service.is_active() && !service.ports_open.is_empty() {
@@ -113,7 +113,7 @@ impl Action for ServiceInspect {
         Ok(json!({
             "exists": service.exists,
             "masked": service.masked.is_some(),
-            "cannot_start": service.why_start_fails(),
+            "cannot_start": service.start_error(),
             "active": service.is_active(),
             "crashing": service.is_restarting() && !service.start_timed_out(),
             "restart_loop": service.is_in_restart_loop(),
@@ -204,7 +204,7 @@ pub(crate) fn level(service: &ServiceState, log: Option<QueryResult<'_, LogState
     match log.map(|log| crate::step::log_level::current(service, log)) {
         Ok(crate::step::log_level::Level::Known(level)) => level.to_lowercase(),
         _ if service.process_unread.is_some() => configured,
-        Ok(crate::step::log_level::Level::Doubtful(why)) => format!("not known ({why})"),
+        Ok(crate::step::log_level::Level::Doubtful(reason)) => format!("not known ({reason})"),
         Err(_) => format!("{configured}, if none was set since its start (its log cannot be read)"),
     }
 }

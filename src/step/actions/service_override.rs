@@ -67,8 +67,8 @@ impl Action for ServiceOverride {
                 (false, Some(_)) => not_yet("the host's timer is armed"),
             };
         }
-        if let Some(why) = service.lacks_unit() {
-            return conflict(why);
+        if let Some(reason) = service.lacks_unit() {
+            return conflict(reason);
         }
         // Replace the revert timer of an earlier run, which could fire too early.
         let armed = service.is_revert_timer_armed(&self.name);

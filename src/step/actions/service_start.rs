@@ -193,8 +193,8 @@ mod tests {
             [(CHDIR, 0, true, "200/CHDIR"), ("odd", 1, false, "odd"), ("odd", MOST_RESTARTS, true, "odd")]
         {
             match probed(&looping(line, restarts), &before, 1) {
-                Err(Undone::Conflict(why)) if fails => assert!(why.contains(expected), "{why}"),
-                Err(Undone::NotYet(why)) if !fails => assert!(why.contains(expected), "{why}"),
+                Err(Undone::Conflict(reason)) if fails => assert!(reason.contains(expected), "{reason}"),
+                Err(Undone::NotYet(reason)) if !fails => assert!(reason.contains(expected), "{reason}"),
                 other => panic!("{line}: {other:?}"),
             }
         }

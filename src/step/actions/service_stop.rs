@@ -108,8 +108,8 @@ impl Action for ServiceStop {
         if !self.accepts_mask(service) {
             observation::unit(context, observations)?;
         }
-        if let Some(why) = service.why_not_stopped() {
-            return not_yet(why);
+        if let Some(reason) = service.not_stopped_reason() {
+            return not_yet(reason);
         }
         if self.fence && !service.fenced {
             return not_yet("stopped, not fenced yet");

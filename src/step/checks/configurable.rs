@@ -113,8 +113,8 @@ impl Condition for Configurable {
             }
             let there = StepContext { host: context.cluster.host(host), ..*context };
             match self.configure(context, observed, config, host).outlook(&there, config) {
-                Err(why) => {
-                    let saw = format!("{host}: {why}");
+                Err(reason) => {
+                    let saw = format!("{host}: {reason}");
                     return match config.how_to_apply(host) {
                         Some(steps) => refuse(saw, format!("{steps}\nthen run the command again")),
                         None => refuse_without_hint(saw),

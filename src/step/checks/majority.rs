@@ -45,7 +45,7 @@ impl Condition for InMajority {
         };
         match checked {
             Ok(()) => Ok(majority.summary()),
-            Err(risk) => refuse(risk.why, risk.hint),
+            Err(risk) => refuse(risk.reason, risk.hint),
         }
     }
 }

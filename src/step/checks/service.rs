@@ -90,8 +90,10 @@ impl Condition for ServiceIs {
         let host = self.host(context);
         let not = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
         let hides_data = self.data_dir_empty == Some(false) && service.data_dir.is_none();
-        if let Some(why) = service.why_masked().filter(|_| self.exists == Some(true) || self.may_begin || hides_data) {
-            return not(why);
+        if let Some(reason) =
+            service.masked_unit_error().filter(|_| self.exists == Some(true) || self.may_begin || hides_data)
+        {
+            return not(reason);
         }
         match self.exists {
             Some(true) if !service.exists => {
@@ -102,14 +104,14 @@ impl Condition for ServiceIs {
             _ if self.may_begin && !service.exists => return no_unit(context, host, &service.config),
             _ => {}
         }
-        match (self.running, service.why_not_stopped()) {
+        match (self.running, service.not_stopped_reason()) {
             (Some(true), _) if !service.is_active() => return not(format!("unit is {}", service.active)),
-            (Some(false), Some(why))
+            (Some(false), Some(reason))
                 if service.is_active() && observations.cluster().is_ok_and(|now| now.is_new_on(host)) =>
             {
-                return refuse(format!("{host}: may still be running: {why}"), format!("etcdops stop {host}"));
+                return refuse(format!("{host}: may still be running: {reason}"), format!("etcdops stop {host}"));
             }
-            (Some(false), Some(why)) => return not(format!("may still be running: {why}")),
+            (Some(false), Some(reason)) => return not(format!("may still be running: {reason}")),
             _ => {}
         }
         let empty = service.data_dir_empty || !service.data_dir_exists;
@@ -126,12 +128,12 @@ impl Condition for ServiceIs {
         if let Some(saw) = self.wrong_settings(service) {
             return not(saw);
         }
-        let why = |name: &String| override_conflict(&service.overrides, name);
-        if let Some(why) = self.may_override.as_ref().and_then(why) {
-            return refuse(format!("{host}: {why}"), "resume or abandon the run that fenced it: etcdops runs list");
+        let reason = |name: &String| override_conflict(&service.overrides, name);
+        if let Some(reason) = self.may_override.as_ref().and_then(reason) {
+            return refuse(format!("{host}: {reason}"), "resume or abandon the run that fenced it: etcdops runs list");
         }
-        if let Some(why) = service.process_unread.as_ref().filter(|_| self.is_about_process()) {
-            return Err(Unmet::Unknown(format!("{host}: {why}")));
+        if let Some(reason) = service.process_unread.as_ref().filter(|_| self.is_about_process()) {
+            return Err(Unmet::Unknown(format!("{host}: {reason}")));
         }
         Ok(format!("{host}: unit is {}", service.active))
     }
@@ -185,7 +187,7 @@ fn cannot_begin(host: &str, service: &ServiceState) -> Option<Verdict> {
         let saw = format!("{host}: the unit's {account} does not exist");
         return Some(refuse(saw, format!("create the {account} on {host}")));
     }
-    let (why, data) = (service.cannot_begin.as_ref()?, service.data_dir.clone()?);
+    let (reason, data) = (service.cannot_begin.as_ref()?, service.data_dir.clone()?);
     let user = service.user.as_deref().unwrap_or("root");
     let hint = match service.data_dir_link.clone() {
         Some(link) if !service.data_dir_exists => {
@@ -196,7 +198,7 @@ fn cannot_begin(host: &str, service: &ServiceState) -> Option<Verdict> {
         }
         _ => "create a directory there that etcd's user owns, and point the setting at a subdirectory of it".to_owned(),
     };
-    Some(refuse(format!("{host}: {why}"), hint))
+    Some(refuse(format!("{host}: {reason}"), hint))
 }
 
 /// How to prepare a kubeadm control plane node, even without an API server. The commands only write the manifest, and
@@ -240,8 +242,8 @@ pub(crate) fn no_unit(context: &StepContext<'_>, host: &str, config: &ConfigStat
         return refuse_without_hint(saw);
     }
     let is_container = context.cluster.host(host).is_some_and(|host| host.service.container().is_some());
-    if let Some(why) = config.why_no_container().filter(|_| is_container) {
-        return refuse(format!("{host}: {}", why.message), format!("on {host}: {}", why.remedy));
+    if let Some(reason) = config.missing_container_error().filter(|_| is_container) {
+        return refuse(format!("{host}: {}", reason.message), format!("on {host}: {}", reason.remedy));
     }
     let unit = context.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
     refuse(
@@ -342,10 +344,10 @@ mod tests {
         service.process_unread = Some("it cannot be read: become: sudo".to_owned());
         for condition in &conditions {
             let verdict = judged(condition, &service);
-            let Err(Unmet::Unknown(why)) = &verdict else {
+            let Err(Unmet::Unknown(reason)) = &verdict else {
                 panic!("{condition:?}: {verdict:?}");
             };
-            assert_eq!(why, "etcd-1: it cannot be read: become: sudo");
+            assert_eq!(reason, "etcd-1: it cannot be read: become: sudo");
         }
         let runs = ServiceIs { running: Some(true), ..ServiceIs::default() };
         assert!(judged(&runs, &service).is_ok(), "systemd reports it");

@@ -23,8 +23,8 @@ pub enum Unmet {
 }
 
 impl From<String> for Unmet {
-    fn from(why: String) -> Self {
-        Self::Unknown(why)
+    fn from(reason: String) -> Self {
+        Self::Unknown(reason)
     }
 }
 

@@ -217,7 +217,7 @@ fn what_systemd_had_to_kill_is_called_killed() {
 }
 
 #[test]
-fn what_a_good_member_logs_of_others_does_not_explain_why_it_is_stopped() {
+fn peer_errors_do_not_explain_a_stopped_member() {
     let mismatch = r#"{"level":"warn","msg":"request cluster ID mismatch","remote-peer-cluster-id":"1a"}"#;
     let refused =
         r#"{"level":"warn","msg":"rejected connection","error":"x509: certificate has expired or is not yet valid"}"#;

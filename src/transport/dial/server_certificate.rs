@@ -32,7 +32,7 @@ impl Dialer {
     }
 
     /// Why a client with the cluster's certificates would reject the port now, if TLS is the reason.
-    pub async fn why_rejected(&self, url: &str, host: &str) -> Option<String> {
+    pub async fn rejection_reason(&self, url: &str, host: &str) -> Option<String> {
         let target = target_of(url).ok()?;
         let name = ServerName::try_from(target.host.clone()).ok()?;
         let tls = self.tls_for(&target);

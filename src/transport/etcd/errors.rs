@@ -151,15 +151,15 @@ fn status_meaning(status: &Status, notes: &SharedNotes) -> DialError {
     if status.source().is_some() || text.contains("hyper::Error") {
         return connection_error(&chain(status), notes);
     }
-    if let Some((_, why)) = NOT_ETCD.iter().find(|(part, _)| text.contains(part)) {
-        return not_etcd(&format!("{text} ({why})"));
+    if let Some((_, reason)) = NOT_ETCD.iter().find(|(part, _)| text.contains(part)) {
+        return not_etcd(&format!("{text} ({reason})"));
     }
     let row = TABLE
         .iter()
         .find(|KnownError(code, part, ..)| code.is_none_or(|code| code == status.code()) && text.contains(part));
     match row {
         Some(KnownError(_, _, fault, "")) => DialError::new(*fault, message_of(status)),
-        Some(KnownError(_, _, fault, why)) => DialError::new(*fault, format!("{} ({why})", message_of(status))),
+        Some(KnownError(_, _, fault, reason)) => DialError::new(*fault, format!("{} ({reason})", message_of(status))),
         None => DialError::new(Fault::Refused, message_of(status)),
     }
 }

@@ -71,8 +71,8 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdRespons
         EtcdOp::AlarmList => Box::pin(alarms(client)).await?,
         EtcdOp::AlarmDisarm { member, alarm } => {
             let alarm = alarm_type(alarm).ok_or_else(|| {
-                let why = format!("`{alarm}` is not an alarm of etcd (NOSPACE, CORRUPT)");
-                RpcError::Call(CallError::new(Fault::Unsupported, op.what(), &link.endpoint, why))
+                let reason = format!("`{alarm}` is not an alarm of etcd (NOSPACE, CORRUPT)");
+                RpcError::Call(CallError::new(Fault::Unsupported, op.what(), &link.endpoint, reason))
             })?;
             Box::pin(disarm(client, alarm, *member)).await?
         }

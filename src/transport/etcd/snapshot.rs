@@ -65,7 +65,8 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn Watch) -> Result<
         watch.bytes(digests.bytes, Some(digests.bytes + blob.remaining_bytes()));
     }
     let bytes = digests.bytes;
-    let (sha256, blake3) = digests.finish().map_err(|why| CallError::new(Fault::Garbage, WHAT, &link.endpoint, why))?;
+    let (sha256, blake3) =
+        digests.finish().map_err(|reason| CallError::new(Fault::Garbage, WHAT, &link.endpoint, reason))?;
     Ok(EtcdResponse::Snapshot { bytes, sha256, blake3, revision })
 }
 

@@ -104,7 +104,7 @@ mod tests {
             pending::<()>().await;
         };
         assert_eq!(detector.run_until_stalled(LIMIT, stalled).await, None);
-        let why = detector.stall_error(&SharedNotes::default(), LIMIT);
-        assert!(why.message.starts_with("the stream stalled"), "{why:?}");
+        let reason = detector.stall_error(&SharedNotes::default(), LIMIT);
+        assert!(reason.message.starts_with("the stream stalled"), "{reason:?}");
     }
 }

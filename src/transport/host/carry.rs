@@ -105,8 +105,8 @@ async fn relay(
 
 async fn unless_stalled<T>(request: &HostCall<'_>, step: impl Future<Output = T>) -> Result<T, CallError> {
     let stalled = || {
-        let why = format!("nothing has moved for {} s", STALLED.as_secs());
-        request.error(Fault::Timeout, why)
+        let reason = format!("nothing has moved for {} s", STALLED.as_secs());
+        request.error(Fault::Timeout, reason)
     };
     tokio::time::timeout(STALLED, step).await.map_err(|_| stalled())
 }

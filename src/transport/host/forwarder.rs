@@ -15,8 +15,8 @@ impl Hosts {
     /// be open to all its users.
     pub async fn forward_to(&self, name: &str, port: u16) -> Result<Forward, CallError> {
         let host = self.serving(name, port).ok_or_else(|| {
-            let why = "no host in the inventory has this name or URL, so there is no ssh connection to use";
-            CallError::new(Fault::Missing, format!("reach {name}:{port} through ssh"), name, why)
+            let reason = "no host in the inventory has this name or URL, so there is no ssh connection to use";
+            CallError::new(Fault::Missing, format!("reach {name}:{port} through ssh"), name, reason)
         })?;
         // Not every resolver knows the names under `localhost`.
         let target = if name.ends_with(HOST_LOOPBACK) { "localhost" } else { name };

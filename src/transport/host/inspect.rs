@@ -60,7 +60,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
 /// The configuration alone, from the records of `read_config.sh`.
 pub(super) fn read_config(host: &Host, frame: &Frame) -> ConfigState {
     let service = read(host, frame);
-    let masked = service.why_masked();
+    let masked = service.masked_unit_error();
     let mut config = Arc::unwrap_or_clone(service.config);
     config.doubts.splice(0..0, masked.map(Doubt::of_all));
     config

@@ -90,8 +90,8 @@ impl HostCall<'_> {
             };
             let frame = self.run_query(&inspect).await?;
             if !frame.yes("inspected") {
-                let why = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
-                return Err(self.error(Fault::Missing, why));
+                let reason = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
+                return Err(self.error(Fault::Missing, reason));
             }
             *lock(&self.state.binary_versions) = BinaryVersions::read(&frame);
             let service = inspect::read(host, &frame);
@@ -116,7 +116,7 @@ impl HostCall<'_> {
             return Ok(BTreeMap::new());
         }
         let check = op::CheckFlags { binary: EtcdBinary::Installed, flags };
-        let script = check.script(&self.state.host).map_err(|why| self.error(Fault::Refused, why))?;
+        let script = check.script(&self.state.host).map_err(|reason| self.error(Fault::Refused, reason))?;
         let report = FlagReport::parse(&self.run_query(&script).await?.text("report").unwrap_or_default());
         // A binary that does not run is a finding of its own.
         Ok(report.map(|report| report.rejected).unwrap_or_default())

@@ -7,7 +7,7 @@ use crate::transport::process;
 
 /// Starts the command line with `sh` here.
 pub(super) fn open(place: &str, what: &str, command_line: &str) -> Result<Pipes, CallError> {
-    let refused = |why: String| CallError::new(Fault::Missing, what, place, why);
+    let refused = |reason: String| CallError::new(Fault::Missing, what, place, reason);
     machine::require_linux("a local host").map_err(|error| refused(error.to_string()))?;
     let mut child = process::spawn(&["sh", "-c", command_line]).map_err(|error| refused(error.to_string()))?;
     let (Some(stdin), Some(stdout), Some(stderr)) = (child.stdin.take(), child.stdout.take(), child.stderr.take())

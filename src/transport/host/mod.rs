@@ -221,8 +221,8 @@ impl Hosts {
         let what = format!("reach {target}:{port} through ssh");
         let state = self.state_of(host, &what)?;
         let Some(connection) = &state.ssh else {
-            let why = "this host is reached without ssh";
-            return Err(ssh::not_sent_error(Fault::Unsupported, &what, host, why));
+            let reason = "this host is reached without ssh";
+            return Err(ssh::not_sent_error(Fault::Unsupported, &what, host, reason));
         };
         tokio::time::timeout(timeout, connection.forward(target, port, timeout))
             .await

@@ -48,6 +48,6 @@ pub(super) async fn is_whole(there: &HostCall<'_>, kept: &str, sha256: &str, siz
     if whole {
         return Ok(());
     }
-    let why = format!("{kept} is not what was sent any more: nothing was deleted");
-    Err(there.error(Fault::Refused, why))
+    let reason = format!("{kept} is not what was sent any more: nothing was deleted");
+    Err(there.error(Fault::Refused, reason))
 }

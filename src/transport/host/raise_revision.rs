@@ -26,6 +26,6 @@ impl HostCall<'_> {
 
     async fn missing_patch(&self, raise: &op::RaiseRevision) -> Result<Option<Patch>, CallError> {
         let found = self.pages(&raise.database(), 0, |pages: &Ranges| raise_in_place::patch(pages, raise.to)).await?;
-        found.map_err(|why| self.error(Fault::Refused, format!("the database is corrupt: {why}")))
+        found.map_err(|reason| self.error(Fault::Refused, format!("the database is corrupt: {reason}")))
     }
 }

@@ -38,8 +38,8 @@ impl HostCall<'_> {
     }
 
     /// An error of a request that was never sent to the host.
-    pub(super) fn not_sent(&self, fault: Fault, why: impl Into<String>) -> CallError {
-        ssh::not_sent_error(fault, &self.what, &self.state.host.name, why)
+    pub(super) fn not_sent(&self, fault: Fault, reason: impl Into<String>) -> CallError {
+        ssh::not_sent_error(fault, &self.what, &self.state.host.name, reason)
     }
 
     pub(super) fn left(&self) -> Duration {
@@ -67,7 +67,7 @@ impl HostCall<'_> {
             Some(tag) if self.change && !is_bookkeeping(op) => self.detached(op, tag, values).await,
             _ => {
                 let frame = self.run(self.scripts().direct(op, values)).await?;
-                op.read(&frame).map_err(|why| self.error(Fault::Garbage, why))
+                op.read(&frame).map_err(|reason| self.error(Fault::Garbage, reason))
             }
         }
     }
@@ -90,7 +90,7 @@ impl HostCall<'_> {
             (_, Some(Inspection::Recent)) => op.values(&self.state.host, &self.inspected(RECENT).await?),
             (_, None) => Ok(Values::new()),
         };
-        values.map_err(|why| self.not_sent(Fault::Refused, why))
+        values.map_err(|reason| self.not_sent(Fault::Refused, reason))
     }
 
     /// Whether nothing was started under this tag yet: then the files that the change reads must be sent first.
@@ -114,9 +114,9 @@ impl HostCall<'_> {
         // The host reports "still running" shortly before our time limit.
         let bound = self.left().saturating_sub(Duration::from_millis(500)).as_secs().max(1);
         let frame = self.run(self.scripts().detached(op, tag, values, bound)).await?;
-        match op::Detached::read(&frame).map_err(|why| self.error(Fault::Garbage, why))? {
+        match op::Detached::read(&frame).map_err(|reason| self.error(Fault::Garbage, reason))? {
             DetachedState::Ended(ran) => {
-                let (response, frame) = parse_detached(op, ran).map_err(|why| self.error(Fault::Garbage, why))?;
+                let (response, frame) = parse_detached(op, ran).map_err(|reason| self.error(Fault::Garbage, reason))?;
                 self.check(&frame)?;
                 Ok(response)
             }
@@ -199,7 +199,7 @@ impl HostCall<'_> {
     }
 
     pub(super) async fn exchange_with(&self, script: Result<Payload, String>, flow: &Flow) -> Result<Frame, CallError> {
-        let script = script.map_err(|why| self.not_sent(Fault::Unsupported, why))?;
+        let script = script.map_err(|reason| self.not_sent(Fault::Unsupported, reason))?;
         let _slot = self.slot().await?;
         let sent = AtomicBool::new(false);
         match tokio::time::timeout(self.left(), self.exchange_in_slot(&script, flow, &sent)).await {
@@ -289,9 +289,11 @@ impl HostCall<'_> {
             ExchangeError::Disconnected => {
                 CallError { maybe_done: self.change, ..self.error(Fault::Lost, "the connection ended in the middle") }
             }
-            ExchangeError::Malformed(why) => self.error(Fault::Garbage, why),
-            ExchangeError::Incomplete(why) => CallError { maybe_done: self.change, ..self.error(Fault::Refused, why) },
-            ExchangeError::LocalFile(why) => self.not_sent(Fault::Missing, why),
+            ExchangeError::Malformed(reason) => self.error(Fault::Garbage, reason),
+            ExchangeError::Incomplete(reason) => {
+                CallError { maybe_done: self.change, ..self.error(Fault::Refused, reason) }
+            }
+            ExchangeError::LocalFile(reason) => self.not_sent(Fault::Missing, reason),
         }
     }
 }

@@ -233,7 +233,7 @@ impl Connection {
 
     /// The connection. The time limit for making it depends on how the host responded before.
     async fn session(&self, what: &str, time_limit: Duration) -> Result<Arc<Session>, CallError> {
-        self.target.checked().map_err(|why| not_sent_error(Fault::Unsupported, what, &self.place, why))?;
+        self.target.checked().map_err(|reason| not_sent_error(Fault::Unsupported, what, &self.place, reason))?;
         if self.is_proxied().await {
             return self.proxied_session(what, time_limit).await;
         }

@@ -187,8 +187,8 @@ impl Exchange<'_> {
             (Err(error @ ExchangeError::NotStarted(_)), _) if first.is_some() => (Err(error), None),
             (Err(ExchangeError::NotStarted(printed)), _) if printed.is_empty() && message.is_empty() => {
                 let code = tokio::time::timeout(std::time::Duration::from_millis(500), pipes.exit_code).await;
-                let why = code.ok().flatten().map(|code| format!("the login shell exited with status {code}"));
-                (Err(ExchangeError::NotStarted(why.unwrap_or_default())), None)
+                let reason = code.ok().flatten().map(|code| format!("the login shell exited with status {code}"));
+                (Err(ExchangeError::NotStarted(reason.unwrap_or_default())), None)
             }
             (Err(error), _) => (Err(self.explain(error, &String::from_utf8_lossy(&message))), None),
         }
@@ -201,7 +201,7 @@ impl Exchange<'_> {
                 sudo::refusal(&message).map_or(ExchangeError::NotStarted(message), ExchangeError::Sudo)
             }
             ExchangeError::Incomplete(_) if message.is_empty() => ExchangeError::Disconnected,
-            ExchangeError::Incomplete(why) => ExchangeError::Incomplete(format!("{why}: {message}")),
+            ExchangeError::Incomplete(reason) => ExchangeError::Incomplete(format!("{reason}: {message}")),
             other => other,
         }
     }

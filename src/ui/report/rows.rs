@@ -51,11 +51,11 @@ impl CallRow {
     pub(super) fn output(&self) -> String {
         match &self.end {
             Some(CallEnd::Done { output, .. }) => message(output).unwrap_or_default().to_owned(),
-            Some(CallEnd::Failed { why, hint }) => match hint {
-                Some(hint) => format!("{why}\nhint: {hint}"),
-                None => why.clone(),
+            Some(CallEnd::Failed { why: reason, hint }) => match hint {
+                Some(hint) => format!("{reason}\nhint: {hint}"),
+                None => reason.clone(),
             },
-            Some(CallEnd::InDoubt { why }) => why.clone(),
+            Some(CallEnd::InDoubt { why: reason }) => reason.clone(),
             None => String::new(),
         }
     }

@@ -10,7 +10,7 @@ const REJECTED: &str =
 fn restart_with(accident: fn(&World)) -> Told {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
     let hosts = BTreeMap::from([("hosts".to_owned(), json!("etcd-3"))]);
-    let plan = planned(&world, &cluster, "restart", &hosts).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "restart", &hosts).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let told = told(&world, &plan, At::Begins("/back"), accident);
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     assert_eq!(world.model().healthy_voters(), 2);
@@ -24,9 +24,9 @@ fn a_rejection_in_the_log_of_a_peer_ends_the_wait_early() {
         world.keep_logging("etcd-1", &REJECTED.replace("HOST", "etcd-3"));
     });
     assert!(told.seconds < 60, "waited {} s", told.seconds);
-    let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("stopped waiting until etcd-3 is healthy"), "{why}");
-    assert!(why.contains("etcd-1 rejects etcd-3") && why.contains("Log of etcd-1: "), "{why}");
+    let (reason, hint) = told.failed.unwrap();
+    assert!(reason.contains("stopped waiting until etcd-3 is healthy"), "{reason}");
+    assert!(reason.contains("etcd-1 rejects etcd-3") && reason.contains("Log of etcd-1: "), "{reason}");
     assert!(hint.unwrap().contains("peer certificate of etcd-3"));
 }
 
@@ -37,14 +37,14 @@ fn a_fault_that_may_pass_is_named_and_waited_out() {
         world.keep_logging("etcd-3", "health check for peer 1a could not connect: dial tcp etcd-1:2380: i/o timeout");
     });
     assert!(told.seconds >= 120, "waited {} s", told.seconds);
-    let (why, _) = told.failed.unwrap();
-    assert!(why.contains("etcd-3 cannot connect to the peer port of etcd-1"), "{why}");
+    let (reason, _) = told.failed.unwrap();
+    assert!(reason.contains("etcd-3 cannot connect to the peer port of etcd-1"), "{reason}");
 }
 
 #[test]
 fn an_unknown_cause_is_called_unknown() {
-    let (why, hint) = restart_with(|world| world.isolate_from_peers("etcd-3")).failed.unwrap();
-    assert!(why.contains("The cause on etcd-3 is unknown") && why.contains("have no known error"), "{why}");
+    let (reason, hint) = restart_with(|world| world.isolate_from_peers("etcd-3")).failed.unwrap();
+    assert!(reason.contains("The cause on etcd-3 is unknown") && reason.contains("have no known error"), "{reason}");
     assert_eq!(hint.as_deref(), Some("etcdops logs etcd-3"));
 }
 
@@ -52,7 +52,7 @@ fn an_unknown_cause_is_called_unknown() {
 fn a_member_that_makes_progress_is_waited_for_whatever_the_logs_say() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).spare(1).catch_up(Duration::from_secs(300)).build();
     let parameters = BTreeMap::from([("host".to_owned(), json!("etcd-4")), ("take_backup".to_owned(), json!(false))]);
-    let plan = planned(&world, &cluster, "add-member", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "add-member", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let told = told(&world, &plan, At::Waits("new/join/joined/start"), |world| {
         world.keep_logging("etcd-1", &REJECTED.replace("HOST", "etcd-4"));
     });

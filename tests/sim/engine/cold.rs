@@ -6,7 +6,7 @@ use super::*;
 fn a_cold_copy_is_as_old_as_its_copying_however_late_it_is_fetched() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let host = BTreeMap::from([("host".to_owned(), json!("etcd-1"))]);
-    let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let taken = |world: &World| {
         let mut taken = None;
         world.change_backups(|all| taken = all.first().map(|kept| kept.manifest.taken));
@@ -32,7 +32,7 @@ fn a_cold_copy_is_as_old_as_its_copying_however_late_it_is_fetched() {
 fn an_offline_backup_is_kept_if_the_member_does_not_recover() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let host = BTreeMap::from([("host".to_owned(), json!("etcd-1"))]);
-    let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let started = |kind: &EventKind| match kind {
         EventKind::StepEnded { step, .. } => {
             plan.calls().any(|(planned, call)| planned.path == *step && call.action.name == "service.start")
@@ -53,7 +53,7 @@ fn an_offline_backup_is_kept_if_the_member_does_not_recover() {
 fn copies_without_starting_etcd(world: &World, cluster: &ClusterConfig, runbook: &str) {
     let parameter = if runbook == "salvage" { "hosts" } else { "host" };
     let host = BTreeMap::from([(parameter.to_owned(), json!("etcd-1"))]);
-    let plan = planned(world, cluster, runbook, &host).unwrap_or_else(|why| panic!("{runbook}: {why:#?}"));
+    let plan = planned(world, cluster, runbook, &host).unwrap_or_else(|reason| panic!("{runbook}: {reason:#?}"));
     // The step that stops etcd is the last moment at which the service manager may restart it.
     let stopped = |kind: &EventKind| match kind {
         EventKind::StepEnded { step, .. } => {
@@ -96,7 +96,7 @@ fn a_running_etcd_with_damaged_data_is_not_started_again_after_a_copy() {
 fn salvage_starts_etcd_again_only_where_the_data_is_intact() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     world.damage_wal("etcd-2");
-    let plan = planned(&world, &cluster, "salvage", &restart_all()).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "salvage", &restart_all()).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     let running = ["etcd-1", "etcd-2", "etcd-3"].map(|host| world.member_id(host).is_some());

@@ -18,12 +18,12 @@ fn planned_for(world: &World, cluster: &ClusterConfig, members: usize) -> Prepar
 /// The members after `converge`, which all vote. A second plan finds nothing to do.
 fn converged(members: usize, prepare: fn(&World)) -> String {
     let (world, cluster) = three(prepare);
-    let plan = planned_for(&world, &cluster, members).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned_for(&world, &cluster, members).unwrap_or_else(|reason| panic!("{reason:#?}"));
     assert!(plan.changes_anything(), "it takes the cluster for one of {members} voters");
     let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     assert_eq!(world.check_promises(), Vec::<String>::new());
-    let again = planned_for(&world, &cluster, members).unwrap_or_else(|why| panic!("{why:#?}"));
+    let again = planned_for(&world, &cluster, members).unwrap_or_else(|reason| panic!("{reason:#?}"));
     assert!(!again.changes_anything(), "{:#?}", again.steps);
     let listed = world.members();
     assert!(listed.iter().all(|member| !member.learner), "{listed:#?}");
@@ -75,7 +75,7 @@ fn a_learner_that_has_stopped_is_not_judged_where_a_voter_is_missing() {
     let changes = world.changes();
     let refusals = planned_for(&world, &cluster, 4).unwrap_err();
     let [refusal] = refusals.as_slice() else { panic!("{refusals:#?}") };
-    assert!(refusal.why.contains("etcd-4 is an unreachable learner"), "{refusal:?}");
+    assert!(refusal.reason.contains("etcd-4 is an unreachable learner"), "{refusal:?}");
     let hint = refusal.hint.as_deref().unwrap_or_default();
     assert!(hint.contains(&format!("etcdops remove-member {id}")), "{hint}");
     assert_eq!(world.changes(), changes);

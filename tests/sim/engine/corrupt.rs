@@ -26,7 +26,7 @@ fn prepared((world, cluster): &Setting, runbook: &str, parameters: Value) -> Pre
 
 #[track_caller]
 fn run(setting: &Setting, runbook: &str, parameters: Value) {
-    let plan = prepared(setting, runbook, parameters).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = prepared(setting, runbook, parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let ending = carried_out(&setting.0, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
 }
@@ -126,10 +126,10 @@ fn a_new_member_is_not_started_after_a_diverged_member_has_become_leader() {
     for step in ["joined/add", "joined/start"] {
         let setting = diverged(5, &["etcd-1"]);
         let plan = prepared(&setting, "add-member", json!({ "host": "etcd-6" })).unwrap();
-        let (why, hint) =
+        let (reason, hint) =
             told(&setting.0, &plan, At::Begins(step), |world| world.make_leader("etcd-1")).failed.unwrap();
-        assert!(why.contains("the leader, etcd-1, is not in the majority"), "{why}");
-        assert!(format!("{why}{hint:?}").contains("etcdops move-leader etcd-2"), "{why} {hint:?}");
+        assert!(reason.contains("the leader, etcd-1, is not in the majority"), "{reason}");
+        assert!(format!("{reason}{hint:?}").contains("etcdops move-leader etcd-2"), "{reason} {hint:?}");
         assert_eq!(setting.0.starts("etcd-6"), 0);
     }
 }
@@ -141,8 +141,8 @@ fn an_alarm_that_is_raised_during_the_run_stops_the_removal() {
     let setting = (world, cluster);
     let plan = prepared(&setting, "remove-member", json!({ "member": "etcd-2" })).unwrap();
     let ended = told(&setting.0, &plan, At::Begins("out/remove"), |world| world.raise_alarm("etcd-2", "CORRUPT"));
-    let (why, _) = ended.failed.unwrap();
-    assert!(why.contains("etcdops replace-member etcd-1"), "{why}");
+    let (reason, _) = ended.failed.unwrap();
+    assert!(reason.contains("etcdops replace-member etcd-1"), "{reason}");
     assert_eq!(setting.0.members().len(), 3);
 }
 

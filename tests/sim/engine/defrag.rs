@@ -21,7 +21,7 @@ fn all(compact: bool) -> BTreeMap<String, Value> {
 
 fn run(world: &World, cluster: &ClusterConfig, compact: bool, accept: &[String]) -> Told {
     let plan = accepting(world, cluster, ("defrag", &all(compact)), accept);
-    told(world, &plan.unwrap_or_else(|why| panic!("{why:#?}")), At::Begins("none"), |_| {})
+    told(world, &plan.unwrap_or_else(|reason| panic!("{reason:#?}")), At::Begins("none"), |_| {})
 }
 
 #[test]
@@ -29,7 +29,7 @@ fn a_database_that_does_not_fit_on_the_disk_a_second_time_is_not_touched() {
     let (world, cluster) = world(USED);
     let refusals = planned(&world, &cluster, "defrag", &all(false)).expect_err("a refusal");
     assert_eq!(refusals.len(), 1, "{refusals:#?}");
-    assert!(refusals[0].why.contains("etcd-2 has only 1 GiB free for /var/lib/etcd/default"), "{refusals:#?}");
+    assert!(refusals[0].reason.contains("etcd-2 has only 1 GiB free for /var/lib/etcd/default"), "{refusals:#?}");
     assert_eq!(world.changes(), 0);
     // A compaction makes it small enough.
     is_done(&run(&world, &cluster, true, &[]));
@@ -41,8 +41,8 @@ fn a_compaction_that_frees_too_little_is_followed_by_no_defragmentation() {
     world.start_trace();
     let told = run(&world, &cluster, true, &[]);
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("a safety check failed") && why.contains("etcd-2 has only 1 MiB free"), "{why}");
+    let (reason, hint) = told.failed.unwrap();
+    assert!(reason.contains("a safety check failed") && reason.contains("etcd-2 has only 1 MiB free"), "{reason}");
     assert!(hint.unwrap().starts_with("free disk space"));
     let trace = world.trace();
     assert!(!trace.iter().any(|line| line.contains("no space left")), "{trace:#?}");
@@ -53,8 +53,8 @@ fn a_disk_that_was_filled_all_the_same_is_cleared_with_the_command_that_is_named
     let (world, cluster) = world(22 << 20);
     let told = run(&world, &cluster, false, &["defrag_room".to_owned()]);
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("no space left on device"), "{why}");
+    let (reason, hint) = told.failed.unwrap();
+    assert!(reason.contains("no space left on device"), "{reason}");
     let hint = hint.unwrap();
     assert!(hint.contains("has left 22 MiB") && hint.contains("on etcd-2, while no defragmentation runs"), "{hint}");
     assert!(hint.ends_with(&format!(": rm {DATA}/member/snap/db.tmp.473421858")), "{hint}");
@@ -65,7 +65,7 @@ fn the_plan_names_the_members_that_are_skipped() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let noted = |least: u32| {
         let parameters = BTreeMap::from([("min_gain".to_owned(), json!(least))]);
-        let plan = planned(&world, &cluster, "defrag", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
+        let plan = planned(&world, &cluster, "defrag", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
         plan.summary.warnings.into_iter().find(|warning| warning.contains("skipped"))
     };
     assert_eq!(noted(10), None);
@@ -77,7 +77,7 @@ fn the_plan_names_the_members_that_are_skipped() {
 fn the_plan_says_where_the_disk_cannot_be_looked_at() {
     let (world, mut cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let noted = |cluster: &ClusterConfig| {
-        let plan = planned(&world, cluster, "defrag", &all(false)).unwrap_or_else(|why| panic!("{why:#?}"));
+        let plan = planned(&world, cluster, "defrag", &all(false)).unwrap_or_else(|reason| panic!("{reason:#?}"));
         plan.summary.warnings.iter().any(|warning| warning.contains("could not be checked"))
     };
     assert!(!noted(&cluster));
@@ -105,7 +105,7 @@ fn the_alarm_of_a_full_database_is_kept_also_where_no_host_can_be_asked_for_its_
     cluster.hosts.clear();
     let refusals = planned(&world, &cluster, "disarm-alarms", &BTreeMap::new()).expect_err("a refusal");
     let message = "its quota is 9.8 KiB: etcd would raise the alarm again";
-    assert!(refusals.iter().any(|refusal| refusal.why.contains(message)), "{refusals:#?}");
+    assert!(refusals.iter().any(|refusal| refusal.reason.contains(message)), "{refusals:#?}");
 }
 
 #[test]
@@ -113,8 +113,8 @@ fn a_database_that_stays_above_its_quota_keeps_the_alarm() {
     let (world, cluster) = full();
     let told = run(&world, &cluster, true, &[]);
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("its quota is 9.8 KiB: etcd would raise the alarm again at the next write"), "{why}");
+    let (reason, hint) = told.failed.unwrap();
+    assert!(reason.contains("its quota is 9.8 KiB: etcd would raise the alarm again at the next write"), "{reason}");
     let hint = hint.unwrap();
     assert!(hint.starts_with("delete keys (etcdops top") && hint.contains("raise quota-backend-bytes"), "{hint}");
     assert!(!world.write(), "the alarm stays");

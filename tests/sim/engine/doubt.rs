@@ -201,8 +201,8 @@ fn nothing_works_on_the_data_of_an_etcd_that_runs_again() {
         world.pass(Duration::from_secs(5));
     });
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    let (why, _) = told.failed.unwrap();
-    assert!(why.contains("etcd-2: may still be running: unit is active"), "{why}");
+    let (reason, _) = told.failed.unwrap();
+    assert!(reason.contains("etcd-2: may still be running: unit is active"), "{reason}");
     assert_eq!(world.check_promises(), Vec::<String>::new());
 }
 
@@ -216,13 +216,13 @@ fn is_not_started_empty(world: &World, plan: &Plan, kept: &KeptJournal) {
     let events = kept.events.lock().unwrap();
     assert_ne!(ending.outcome, RunOutcome::Done, "{:#?}", &events[1..]);
     assert_eq!(world.starts("etcd-2"), starts, "{ending:?}\n{:#?}", &events[1..]);
-    let why = events.iter().any(|record| match &record.kind {
-        EventKind::CallEnded { end: CallEnd::Failed { why, .. }, .. } => {
-            why.starts_with("a safety check failed before this step: etcd-2 has no data in ")
+    let reason = events.iter().any(|record| match &record.kind {
+        EventKind::CallEnded { end: CallEnd::Failed { why: reason, .. }, .. } => {
+            reason.starts_with("a safety check failed before this step: etcd-2 has no data in ")
         }
         _ => false,
     });
-    assert!(why, "{:#?}", &events[1..]);
+    assert!(reason, "{:#?}", &events[1..]);
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn resume_starts_no_etcd_whose_data_is_gone() {
         for host in ["etcd-1", "etcd-2", "etcd-3"] {
             world.stop_etcd(host);
         }
-        let plan = planned(&world, &cluster, "start", &restart_all()).unwrap_or_else(|why| panic!("{why:#?}"));
+        let plan = planned(&world, &cluster, "start", &restart_all()).unwrap_or_else(|reason| panic!("{reason:#?}"));
         (world, plan)
     };
     // Started before, and not yet.
@@ -249,7 +249,7 @@ fn resume_starts_no_etcd_whose_data_is_gone() {
 fn an_etcd_stopped_for_a_copy_is_not_started_again_without_its_data() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let host = BTreeMap::from([("host".to_owned(), json!("etcd-2"))]);
-    let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let copied =
         |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step == "host_work/stopped/take");
     is_not_started_empty(&world, &plan, &killed_behind(&world, &plan, copied));

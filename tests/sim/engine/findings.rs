@@ -72,7 +72,7 @@ fn refusal(setting: &Setting, runbook: &str, parameters: Value) -> Refusal {
 
 #[track_caller]
 fn run(world: &World, plan: Prepared) {
-    let plan = plan.unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = plan.unwrap_or_else(|reason| panic!("{reason:#?}"));
     let ending = carried_out(world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     assert_eq!(world.check_promises(), Vec::<String>::new());
@@ -91,7 +91,7 @@ fn assert_agreement(name: &str, setting: &Setting, health: &Health, host: &str) 
     match (plan(setting, "stop", json!({ "hosts": host }), &[]), fatal.filter(|_| was_up)) {
         (Ok(_), Some(problem)) => panic!("{name}: the stop of {host} is planned despite {problem:?}"),
         (Err(refusals), Some(problem)) => {
-            let same: Vec<&Refusal> = refusals.iter().filter(|refusal| refusal.why == problem.text).collect();
+            let same: Vec<&Refusal> = refusals.iter().filter(|refusal| refusal.reason == problem.text).collect();
             assert_eq!(same.len(), 1, "{name}: {refusals:#?}");
             assert_eq!(same[0].hint, Some(problem.hint.to_string()), "{name}");
             assert!(same[0].accept.is_some(), "{name}");
@@ -125,7 +125,7 @@ fn health_and_the_guards_agree_on_every_stop() {
 fn a_changed_peer_scheme_refuses_a_restart_once() {
     let setting = with_fault(3, |world| world.switch_peer_listener_to_https("etcd-2"));
     let refusal = refusal(&setting, "restart", json!({ "hosts": "etcd-1,etcd-2,etcd-3" }));
-    assert!(refusal.why.contains("the other members connect to http://etcd-2:2380"), "{refusal:?}");
+    assert!(refusal.reason.contains("the other members connect to http://etcd-2:2380"), "{refusal:?}");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn a_stopped_member_with_a_database_but_no_wal_is_not_called_empty() {
         world.start_etcd("etcd-2");
     });
     let refusal = refusal(&setting, "start", json!({ "hosts": "etcd-2" }));
-    for text in [refusal.why, health(&setting).problems()[0].text.clone()] {
+    for text in [refusal.reason, health(&setting).problems()[0].text.clone()] {
         assert!(text.contains("has a database but no WAL"), "{text}");
     }
 }
@@ -155,7 +155,7 @@ fn a_cut_link_refuses_everything_that_takes_the_third_member_away() {
         ("defrag", json!({ "min_gain": 0 })),
     ] {
         let refusal = refusal(&setting, runbook, parameters);
-        assert!(refusal.why.contains("without etcd-1, because etcd-2 and etcd-3 cannot reach"), "{refusal:?}");
+        assert!(refusal.reason.contains("without etcd-1, because etcd-2 and etcd-3 cannot reach"), "{refusal:?}");
         assert_eq!(refusal.accept.as_deref(), Some("peers"), "{runbook}");
     }
     let overridden = plan(&setting, "stop", json!({ "hosts": "etcd-1" }), &["peers"]).unwrap();
@@ -174,8 +174,8 @@ fn a_link_that_is_cut_during_the_run_stops_it_before_the_next_restart() {
     setting.0.sever("etcd-1", "etcd-3");
     let starts = setting.0.starts("etcd-2");
     let ended = told(&setting.0, &plan, At::Begins("restart"), |world| world.make_leader("etcd-2"));
-    let (why, _) = ended.failed.unwrap();
-    assert!(why.contains("etcd-1 and etcd-3 cannot reach each other"), "{why}");
+    let (reason, _) = ended.failed.unwrap();
+    assert!(reason.contains("etcd-1 and etcd-3 cannot reach each other"), "{reason}");
     assert_eq!(setting.0.starts("etcd-2"), starts);
 }
 
@@ -187,7 +187,7 @@ fn links_that_cannot_be_tested_refuse_a_stop_but_not_a_backup() {
         }
     });
     let refusal = refusal(&setting, "restart", json!({ "hosts": "etcd-1" }));
-    assert!(refusal.why.starts_with("Not checked: peer connections between etcd-2 and etcd-3"), "{refusal:?}");
+    assert!(refusal.reason.starts_with("Not checked: peer connections between etcd-2 and etcd-3"), "{refusal:?}");
     assert_eq!(refusal.accept.as_deref(), Some("peers"));
     setting.0.allow_sudo("etcd-1", false);
     let backup = plan(&setting, "backup", json!({}), &[]);
@@ -200,7 +200,7 @@ fn an_unreachable_host_is_reported_once_and_cannot_be_overridden() {
     let setting = with_fault(5, |world| world.power_off("etcd-2"));
     for runbook in ["start", "restart", "stop"] {
         let refusal = refusal(&setting, runbook, json!({ "hosts": "etcd-2" }));
-        assert!(refusal.why.starts_with("failed to access etcd-2"), "{refusal:?}");
+        assert!(refusal.reason.starts_with("failed to access etcd-2"), "{refusal:?}");
         assert_eq!(refusal.accept, None);
     }
 }

@@ -6,7 +6,7 @@ use etcdops::op;
 #[test]
 fn restarting_three_members_one_by_one_ends_well() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
-    let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let kept = KeptJournal::until(usize::MAX);
     let ending = carried_out(&world, &plan, &kept).unwrap();
     let events = kept.events.lock().unwrap();
@@ -38,7 +38,7 @@ fn killed_at_every_record_and_resumed_reaches_the_same_end() {
 fn a_host_that_another_tool_has_thawed_is_frozen_again_before_the_next_step() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).agent().build();
     let host = BTreeMap::from([("host".to_owned(), json!("etcd-1"))]);
-    let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let inside =
         |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step == "host_work/stopped/hold");
     let kept = killed_behind(&world, &plan, inside);
@@ -117,7 +117,8 @@ fn leftovers_on_an_unknown_host_are_reported() {
     let (world, mut cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let parameters = BTreeMap::from([("member".to_owned(), json!("etcd-3"))]);
     let told = |cluster: &ClusterConfig| {
-        let plan = planned(&world, cluster, "remove-member", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
+        let plan =
+            planned(&world, cluster, "remove-member", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
         format!("{:?} {:?}", plan.summary.warnings, plan.summary.next_steps)
     };
     assert!(!told(&cluster).contains("systemctl"));
@@ -132,7 +133,7 @@ fn a_mistyped_host_is_refused_with_the_nearest_name() {
     let parameters = BTreeMap::from([("hosts".to_owned(), json!("etdc-1"))]);
     let refusals = planned(&world, &cluster, "restart", &parameters).unwrap_err();
     assert!(refusals[0].usage);
-    assert!(refusals[0].why.contains("did you mean `etcd-1`"), "{refusals:?}");
+    assert!(refusals[0].reason.contains("did you mean `etcd-1`"), "{refusals:?}");
 }
 
 /// A disk that is full from a record on.

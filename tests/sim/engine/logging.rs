@@ -12,7 +12,7 @@ fn world() -> (World, ClusterConfig) {
 fn off(world: &World, cluster: &ClusterConfig) -> [u32; 3] {
     let starts = || ["etcd-1", "etcd-2", "etcd-3"].map(|host| world.starts(host));
     let before = starts();
-    let plan = planned(world, cluster, "debug-log-off", &restart_all()).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(world, cluster, "debug-log-off", &restart_all()).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let ending = carried_out(world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     assert_eq!(world.check_promises(), Vec::<String>::new());

@@ -10,7 +10,7 @@ fn moving() -> (World, Plan) {
         ("peer_url".to_owned(), json!("http://etcd-3:2390")),
         ("take_backup".to_owned(), json!(false)),
     ]);
-    let plan = planned(&world, &cluster, "update-member", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "update-member", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
     (world, *plan)
 }
 
@@ -52,7 +52,7 @@ fn the_member_list_is_not_told_of_a_listener_that_is_not_in_effect() {
     let (world, plan) = moving();
     let told = told(&world, &plan, At::Begins("/in_effect"), take_back);
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    let (why, _) = told.failed.unwrap();
-    assert!(why.contains("it runs with listen-peer-urls http://0.0.0.0:2380"), "{why}");
+    let (reason, _) = told.failed.unwrap();
+    assert!(reason.contains("it runs with listen-peer-urls http://0.0.0.0:2380"), "{reason}");
     assert!(world.members().iter().all(|member| member.peer_urls != ["http://etcd-3:2390"]));
 }

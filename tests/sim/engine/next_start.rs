@@ -32,7 +32,7 @@ fn refusals(world: &World, cluster: &ClusterConfig, name: &str, parameters: &BTr
 }
 
 fn ends_well(world: &World, cluster: &ClusterConfig, name: &str, parameters: &BTreeMap<String, Value>) {
-    let plan = planned(world, cluster, name, parameters).unwrap_or_else(|why| panic!("{name}: {why:#?}"));
+    let plan = planned(world, cluster, name, parameters).unwrap_or_else(|reason| panic!("{name}: {reason:#?}"));
     let kept = KeptJournal::until(usize::MAX);
     let ending = carried_out(world, &plan, &kept).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{name}: {ending:?}\n{:#?}", kept.events.lock().unwrap());
@@ -53,14 +53,14 @@ fn nothing_starts_a_member_that_would_put_the_others_out() {
         ("recover-from-backup", BTreeMap::new()),
     ] {
         let refusals = refusals(&world, &cluster, name, &parameters);
-        let told = refusals.iter().find(|one| one.why.contains(&message));
+        let told = refusals.iter().find(|one| one.reason.contains(&message));
         let told = told.unwrap_or_else(|| panic!("{name}: {refusals:#?}"));
         assert!(told.hint.as_ref().unwrap().contains("remove the line"), "{told:?}");
         assert_eq!(told.accept, None, "{name}: it cannot be accepted");
     }
     world.stop_etcd("etcd-1");
     let start = refusals(&world, &cluster, "start", &with(&[("hosts", json!("etcd-1"))]));
-    assert!(start.iter().any(|one| one.why.contains(&message)), "{start:#?}");
+    assert!(start.iter().any(|one| one.reason.contains(&message)), "{start:#?}");
 }
 
 #[test]
@@ -83,7 +83,7 @@ fn a_restart_does_not_leave_the_data_behind() {
     let line = add_line(&world, "etcd-3", "ETCD_DATA_DIR=/srv/etcd");
     let refusals = refusals(&world, &cluster, "restart", &restart_all());
     let message = format!("{ENV} line {line} has ETCD_DATA_DIR=/srv/etcd: etcd runs on /var/lib/etcd/default");
-    assert!(refusals.iter().any(|one| one.why.contains(&message)), "{refusals:#?}");
+    assert!(refusals.iter().any(|one| one.reason.contains(&message)), "{refusals:#?}");
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn lines_that_set_nothing_are_no_reason_to_refuse() {
     world.write_file("etcd-4", ENV, &format!("{odd}export ETCD_INITIAL_CLUSTER=x=http://x:2380\n"));
     let refusals = refusals(&world, &cluster, "add-member", &parameters);
     let message = "/etc/default/etcd line 4: `export ETCD_INITIAL_CLUSTER`";
-    assert!(refusals[0].why.contains(message), "{refusals:#?}");
+    assert!(refusals[0].reason.contains(message), "{refusals:#?}");
     world.write_file("etcd-4", ENV, odd);
     ends_well(&world, &cluster, "add-member", &parameters);
     assert!(world.read_file("etcd-4", ENV).unwrap().starts_with(odd));

@@ -65,7 +65,7 @@ fn a_link_that_fails_in_one_direction_allows_only_changes_to_its_ends() {
         |host: &str| planned(&world, &cluster, "remove-member", &BTreeMap::from([("member".to_owned(), json!(host))]));
     for refused in [remove(&leader), planned(&world, &cluster, "restart", &on(&leader))] {
         let refusals = refused.map(|plan| plan.title).unwrap_err();
-        assert!(refusals[0].why.contains(&format!("{one} cannot reach {other}")), "{refusals:#?}");
+        assert!(refusals[0].reason.contains(&format!("{one} cannot reach {other}")), "{refusals:#?}");
     }
     for end in [&one, &other] {
         assert!(remove(end).is_ok() && planned(&world, &cluster, "restart", &on(end)).is_ok(), "{end}");

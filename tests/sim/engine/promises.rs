@@ -217,7 +217,7 @@ fn a_link_that_only_etcd_cannot_use_refuses_a_stop_that_depends_on_it() {
     world.fail_dials_of_etcd("etcd-2", "etcd-3");
     world.fail_dials_of_etcd("etcd-3", "etcd-2");
     let refusals = planned(&world, &cluster, "restart", &restart_all()).unwrap_err();
-    assert!(refusals[0].why.contains("logs that it cannot connect"), "{refusals:?}");
+    assert!(refusals[0].reason.contains("logs that it cannot connect"), "{refusals:?}");
 }
 
 #[test]

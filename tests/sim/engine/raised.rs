@@ -16,7 +16,7 @@ fn kubernetes() -> (World, ClusterConfig) {
 #[track_caller]
 fn plan(world: &World, cluster: &ClusterConfig, runbook: &str, parameters: Value) -> Plan {
     let parameters: BTreeMap<String, Value> = serde_json::from_value(parameters).unwrap();
-    *planned(world, cluster, runbook, &parameters).unwrap_or_else(|why| panic!("{why:#?}"))
+    *planned(world, cluster, runbook, &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"))
 }
 
 /// The warnings and the next steps.

@@ -34,12 +34,12 @@ fn a_journal_that_lacks_or_repeats_a_record_is_refused_where_that_shows() {
         let told = &events[place].kind;
         let mut less = events.clone();
         less.remove(place);
-        let (number, why) = match State::replayed(&plan, &less) {
+        let (number, reason) = match State::replayed(&plan, &less) {
             Err(refused) => refused,
             Ok(_) if !counts(told) => continue,
             Ok(_) => panic!("without {told:?}"),
         };
-        assert!(number > events[place].seq && !why.is_empty(), "{number}: {why}");
+        assert!(number > events[place].seq && !reason.is_empty(), "{number}: {reason}");
         let mut twice = events.clone();
         twice.insert(place, events[place].clone());
         let refused = State::replayed(&plan, &twice);

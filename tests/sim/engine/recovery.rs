@@ -21,7 +21,7 @@ fn backed_up() -> (World, ClusterConfig) {
 #[track_caller]
 fn recovered(world: &World, cluster: &ClusterConfig, runbook: &str, parameters: &[(&str, &str)]) -> Plan {
     let parameters = parameters.iter().map(|(name, value)| ((*name).to_owned(), json!(value)));
-    let plan = planned(world, cluster, runbook, &parameters.collect()).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(world, cluster, runbook, &parameters.collect()).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let kept = KeptJournal::until(usize::MAX);
     let ending = carried_out(world, &plan, &kept).unwrap();
     let events = kept.events.lock().unwrap();
@@ -123,7 +123,7 @@ fn a_host_without_etcd_is_neither_stopped_nor_in_the_way() {
     let alone = BTreeMap::from([("members".to_owned(), json!("etcd-1"))]);
     let refusals = planned(&both, &cluster, "recover-from-backup", &alone).unwrap_err();
     let words = "unit that the inventory names does not exist on etcd-2 and etcd-3";
-    assert!(refusals.len() == 1 && refusals[0].why.contains(words), "{refusals:#?}");
+    assert!(refusals.len() == 1 && refusals[0].reason.contains(words), "{refusals:#?}");
     let plan = recovered(&world, &cluster, "recover-from-backup", &[("members", "etcd-1,etcd-2")]);
     assert_eq!(hosts_of(&plan, "frozen/clients/old/stop"), ["etcd-1", "etcd-2"]);
     assert!(warnings(&plan).contains("masked on etcd-3 and etcd-4"));
@@ -184,7 +184,7 @@ fn from_survivor(size: u64) -> Plan {
     }
     world.stop_etcd("etcd-1");
     let asked = ("recover-from-survivor", &BTreeMap::new());
-    *through(&world, &Filled(&world, size), &cluster, asked, &[]).unwrap_or_else(|why| panic!("{why:#?}"))
+    *through(&world, &Filled(&world, size), &cluster, asked, &[]).unwrap_or_else(|reason| panic!("{reason:#?}"))
 }
 
 #[test]
@@ -245,7 +245,7 @@ fn a_masked_host_hinders_only_what_would_start_etcd_there() {
     world.stop_etcd("etcd-3");
     world.mask_unit("etcd-3");
     let refusals = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap_err();
-    assert!(refusals.iter().any(|refusal| refusal.why.contains("etcd-3: its unit is masked")), "{refusals:#?}");
+    assert!(refusals.iter().any(|refusal| refusal.reason.contains("etcd-3: its unit is masked")), "{refusals:#?}");
     recovered(&world, &cluster, "remove-member", &[("member", "etcd-3")]);
     assert_eq!(world.members().len(), 2);
 }
@@ -323,7 +323,7 @@ fn members_are_restored_with_the_url_at_which_they_listen() {
     let [refusal] = refusals.as_slice() else {
         panic!("{refusals:#?}");
     };
-    assert!(refusal.why.contains("a call to http://etcd-3:2380 would not reach it"), "{}", refusal.why);
+    assert!(refusal.reason.contains("a call to http://etcd-3:2380 would not reach it"), "{}", refusal.reason);
     assert!(refusal.hint.as_ref().unwrap().contains("`peer_url:` of etcd-3"));
 
     let host = cluster.hosts.iter_mut().find(|host| host.name == "etcd-3").unwrap();

@@ -29,7 +29,7 @@ fn adding() -> BTreeMap<String, Value> {
 fn refused(world: &World, prepared: Prepared, words: &[&str]) -> Vec<Refusal> {
     let refusals = prepared.expect_err("a refusal");
     let all: Vec<String> =
-        refusals.iter().map(|one| format!("{} {}", one.why, one.hint.as_deref().unwrap_or_default())).collect();
+        refusals.iter().map(|one| format!("{} {}", one.reason, one.hint.as_deref().unwrap_or_default())).collect();
     for word in words {
         assert!(all.iter().any(|one| one.contains(word)), "{word}: {all:#?}");
     }
@@ -227,7 +227,7 @@ fn no_plan_touches_a_host_whose_ssh_leads_to_another_member() {
         assert_eq!(refusals[0].accept, None);
     }
     let replaced = refused(&world, plan("replace-member", &[("member", "etcd-2"), ("host", "etcd-4")]), &words);
-    assert!(replaced.iter().all(|refusal| refusal.why.starts_with("ssh to ")), "only the cause: {replaced:#?}");
+    assert!(replaced.iter().all(|refusal| refusal.reason.starts_with("ssh to ")), "only the cause: {replaced:#?}");
     assert!(plan("restart", &[("hosts", "etcd-1")]).is_ok(), "its own line is correct");
     // Also if the member that is meant does not run.
     world.stop_etcd("etcd-2");
@@ -319,7 +319,8 @@ fn a_member_that_only_this_machine_cannot_see_is_not_taken_for_dead() {
     let replacing = |world: &World| {
         let mut parameters = with(&[("member", "etcd-3"), ("host", "etcd-4")]);
         parameters.insert("take_backup".to_owned(), json!(false));
-        let plan = planned(world, &cluster, "replace-member", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
+        let plan =
+            planned(world, &cluster, "replace-member", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
         plan.summary.warnings.join("\n")
     };
     assert!(replacing(&world.fork()).contains("etcd-3 is healthy"));
@@ -341,12 +342,12 @@ fn a_member_that_only_this_machine_cannot_see_is_not_taken_for_dead() {
 fn etcd_that_runs_again_at_the_end_is_no_loss() {
     let (world, cluster) = world();
     world.take_backup("2026-11-20-1200-k3f9-take");
-    let plan =
-        planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new())
+        .unwrap_or_else(|reason| panic!("{reason:#?}"));
     let losses: Vec<&String> = plan.calls().filter_map(|(_, call)| call.loses.as_ref()).collect();
     assert!(losses.iter().all(|loss| !loss.contains("no longer serves")), "{losses:#?}");
     let plan =
-        planned(&world, &cluster, "stop", &with(&[("hosts", "etcd-3")])).unwrap_or_else(|why| panic!("{why:#?}"));
+        planned(&world, &cluster, "stop", &with(&[("hosts", "etcd-3")])).unwrap_or_else(|reason| panic!("{reason:#?}"));
     assert!(plan.calls().any(|(_, call)| call.loses.as_ref().is_some_and(|loss| loss.contains("no longer serves"))));
 }
 
@@ -425,7 +426,7 @@ fn a_blank_host_is_refused_once_and_the_advised_removal_works() {
             refused(&world, planned(&world, &cluster, "replace-member", &member), &["etcdops remove-member etcd-3"]);
         assert_eq!(refusals.len(), 1, "{refusals:#?}");
         assert_eq!(refusals[0].hint.as_ref().unwrap().contains("kubeadm join --control-plane"), is_kubeadm);
-        let plan = planned(&world, &cluster, "remove-member", &member).unwrap_or_else(|why| panic!("{why:#?}"));
+        let plan = planned(&world, &cluster, "remove-member", &member).unwrap_or_else(|reason| panic!("{reason:#?}"));
         let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
         assert_eq!((ending.outcome, world.members().len()), (RunOutcome::Done, 2));
     }
@@ -437,7 +438,7 @@ fn a_member_whose_host_was_reinstalled_without_etcd_is_replaced_by_another() {
     world.stop_etcd("etcd-3");
     world.remove_unit("etcd-3");
     let parameters = with(&[("member", "etcd-3"), ("host", "etcd-4")]);
-    let plan = planned(&world, &cluster, "replace-member", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "replace-member", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let kept = KeptJournal::until(usize::MAX);
     let ending = carried_out(&world, &plan, &kept).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
@@ -468,7 +469,7 @@ fn strangely_called() -> (World, ClusterConfig) {
 #[test]
 fn a_stop_costs_the_quorum_also_where_only_its_answers_tell_on_which_host_a_member_is() {
     let (world, cluster) = strangely_called();
-    let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let ending = carried_out(&world.fork(), &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     world.stop_etcd("etcd-3");
@@ -550,5 +551,8 @@ fn settings_that_are_not_understood_refuse_an_override_and_give_no_advice() {
     refused(&world, planned(&world, &cluster, "debug-log-on", &hosts), &["an `eval` may set anything"]);
     let refusals =
         refused(&world, planned(&world, &cluster, "add-member", &adding()), &["\ninitial-cluster-state=existing"]);
-    assert!(refusals.iter().all(|one| !one.why.contains("ETCD_") && !one.why.contains("listen-")), "{refusals:#?}");
+    assert!(
+        refusals.iter().all(|one| !one.reason.contains("ETCD_") && !one.reason.contains("listen-")),
+        "{refusals:#?}"
+    );
 }

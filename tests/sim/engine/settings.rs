@@ -25,7 +25,7 @@ fn plan(world: &World, cluster: &ClusterConfig, words: &str) -> Prepared {
 }
 
 fn run(world: &World, cluster: &ClusterConfig, words: &str) -> Told {
-    told(world, &plan(world, cluster, words).unwrap_or_else(|why| panic!("{why:#?}")), At::Begins("none"), |_| {})
+    told(world, &plan(world, cluster, words).unwrap_or_else(|reason| panic!("{reason:#?}")), At::Begins("none"), |_| {})
 }
 
 fn restarted(plan: &Plan) -> Vec<&str> {
@@ -113,8 +113,8 @@ fn a_member_that_does_not_come_back_is_rolled_back_and_stops_the_run() {
             let (world, cluster) = layout(World::of("3.5.35".parse().unwrap(), 3)).build();
             let told = run(&world, &cluster, &format!("auth-token={token} snapshot-count=500"));
             assert_eq!(told.ending.outcome, RunOutcome::Failed);
-            let (why, _) = told.failed.unwrap();
-            assert!(why.contains(expected) && why.contains("previous configuration was restored"), "{why}");
+            let (reason, _) = told.failed.unwrap();
+            assert!(reason.contains(expected) && reason.contains("previous configuration was restored"), "{reason}");
             world.pass(Duration::from_secs(30));
             assert_eq!(values(&world, "snapshot-count"), [None, None, None]);
             assert_eq!(values(&world, "name"), HOSTS.map(|host| Some(host.to_owned())), "all members run");
@@ -170,7 +170,7 @@ fn append(world: &World, host: &str, lines: &str) {
 }
 
 fn assert_inherits(world: &World, plan: Prepared, hosts: [&str; 2]) {
-    is_done(&told(world, &plan.unwrap_or_else(|why| panic!("{why:#?}")), At::Begins("none"), |_| {}));
+    is_done(&told(world, &plan.unwrap_or_else(|reason| panic!("{reason:#?}")), At::Begins("none"), |_| {}));
     let names = ["quota-backend-bytes", "auto-compaction-mode", "auto-compaction-retention", "max-txn-ops"];
     for host in hosts {
         let values = names.map(|name| world.running_setting(host, name).unwrap_or_default());

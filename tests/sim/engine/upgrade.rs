@@ -34,9 +34,9 @@ fn a_setting_that_the_new_binary_rejects_refuses_the_plan() {
     let (world, cluster) = cluster_with("3.5.35", "ETCD_IMAGE_TAG=v3\nETCD_VENDOR_ACL_FILE=/acl\n");
     let line = settings(&world)[1].lines().count();
     let refusals = planned(&world, &cluster, "upgrade", &parameters("3.6", "binaries")).unwrap_err();
-    let why = &refusals[0].why;
-    assert!(why.contains(&format!("etcd-2: --vendor-acl-file ({ENV_FILE} line {line})")), "{why}");
-    assert!(!why.contains("image-tag"), "{why}");
+    let reason = &refusals[0].reason;
+    assert!(reason.contains(&format!("etcd-2: --vendor-acl-file ({ENV_FILE} line {line})")), "{reason}");
+    assert!(!reason.contains("image-tag"), "{reason}");
     assert_eq!(world.changes(), 0);
 }
 

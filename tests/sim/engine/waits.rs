@@ -13,7 +13,7 @@ fn joining(version: &str, takes: Duration) -> (World, Plan) {
     let version = version.parse().unwrap();
     let (world, cluster) = World::of(version, 3).spare(1).catch_up(takes).build();
     let parameters = BTreeMap::from([("host".to_owned(), json!("etcd-4")), ("take_backup".to_owned(), json!(false))]);
-    let plan = planned(&world, &cluster, "add-member", &parameters).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "add-member", &parameters).unwrap_or_else(|reason| panic!("{reason:#?}"));
     (world, *plan)
 }
 
@@ -33,12 +33,12 @@ fn a_joiner_that_ends_while_it_catches_up_is_not_waited_for() {
     let told = told(&world, &plan, RECEIVES, |world| world.stop_etcd("etcd-4"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     assert!(told.seconds < 60, "waited {} s", told.seconds);
-    let (why, hint) = told.failed.unwrap();
+    let (reason, hint) = told.failed.unwrap();
     assert!(
-        why.contains(
+        reason.contains(
             "has started: etcd on etcd-4 is inactive with status 0. Last log line: received signal: terminated"
         ),
-        "{why}"
+        "{reason}"
     );
     assert_eq!(hint.as_deref(), Some("on etcd-4: journalctl -u etcd, then systemctl start etcd"));
     assert!(told.ending.text().contains("etcdops resume"), "{:?}", told.ending);
@@ -50,8 +50,8 @@ fn a_joiner_whose_host_falls_while_it_catches_up_is_not_waited_for() {
     let told = told(&world, &plan, RECEIVES, |world| world.power_off("etcd-4"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     assert!((30..90).contains(&told.seconds), "waited {} s", told.seconds);
-    let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("has started: etcd-4 is down or unreachable"), "{why}");
+    let (reason, hint) = told.failed.unwrap();
+    assert!(reason.contains("has started: etcd-4 is down or unreachable"), "{reason}");
     assert!(hint.unwrap().contains("power and network of etcd-4"));
     assert!(told.ending.text().contains("etcdops resume"), "{:?}", told.ending);
 }
@@ -64,8 +64,8 @@ fn a_host_that_falls_before_its_restore_is_not_waited_for_an_hour() {
     let told = told(&world, &plan, At::Begins("/restore"), |world| world.power_off("etcd-2"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     assert!((30..90).contains(&told.seconds), "waited {} s", told.seconds);
-    let (why, _) = told.failed.unwrap();
-    assert!(why.contains("etcd-2 is down or unreachable"), "{why}");
+    let (reason, _) = told.failed.unwrap();
+    assert!(reason.contains("etcd-2 is down or unreachable"), "{reason}");
     assert_eq!(world.model().healthy_voters(), 2, "nothing had been stopped");
 }
 
@@ -73,14 +73,14 @@ fn a_host_that_falls_before_its_restore_is_not_waited_for_an_hour() {
 fn a_member_that_stands_still_is_not_waited_for_until_the_bound() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
     let hosts = BTreeMap::from([("hosts".to_owned(), json!("etcd-3"))]);
-    let plan = planned(&world, &cluster, "restart", &hosts).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan = planned(&world, &cluster, "restart", &hosts).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let timeout = plan.steps.iter().find(|step| step.path.ends_with("/back")).unwrap().within;
     assert!(timeout.unwrap().0 >= Duration::from_secs(600));
     let told = told(&world, &plan, At::Begins("/back"), |world| world.isolate_from_peers("etcd-3"));
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     assert!((300..360).contains(&told.seconds), "waited {} s", told.seconds);
-    let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("no progress for 5m"), "{why}");
+    let (reason, hint) = told.failed.unwrap();
+    assert!(reason.contains("no progress for 5m"), "{reason}");
     assert_eq!(hint.as_deref(), Some("etcdops logs etcd-3"));
 }
 
@@ -105,8 +105,8 @@ fn clients_that_still_run_after_their_stop_command_are_noticed_by_the_check() {
     let plan = planned(&world, &cluster, "recover-from-backup", &BTreeMap::new()).unwrap();
     let told = told(&world, &plan, At::Begins("none"), |_| {});
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    let (why, _) = told.failed.unwrap();
-    assert!(why.contains("the check says that clients are not stopped"), "{why}");
+    let (reason, _) = told.failed.unwrap();
+    assert!(reason.contains("the check says that clients are not stopped"), "{reason}");
     assert_eq!(world.model().healthy_voters(), 3, "no etcd is stopped before the clients are");
 }
 
@@ -120,13 +120,14 @@ fn what_forbids_a_step_names_the_command_that_helps() {
         world.wipe_data(host);
     }
     let survivor = BTreeMap::from([("survivor".to_owned(), json!("etcd-1"))]);
-    let plan = planned(&world, &cluster, "recover-from-survivor", &survivor).unwrap_or_else(|why| panic!("{why:#?}"));
+    let plan =
+        planned(&world, &cluster, "recover-from-survivor", &survivor).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let told = told(&world, &plan, At::Begins("/forced/start"), |world| {
         world.power_off("etcd-2");
     });
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
-    let (why, hint) = told.failed.unwrap();
-    assert!(why.contains("a safety check failed") && why.contains("may be newer"), "{why}");
+    let (reason, hint) = told.failed.unwrap();
+    assert!(reason.contains("a safety check failed") && reason.contains("may be newer"), "{reason}");
     assert_eq!(hint.as_deref(), Some("make the host reachable or, if it is gone for good: --dead etcd-2"));
 }
 

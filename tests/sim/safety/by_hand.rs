@@ -118,9 +118,9 @@ fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
         assert!(all.iter().any(|line| line.contains(part)), "nothing says {part}");
     }
     let whole: String = all.iter().map(|line| format!("{line}\n")).collect();
-    if let Err(why) = shell_reads(&whole) {
+    if let Err(reason) = shell_reads(&whole) {
         let wrong: Vec<&String> = all.iter().filter(|line| shell_reads(&format!("{line}\n")).is_err()).collect();
-        panic!("{why}{wrong:#?}");
+        panic!("{reason}{wrong:#?}");
     }
     // These depend on an earlier step or a look: `--manual` prints a remark instead. And there is nothing to freeze here.
     // `members.expect` changes only the plan's member list, and makes no call.

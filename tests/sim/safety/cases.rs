@@ -271,7 +271,7 @@ impl Sweep<'_> {
         }
         match left.reason {
             Ok(reason) => *self.tally.abandoned.lock().unwrap().entry(reason).or_default() += 1,
-            Err(ref why) => return fail(&format!("a dead end, and {why}: {ending:?}")),
+            Err(ref reason) => return fail(&format!("a dead end, and {reason}: {ending:?}")),
         }
         world.abandon(&self.plan.run);
         match anew(3) {

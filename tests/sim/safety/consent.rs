@@ -85,7 +85,7 @@ fn a_running_etcd_is_not_stopped_without_a_member_list() {
     {
         let refusals = plan(&world, &cluster, runbook, parameters).unwrap_err();
         let [refusal] = refusals.as_slice() else { panic!("{runbook}: {refusals:#?}") };
-        assert!(refusal.why.contains("no member returned the member list"), "{refusal:#?}");
+        assert!(refusal.reason.contains("no member returned the member list"), "{refusal:#?}");
         assert_eq!(refusal.accept.as_deref(), Some("quorum"), "{refusal:#?}");
     }
     // Nothing is lost by the stop of what does not run.

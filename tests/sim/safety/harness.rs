@@ -379,8 +379,8 @@ fn drive(
     };
     // It can read its own output again.
     let read = State::replayed(confirmation.plan(), record.events().iter().map(|record| &**record));
-    if let Err((number, why)) = read {
-        panic!("record {number}: {why}\n{}", record.tail());
+    if let Err((number, reason)) = read {
+        panic!("record {number}: {reason}\n{}", record.tail());
     }
     ending
 }

@@ -90,10 +90,10 @@ fn a_word_for_two_members_is_refused_with_the_ids_to_type() {
             panic!("{refusals:?}");
         };
         assert!(!refusal.usage, "{refusal:?}");
-        assert!(refusal.why.contains("may mean"), "{refusal:?}");
+        assert!(refusal.reason.contains("may mean"), "{refusal:?}");
         for host in ["etcd-1", "etcd-3"] {
             let id = world.member_id(host).unwrap().to_string();
-            assert!(refusal.why.contains(&id) && refusal.why.contains(host), "{refusal:?}");
+            assert!(refusal.reason.contains(&id) && refusal.reason.contains(host), "{refusal:?}");
             assert!(refusal.hint.as_ref().unwrap().contains(&id), "{refusal:?}");
         }
         assert_eq!((world.essence(), world.changes()), (before, changes));

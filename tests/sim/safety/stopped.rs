@@ -132,7 +132,7 @@ fn a_whole_cluster_is_stopped_by_those_who_type_its_name() {
         let (world, cluster) = World::of(version, 3).build();
         let hosts = json!({ "hosts": ALL.join(",") });
         let refusals = plan(&world, &cluster, "stop", hosts.clone()).unwrap_err();
-        assert!(refusals[0].why.contains("quorum would be lost"), "{refusals:#?}");
+        assert!(refusals[0].reason.contains("quorum would be lost"), "{refusals:#?}");
         assert_eq!(refusals[0].accept.as_deref(), Some("quorum"));
         accepting(&world, &cluster, "stop", hosts.clone(), "disk").unwrap_err();
 

@@ -17,7 +17,7 @@ fn then(catalogue: &Catalogue, scenario: &mut Scenario, world: &World, (name, wi
     scenario.runbook = catalogue.load(name).unwrap().runbook.clone();
     scenario.parameters = serde_json::from_value::<BTreeMap<String, Value>>(with).unwrap();
     scenario.dead = Vec::new();
-    let plan = scenario.job().plan(world, attempt).unwrap_or_else(|why| panic!("{name}: {why:#?}"));
+    let plan = scenario.job().plan(world, attempt).unwrap_or_else(|reason| panic!("{name}: {reason:#?}"));
     let record = Record::default();
     let ending = live(world, &agreed(&plan), &record, Fate::Peace);
     assert!(is_done(ending.as_ref()), "{name}: {ending:?}");

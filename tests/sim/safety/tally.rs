@@ -50,14 +50,14 @@ impl Tally {
         assert!(failures.is_empty(), "{}", examples.join("\n"));
     }
 
-    pub fn fail(&self, scenario: &Scenario, what: &str, why: &str, record: Option<&Record>) {
-        let sort: String = why.chars().filter(|letter| !letter.is_ascii_digit()).take(60).collect();
+    pub fn fail(&self, scenario: &Scenario, what: &str, reason: &str, record: Option<&Record>) {
+        let sort: String = reason.chars().filter(|letter| !letter.is_ascii_digit()).take(60).collect();
         let mut failures = self.failures.lock().unwrap();
         let (count, example) = failures.entry(sort).or_default();
         *count += 1;
         if *count == 1 {
             let journal = record.map(Record::text).unwrap_or_default();
-            *example = format!("{scenario}, {what}: {why}\n{journal}");
+            *example = format!("{scenario}, {what}: {reason}\n{journal}");
         }
     }
 }

@@ -52,7 +52,7 @@ impl Restarts {
         let decisions = starts.map(async |(step, call)| {
             let host = call.host.clone()?;
             let failure = match state.call(&step.path, Some(&host)).and_then(|call| call.end.as_ref()) {
-                Some(CallEnd::Failed { why, .. }) => Some(why.as_str()),
+                Some(CallEnd::Failed { why: reason, .. }) => Some(reason.as_str()),
                 _ => None,
             };
             // If the run is already abandoned, the previous `runs abandon` has tried the start.
@@ -82,7 +82,7 @@ impl Restarts {
         let ui = &context.ui;
         for (host, restart) in &self.0 {
             if let Restart::Skip(failure) = restart {
-                let cause = failure.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+                let cause = failure.as_ref().map(|reason| format!(": {reason}")).unwrap_or_default();
                 ui.warn(&format!("etcd is not running on {host}. Its last start failed and is not repeated{cause}"));
                 ui.hint(&next_command(&quote(host)));
             }

@@ -147,7 +147,7 @@ impl Builder<'_> {
             return false;
         }
         if let Some(Err(error)) = self.service(host) {
-            let why = format!("failed to access {host}: {}", error.message);
+            let reason = format!("failed to access {host}: {}", error.message);
             let hint = Some(match host {
                 _ if self.responds(host) => "test the connection: etcdops config check".to_owned(),
                 // The command targets this host, so `--dead` would not help.
@@ -162,7 +162,7 @@ impl Builder<'_> {
             });
             if !self.inaccessible.contains_key(host) {
                 self.inaccessible.insert(host.to_owned(), self.refusals.len());
-                self.refusals.push(Refusal { hint, ..Refusal::at(path, why) });
+                self.refusals.push(Refusal { hint, ..Refusal::at(path, reason) });
             }
         }
         true
@@ -191,19 +191,19 @@ impl Builder<'_> {
         let accepts = may_be_accepted && self.request.accept.iter().any(|name| name == QUORUM);
         let mut allow = planned.allow.clone();
         allow.extend(accepts.then_some(Allow::QuorumLoss));
-        let (why, loses_quorum) = match quorum::simulate(&self.model, &calls, planned.at_once, &allow) {
+        let (reason, loses_quorum) = match quorum::simulate(&self.model, &calls, planned.at_once, &allow) {
             Ok(simulated) => return self.simulated(planned, simulated, allow),
             // This only follows from an earlier refusal, which is reported.
             Err(_) if self.impossible => return Ok(()),
-            Err(Impossible::Effect(why)) => (why, false),
-            Err(Impossible::Outage(why)) => (why, true),
+            Err(Impossible::Effect(reason)) => (reason, false),
+            Err(Impossible::Outage(reason)) => (reason, true),
         };
         let accept = (loses_quorum && may_be_accepted).then(|| QUORUM.to_owned());
         self.impossible = true;
         let one_is_down = self.observed.model().tolerates().is_none_or(|count| count == 0);
         let hint =
-            (!why.contains("etcdops ") && (one_is_down || accept.is_none())).then(|| "etcdops health".to_owned());
-        let mut refusal = Refusal { hint, accept, ..Refusal::at(&planned.path, why) };
+            (!reason.contains("etcdops ") && (one_is_down || accept.is_none())).then(|| "etcdops health".to_owned());
+        let mut refusal = Refusal { hint, accept, ..Refusal::at(&planned.path, reason) };
         refusal.detail.loses_quorum = loses_quorum;
         self.refusals.push(refusal);
         Ok(())

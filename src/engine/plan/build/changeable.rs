@@ -22,14 +22,14 @@ impl Builder<'_> {
             let Some(service) = service.filter(|service| service.exists && service.config.blocked.is_none()) else {
                 continue;
             };
-            let Some((why, hint)) =
+            let Some((reason, hint)) =
                 self.failing_override(call, host, service).or_else(|| failing_fence(call, host, service))
             else {
                 continue;
             };
-            let why = format!("{host}: {why}");
-            if self.refusals.iter().all(|refusal| refusal.why != why) {
-                let mut refusal = Refusal { hint, ..Refusal::at(&planned.path, why) };
+            let reason = format!("{host}: {reason}");
+            if self.refusals.iter().all(|refusal| refusal.reason != reason) {
+                let mut refusal = Refusal { hint, ..Refusal::at(&planned.path, reason) };
                 // Another recovery method is needed, so advice for the later steps would mislead.
                 refusal.detail.causes_others = !call.action.with["settings"][FORCE].is_null();
                 self.refusals.push(refusal);
@@ -47,11 +47,11 @@ impl Builder<'_> {
         let to = override_target(self.request.cluster.host(host)?, &wanted.name);
         let refused = draft(&service.config, to, &wanted.settings).err().filter(|_| !wanted.off)?;
         if wanted.settings.contains_key(FORCE) {
-            let why = attempt(&service.config, to, &wanted.settings).err()?;
+            let reason = attempt(&service.config, to, &wanted.settings).err()?;
             // Do not suggest setting the flag manually, because every start would then remove the other members.
             let hint =
                 format!("restore all members from the data on {host}: etcdops recover --from-copy {}", quote(host));
-            return Some((format!("cannot start etcd with {FORCE}: {why}"), Some(hint)));
+            return Some((format!("cannot start etcd with {FORCE}: {reason}"), Some(hint)));
         }
         Some((refused, service.config.how_to_apply(host)))
     }
@@ -60,10 +60,10 @@ impl Builder<'_> {
 fn failing_fence(call: &PlannedCall, host: &str, service: &ServiceState) -> Option<(String, Option<String>)> {
     let container = service.config.container.as_ref()?.standalone().filter(|container| container.has_fixed_policy)?;
     (call.action.with["fence"] == true || call.action.with["disable"] == true).then(|| {
-        let why = format!(
+        let reason = format!(
             "podman starts the container {} at boot, and this version cannot change that policy",
             container.name
         );
-        (why, Some(format!("until the run has ended, on {host}: systemctl disable podman-restart.service")))
+        (reason, Some(format!("until the run has ended, on {host}: systemctl disable podman-restart.service")))
     })
 }

@@ -34,15 +34,15 @@ impl Builder<'_> {
                 continue;
             };
             let kind = service::of_kind(service.kind);
-            let lacks = kind.lacks(&call.action.name, service).map(|why| (why, None));
+            let lacks = kind.lacks(&call.action.name, service).map(|reason| (reason, None));
             let blocked = service.config.blocked.as_ref();
             let blocked = blocked.map(|blocked| (blocked.message.clone(), Some(&blocked.remedy)));
-            let Some((why, remedy)) = blocked.or(lacks) else {
+            let Some((reason, remedy)) = blocked.or(lacks) else {
                 continue;
             };
             // If the reason is the same on several hosts, one refusal names them all.
             let next = self.refusals.len();
-            let (index, hosts) = self.unsupported.entry(why.clone()).or_insert((next, Vec::new()));
+            let (index, hosts) = self.unsupported.entry(reason.clone()).or_insert((next, Vec::new()));
             if hosts.iter().any(|known| known == host) {
                 continue;
             }
@@ -50,7 +50,7 @@ impl Builder<'_> {
             let (index, hosts) = (*index, hosts.join(", "));
             let refusal = Refusal {
                 hint: remedy.map(|remedy| format!("on {hosts}: {remedy}\nthen run the command again")),
-                ..Refusal::at(&planned.path, format!("{hosts}: {why}"))
+                ..Refusal::at(&planned.path, format!("{hosts}: {reason}"))
             };
             match self.refusals.get_mut(index) {
                 Some(known) => *known = refusal,
@@ -68,7 +68,11 @@ impl Builder<'_> {
                 let service =
                     self.service(host).and_then(Result::ok).filter(|service| touches_data(&call.action, service));
                 let Some(doubt) = service.and_then(ServiceState::data_dir_doubt) else { continue };
-                if !self.refusals.iter().any(|known| known.why.contains(host) && known.why.contains(&doubt.message)) {
+                if !self
+                    .refusals
+                    .iter()
+                    .any(|known| known.reason.contains(host) && known.reason.contains(&doubt.message))
+                {
                     let hint = Some(format!("on {host}: {}\nthen run the command again", doubt.remedy));
                     self.refusals
                         .push(Refusal { hint, ..Refusal::at(&planned.path, format!("{host}: {}", doubt.message)) });
@@ -133,7 +137,7 @@ impl Builder<'_> {
             return;
         };
         if !self.refusals.iter().any(|refusal| refusal.hint.as_ref() == Some(&risk.hint)) {
-            self.refusals.push(Refusal { hint: Some(risk.hint), ..Refusal::at("", risk.why) });
+            self.refusals.push(Refusal { hint: Some(risk.hint), ..Refusal::at("", risk.reason) });
         }
     }
 
@@ -153,13 +157,13 @@ impl Builder<'_> {
         let (saw, hint) = match self.known.decide(|observations| condition.judge(&context, observations, None)) {
             None | Some(Ok(_)) => return,
             Some(Err(Unmet::No { saw, hint })) => (saw, hint),
-            Some(Err(Unmet::Unknown(why))) => {
-                (not_checked(&why), Some("test the connection: etcdops config check".to_owned()))
+            Some(Err(Unmet::Unknown(reason))) => {
+                (not_checked(&reason), Some("test the connection: etcdops config check".to_owned()))
             }
         };
         let may_accept = condition.may_accept(&context, self.known);
         let found = Checked { text: condition.text(&context), condition: named, saw, accepted: false };
-        let is_refused = self.refusals.iter().any(|refusal| refusal.why.contains(&found.saw));
+        let is_refused = self.refusals.iter().any(|refusal| refusal.reason.contains(&found.saw));
         let is_accepted = self.requires.iter().any(|check| check.accepted && check.saw.contains(&found.saw));
         if !is_refused && !is_accepted {
             self.unmet(path, found, hint, may_accept);
@@ -181,16 +185,16 @@ impl Builder<'_> {
                 continue;
             }
             let has_data = service.is_some_and(|service| service.data_dir_exists && !service.data_dir_empty);
-            let why = if service.is_some_and(|service| service.fenced) {
+            let reason = if service.is_some_and(|service| service.fenced) {
                 format!("{host} is not a member of the cluster, and etcd is fenced there")
             } else if has_data && self.is_of_removed_member(host, cluster_id) {
                 format!("the member on {host} was removed from the cluster, so etcd would exit at once")
             } else {
                 continue;
             };
-            if !self.refusals.iter().any(|refusal| refusal.why == why) {
+            if !self.refusals.iter().any(|refusal| refusal.reason == reason) {
                 let hint = format!("to make {host} a member again: etcdops add-member {}", quote(host));
-                self.refusals.push(Refusal { hint: Some(hint), ..Refusal::at(&planned.path, why) });
+                self.refusals.push(Refusal { hint: Some(hint), ..Refusal::at(&planned.path, reason) });
             }
         }
     }

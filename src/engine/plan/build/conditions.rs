@@ -90,11 +90,11 @@ impl Builder<'_> {
             self.requires.push(Checked { accepted: true, ..found });
             return;
         }
-        let why = self.in_names(&format!("needed: {}; found: {}", found.text, found.saw));
+        let reason = self.in_names(&format!("needed: {}; found: {}", found.text, found.saw));
         let check = Some(FailedCheck { required: self.in_names(&found.text), found: self.in_names(&found.saw) });
         let detail =
             Box::new(Detail { check, unfit_hosts: self.find_unfit_hosts(at, &found.condition), ..Detail::default() });
-        self.refusals.push(Refusal { hint, detail, accept: may_accept.then_some(name), ..Refusal::at(at, why) });
+        self.refusals.push(Refusal { hint, detail, accept: may_accept.then_some(name), ..Refusal::at(at, reason) });
     }
 
     /// Evaluates a failed condition for each of its hosts alone.
@@ -128,8 +128,8 @@ impl Builder<'_> {
                 }
                 None => self.require(&at, keyed, scope),
             };
-            if let Err(why) = checked {
-                self.refusals.push(Refusal::in_runbook(&at, why));
+            if let Err(reason) = checked {
+                self.refusals.push(Refusal::in_runbook(&at, reason));
             }
         }
     }
@@ -169,7 +169,7 @@ impl Builder<'_> {
                 return Ok(());
             }
             Err(Unmet::No { saw, hint }) => (saw, hint),
-            Err(Unmet::Unknown(why)) => (not_checked(&why), self.beyond_reach(&silent)),
+            Err(Unmet::Unknown(reason)) => (not_checked(&reason), self.beyond_reach(&silent)),
         };
         let found = Checked { condition: named, text, saw, accepted: false };
         let (missing_peer_url, refused_before) = (condition.missing_peer_url(&context), self.refusals.len());
@@ -228,8 +228,8 @@ impl Builder<'_> {
     }
 }
 
-pub(super) fn not_checked(why: &str) -> String {
-    format!("not checked: {why}")
+pub(super) fn not_checked(reason: &str) -> String {
+    format!("not checked: {reason}")
 }
 
 /// Whether the condition applies to no host, so that there is nothing to check.

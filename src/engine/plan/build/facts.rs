@@ -28,9 +28,9 @@ impl Builder<'_> {
                 }
                 // A query is missing. Continue, so that the queries of all facts are requested in one round.
                 Ok(None) => {}
-                Err(why) => {
+                Err(reason) => {
                     let hint = self.other_host(fact, scope);
-                    self.refusals.push(Refusal { hint, ..Refusal::at(&place, why) });
+                    self.refusals.push(Refusal { hint, ..Refusal::at(&place, reason) });
                     return None;
                 }
             }
@@ -148,7 +148,7 @@ impl Builder<'_> {
         let context = self.context(host, "facts");
         match self.known.decide(|observations| action.probe(&context, None, observations)).transpose() {
             Ok(value) => Ok(value),
-            Err(Undone::NotYet(why) | Undone::Conflict(why) | Undone::Unknown(why)) => Err(why),
+            Err(Undone::NotYet(reason) | Undone::Conflict(reason) | Undone::Unknown(reason)) => Err(reason),
         }
     }
 }

@@ -22,13 +22,13 @@ impl Builder<'_> {
         let mut refusals = Vec::new();
         for (unmet, hosts) in groups {
             let hosts = hosts.join(", ");
-            let why = unmet.describe(&hosts);
-            if !self.accept_guard((HOST_TOOLS, HAS_TOOLS), &why) {
+            let reason = unmet.describe(&hosts);
+            if !self.accept_guard((HOST_TOOLS, HAS_TOOLS), &reason) {
                 let hint = format!("install {} on {hosts}, then run: etcdops config check", unmet.requirement.name);
                 refusals.push(Refusal {
                     hint: Some(hint),
                     accept: Some(HOST_TOOLS.to_owned()),
-                    ..Refusal::at("", why)
+                    ..Refusal::at("", reason)
                 });
             }
         }

@@ -29,8 +29,8 @@ impl<'a> Builder<'a> {
                 return;
             }
             let around = self.stuck.clone();
-            if let Err(why) = self.step(step, &path, hosts, scope) {
-                self.refusals.push(Refusal::in_runbook(&path, why));
+            if let Err(reason) = self.step(step, &path, hosts, scope) {
+                self.refusals.push(Refusal::in_runbook(&path, reason));
             }
             self.stuck = around;
         }
@@ -244,10 +244,10 @@ impl<'a> Builder<'a> {
                 }
             }
         }
-        if let Some(why) = idle.last()
+        if let Some(reason) = idle.last()
             && idle.len() == free.len()
         {
-            self.note_once(why);
+            self.note_once(reason);
             free.clear();
         }
         Ok(free)

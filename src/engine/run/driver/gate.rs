@@ -12,7 +12,7 @@ use crate::base::duration::Span;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::targets::Touch;
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
-use crate::engine::run::executor::{give_back, why_not_start};
+use crate::engine::run::executor::{find_start_hazard, give_back};
 use crate::engine::run::left;
 use crate::engine::run::lock::LockLost;
 use crate::op::{self, DataDirState, Observations};
@@ -95,9 +95,9 @@ impl Driver<'_, '_> {
                 return Ok(Some(CallEnd::Failed { why: excess.reasons.join(" "), hint: Some(hint) }));
             }
             // A stop can be reverted, and the disks are read again after it.
-            let Some(why) = unread.filter(|_| is_final) else { return Ok(None) };
+            let Some(reason) = unread.filter(|_| is_final) else { return Ok(None) };
             if self.transport.now() >= until {
-                return Ok(Some(CallEnd::Failed { why, hint: Some("etcdops config check".to_owned()) }));
+                return Ok(Some(CallEnd::Failed { why: reason, hint: Some("etcdops config check".to_owned()) }));
             }
             self.transport.pause(Duration::from_secs(1)).await;
         }
@@ -147,8 +147,8 @@ impl Driver<'_, '_> {
 
     /// Ends a run that would lose more than was confirmed. No data has changed, so the members serve as before.
     pub(super) async fn withdraw(&self, excess: Excess) -> Ending {
-        if let Some(LockLost::Adopted(why) | LockLost::Gone(why)) = self.lost().await {
-            return self.taken(&why);
+        if let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.lost().await {
+            return self.taken(&reason);
         }
         let state = self.recorder.state();
         let owed = left::owed(self.plan, &state).into_iter().flat_map(PlannedStep::with_calls);
@@ -192,7 +192,7 @@ impl Driver<'_, '_> {
 
     async fn start_again(&self, (step, fence): StepCall<'_>, host: &str) -> bool {
         let action = Named { name: "service.start".to_owned(), with: json!({ "unfence": true }) };
-        self.observe(|observations| why_not_start(host, observations)).await.0.is_none()
+        self.observe(|observations| find_start_hazard(host, observations)).await.0.is_none()
             && give_back(self, step, &PlannedCall { action, ..fence.clone() }).await
     }
 }

@@ -138,9 +138,11 @@ impl Driver<'_, '_> {
                 ending.hints(self.resume_hints("make the journal writable, then run"))
             }
             Halt::Exceeded(excess) => Box::pin(self.withdraw(excess)).await,
-            Halt::Taken(why) => self.taken(&why),
+            Halt::Taken(reason) => self.taken(&reason),
             Halt::Stop => self.summary(RunOutcome::Stopped),
-            Halt::Bug(why) => Ending { bug: true, ..Ending::new(RunOutcome::Failed, format!("internal error: {why}")) },
+            Halt::Bug(reason) => {
+                Ending { bug: true, ..Ending::new(RunOutcome::Failed, format!("internal error: {reason}")) }
+            }
         }
     }
 
@@ -157,13 +159,13 @@ impl Driver<'_, '_> {
         })
     }
 
-    pub(super) fn taken(&self, why: &str) -> Ending {
+    pub(super) fn taken(&self, reason: &str) -> Ending {
         let outcome = self.current_outcome();
         let changes = match outcome {
             RunOutcome::Refused => "This process changed nothing.",
             _ => "This process stopped making changes.",
         };
-        Ending::new(outcome, why).causes([changes]).hints([
+        Ending::new(outcome, reason).causes([changes]).hints([
             "check the cluster: etcdops health".to_owned(),
             format!("only if no other process is running it: etcdops resume {} --from HOST", self.plan.run),
         ])
@@ -180,8 +182,8 @@ impl Driver<'_, '_> {
 
     /// Tries to release the holds although the journal is not writable. Returns a status line for each.
     async fn give_back_unrecorded(&self) -> Vec<String> {
-        if let Some(LockLost::Adopted(why)) = self.lost().await {
-            return vec![format!("Cleanup was skipped: {why}")];
+        if let Some(LockLost::Adopted(reason)) = self.lost().await {
+            return vec![format!("Cleanup was skipped: {reason}")];
         }
         let state = self.recorder.state();
         let mut lines = Vec::new();
@@ -225,14 +227,14 @@ impl Driver<'_, '_> {
         self.recorder.with_state(|state| {
             let failures = self.plan.calls().filter_map(|(step, call)| {
                 let found = state.call(&step.path, call.host.as_deref())?;
-                let (why, hint) = match &found.end {
-                    Some(CallEnd::Failed { why, hint }) => (Some(why), hint.as_ref()),
-                    Some(CallEnd::InDoubt { why }) => (Some(why), None),
+                let (reason, hint) = match &found.end {
+                    Some(CallEnd::Failed { why: reason, hint }) => (Some(reason), hint.as_ref()),
+                    Some(CallEnd::InDoubt { why: reason }) => (Some(reason), None),
                     None if found.in_doubt() => (None, None),
                     _ => return None,
                 };
                 let named = |text: &String| self.plan.in_names(text);
-                Some(FailedCall { call, why: why.map(named), hint: hint.map(named), in_doubt: found.in_doubt() })
+                Some(FailedCall { call, reason: reason.map(named), hint: hint.map(named), in_doubt: found.in_doubt() })
             });
             failures.collect()
         })
@@ -253,9 +255,11 @@ impl Driver<'_, '_> {
             return Ending::new(outcome, "a step failed");
         };
         // A step that only waits has no action to name, so its cause is the headline.
-        let ending = match &first.why {
-            Some(why) if first.call.action.name == "wait" && first.call.host.is_none() => Ending::new(outcome, why),
-            why => Ending::new(outcome, self.plan.in_names(&first.headline())).causes(why.clone()),
+        let ending = match &first.reason {
+            Some(reason) if first.call.action.name == "wait" && first.call.host.is_none() => {
+                Ending::new(outcome, reason)
+            }
+            reason => Ending::new(outcome, self.plan.in_names(&first.headline())).causes(reason.clone()),
         };
         let ending = ending.causes(promised_and_found(self.outage.take().as_slice()));
         ending.causes(others.iter().map(|other| self.plan.in_names(&other.line()))).hints(own_hints(&failures))
@@ -283,7 +287,7 @@ impl Driver<'_, '_> {
 /// A call that failed or whose outcome is unknown.
 struct FailedCall<'p> {
     call: &'p PlannedCall,
-    why: Option<String>,
+    reason: Option<String>,
     hint: Option<String>,
     in_doubt: bool,
 }
@@ -299,7 +303,7 @@ impl FailedCall<'_> {
     }
 
     fn line(&self) -> String {
-        self.why.as_ref().map_or_else(|| self.headline(), |why| format!("{}: {why}", self.headline()))
+        self.reason.as_ref().map_or_else(|| self.headline(), |reason| format!("{}: {reason}", self.headline()))
     }
 }
 

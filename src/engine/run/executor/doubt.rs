@@ -83,11 +83,11 @@ impl CallExecutor<'_, '_, '_> {
                     return Ok(None);
                 }
             };
-            let why = format!("an earlier attempt is still running on {host} after {seconds}s");
+            let reason = format!("an earlier attempt is still running on {host} after {seconds}s");
             if !self.has_time() {
-                return Ok(Some(CallEnd::InDoubt { why }));
+                return Ok(Some(CallEnd::InDoubt { why: reason }));
             }
-            self.waiting(&why);
+            self.waiting(&reason);
             self.pause().await?;
         }
     }

@@ -99,8 +99,8 @@ impl<'d> CallExecutor<'d, '_, '_> {
             };
             match lost {
                 None => {}
-                Some(LockLost::Other(why)) => return Ok(Some(why.into())),
-                Some(LockLost::Adopted(why) | LockLost::Gone(why)) => return Err(Halt::Taken(why)),
+                Some(LockLost::Other(reason)) => return Ok(Some(reason.into())),
+                Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) => return Err(Halt::Taken(reason)),
             }
             let Some(refusal) = refusal else {
                 return Ok(None);
@@ -121,14 +121,14 @@ impl<'d> CallExecutor<'d, '_, '_> {
         // A host has failed since the guards were checked. Check them again, because it may be a voter.
         match self.guards(None).await {
             Ok(refusal) => Ok(refusal.map(not_begun)),
-            Err(Halt::Taken(why)) => {
+            Err(Halt::Taken(reason)) => {
                 // The start is already recorded, so the call would be in doubt without an end record.
                 self.driver.recorder.record(EventKind::CallEnded {
                     step: self.step.path.clone(),
                     host: self.call.host.clone(),
-                    end: not_begun(why.clone().into()),
+                    end: not_begun(reason.clone().into()),
                 })?;
-                Err(Halt::Taken(why))
+                Err(Halt::Taken(reason))
             }
             Err(halt) => Err(halt),
         }
@@ -165,16 +165,16 @@ impl<'d> CallExecutor<'d, '_, '_> {
             let is_silent = !observed.member_list_known && guard::without(model, &[self.place()]).has_quorum();
             let silence =
                 || is_silent.then(|| "the member list was not checked, because no member responds".to_owned());
-            let Some(why) = guard::members_removed(model, observed).or_else(silence) else {
+            let Some(reason) = guard::members_removed(model, observed).or_else(silence) else {
                 return Ok(end);
             };
             if self.driver.transport.now() >= until {
                 return Ok(CallEnd::Failed {
-                    why: format!("etcd on {} started, but {why}", self.place()),
+                    why: format!("etcd on {} started, but {reason}", self.place()),
                     hint: Some("do not start another member until you know the cause: etcdops health".to_owned()),
                 });
             }
-            self.waiting(&why);
+            self.waiting(&reason);
             self.pause().await?;
         }
     }

@@ -39,7 +39,7 @@ impl From<Unmet> for Objection {
     fn from(unmet: Unmet) -> Self {
         match unmet {
             Unmet::No { saw, hint } => Self { saw, hint },
-            Unmet::Unknown(why) => why.into(),
+            Unmet::Unknown(reason) => reason.into(),
         }
     }
 }
@@ -74,14 +74,16 @@ impl CallExecutor<'_, '_, '_> {
             if let Some(broken) =
                 observations.peek(&Query::Cluster).and_then(|now| self.driver.wrong_cluster(self.step, now))
             {
-                let why = format!("the plan promised {}, but {}", broken.promised, broken.found.trim_end_matches('.'));
+                let reason =
+                    format!("the plan promised {}, but {}", broken.promised, broken.found.trim_end_matches('.'));
                 let hint = "check which data directory etcd uses there: etcdops config check".to_owned();
-                return Ok(CallEnd::Failed { why, hint: Some(hint) });
+                return Ok(CallEnd::Failed { why: reason, hint: Some(hint) });
             }
             match verdict {
-                Err(Objection { saw: why, .. }) => {
+                Err(Objection { saw: reason, .. }) => {
                     in_a_row = 0;
-                    match self.check_progress(&mut tracker, &conditions, &observations, earlier.as_ref(), &why).await {
+                    match self.check_progress(&mut tracker, &conditions, &observations, earlier.as_ref(), &reason).await
+                    {
                         Ok(progress) => self.waiting(&progress),
                         Err(Objection { saw, hint }) => return Ok(CallEnd::Failed { why: saw, hint }),
                     }

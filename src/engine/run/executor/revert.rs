@@ -27,9 +27,10 @@ impl CallExecutor<'_, '_, '_> {
             return Ok(None);
         }
         let host = self.place();
-        if let (Some(why), _) = self.driver.observe(|observations| why_not_start(&host, observations)).await {
-            let why = format!("The cluster lost quorum when {host} stopped. It is not safe to start {host}: {why}");
-            return Ok(Some(failed(why)));
+        if let (Some(reason), _) = self.driver.observe(|observations| find_start_hazard(&host, observations)).await {
+            let reason =
+                format!("The cluster lost quorum when {host} stopped. It is not safe to start {host}: {reason}");
+            return Ok(Some(failed(reason)));
         }
         let text = format!("The cluster lost quorum when {host} stopped. Starting etcd on {host} again.");
         self.driver.recorder.record(EventKind::Message { text })?;
@@ -48,11 +49,11 @@ impl CallExecutor<'_, '_, '_> {
         } else {
             format!("Quorum has not returned after {RETURN}.")
         };
-        let why = format!("The cluster lost quorum when {host} stopped, so etcd was started there again. {outcome}");
+        let reason = format!("The cluster lost quorum when {host} stopped, so etcd was started there again. {outcome}");
         Ok(match thawed {
-            Ok(()) => failed(why),
+            Ok(()) => failed(reason),
             Err(error) => CallEnd::Failed {
-                why: format!("{why} Configuration management is still frozen: {error}"),
+                why: format!("{reason} Configuration management is still frozen: {error}"),
                 hint: Some(format!("to thaw it: etcdops start {}", quote(&host))),
             },
         })
@@ -107,13 +108,13 @@ impl CallExecutor<'_, '_, '_> {
             let context = self.context();
             let (probe, observations) =
                 self.driver.observe(|observations| start.probe(&context, before.as_ref(), observations)).await;
-            let mut why = match probe {
+            let mut reason = match probe {
                 Ok(_) => return Ok(None),
-                Err(Undone::Conflict(why)) => return Ok(Some(failed(format!("{lost}: {why}")))),
-                Err(Undone::NotYet(why) | Undone::Unknown(why)) => why,
+                Err(Undone::Conflict(reason)) => return Ok(Some(failed(format!("{lost}: {reason}")))),
+                Err(Undone::NotYet(reason) | Undone::Unknown(reason)) => reason,
             };
             if self.driver.transport.now() >= until {
-                return Ok(Some(CallEnd::InDoubt { why: format!("{lost}: {why}") }));
+                return Ok(Some(CallEnd::InDoubt { why: format!("{lost}: {reason}") }));
             }
             if let Some(call) = start.call(&context, &observations).filter(|_| before.is_none()) {
                 match self.perform_revert(call).await? {
@@ -121,10 +122,10 @@ impl CallExecutor<'_, '_, '_> {
                         before = Some(start.before(&context, &observations));
                         continue;
                     }
-                    Err(error) => why = error.to_string(),
+                    Err(error) => reason = error.to_string(),
                 }
             }
-            self.waiting(&why);
+            self.waiting(&reason);
             self.driver.transport.pause(LONGEST_PAUSE).await;
         }
     }
@@ -150,16 +151,16 @@ impl CallExecutor<'_, '_, '_> {
         let (step, host) = (self.step.path.clone(), self.call.host.clone());
         self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before: reverted::mark() })?;
         if !self.driver.copy_journal(true).await
-            && let Some(LockLost::Adopted(why) | LockLost::Gone(why)) = self.driver.lost().await
+            && let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.driver.lost().await
         {
-            return Err(Halt::Taken(why));
+            return Err(Halt::Taken(reason));
         }
         Ok(self.driver.perform(&self.tagged(call, attempt), self).await.map(drop))
     }
 }
 
 /// Why a start could do more harm than the outage, such as a setting that would force a new cluster.
-pub(in crate::engine::run) fn why_not_start(host: &str, observations: &Observations) -> Option<String> {
+pub(in crate::engine::run) fn find_start_hazard(host: &str, observations: &Observations) -> Option<String> {
     let (service, observed) = (observations.service(host), observations.cluster());
     let service = match service {
         Ok(service) => service,
@@ -170,6 +171,6 @@ pub(in crate::engine::run) fn why_not_start(host: &str, observations: &Observati
     fault.map(|fault| fault.to_string()).or_else(empty)
 }
 
-fn failed(why: String) -> CallEnd {
-    CallEnd::Failed { why, hint: Some("find the cause: etcdops health".to_owned()) }
+fn failed(reason: String) -> CallEnd {
+    CallEnd::Failed { why: reason, hint: Some("find the cause: etcdops health".to_owned()) }
 }

@@ -65,13 +65,13 @@ impl End {
                 format!("still not finished after {MOST} times the timeout of {within} while waiting")
             }
         };
-        let why = match obstacle {
+        let reason = match obstacle {
             Some(obstacle) if self == Self::Blocked => obstacle.text.clone(),
             Some(obstacle) => format!("{saw}. {}", obstacle.text),
             None => saw.to_owned(),
         };
         let hint = obstacle.map_or_else(|| "etcdops health".to_owned(), |obstacle| obstacle.hint.clone());
-        Objection { saw: format!("{ended} until {goal}: {why}"), hint: Some(hint) }
+        Objection { saw: format!("{ended} until {goal}: {reason}"), hint: Some(hint) }
     }
 }
 
@@ -167,7 +167,8 @@ impl CallExecutor<'_, '_, '_> {
             quorum: observations.has(&Query::Cluster),
         };
         let dead_end = self.watchdog.check(needs).await;
-        let dead_end = dead_end.map(|DeadEnd { why, hint }| Obstacle { text: why, hint, outlook: Outlook::CannotRun });
+        let dead_end =
+            dead_end.map(|DeadEnd { reason, hint }| Obstacle { text: reason, hint, outlook: Outlook::CannotRun });
         let obstacle = dead_end.as_ref().or_else(|| worst_obstacle(&reports));
         let end = if dead_end.is_some() { Some(End::Blocked) } else { tracker.give_up(now, &reports) };
         if let Some(end) = end {

@@ -30,8 +30,8 @@ impl Driver<'_, '_> {
 
     pub(super) async fn content_issues(&self, expected: &Expected<'_>, observed: &Observed) -> Vec<Issue> {
         let mut issues = Vec::new();
-        if let Some(why) = &expected.before.content_error {
-            let found = format!("The data could not be hashed before the run ({why}).");
+        if let Some(reason) = &expected.before.content_error {
+            let found = format!("The data could not be hashed before the run ({reason}).");
             issues.push(Issue::unverified(Promise::Data, AT_ONCE, found));
         }
         if let Some(wanted) = expected.content() {

@@ -355,9 +355,10 @@ impl<'p> Expected<'p> {
             });
         }
         let compacted = found.by_count.iter().map(|member| (member, "it has another compact revision"));
-        let (member, why) = found.unknown.iter().map(|(member, why)| (member, why.as_str())).chain(compacted).next()?;
+        let (member, reason) =
+            found.unknown.iter().map(|(member, reason)| (member, reason.as_str())).chain(compacted).next()?;
         let timeout = if self.before.hashes_agree.is_some() { RETRY } else { AT_ONCE };
-        Some(Issue::unverified(Promise::Data, timeout, format!("The hash of {member} was not compared ({why}).")))
+        Some(Issue::unverified(Promise::Data, timeout, format!("The hash of {member} was not compared ({reason}).")))
     }
 
     /// The data that every voter must have.
@@ -434,14 +435,15 @@ pub(super) fn over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u
 }
 
 pub(super) fn api_server(host: &str, plane: QueryResult<'_, ControlPlaneState>) -> Option<Issue> {
-    let unverified =
-        |why: &str| Issue::unverified(Promise::Clients, SETTLE, format!("/readyz was not checked on {host} ({why})."));
-    let broken = |why: &str| Issue::broken(Promise::Clients, START, format!("On {host}, {why}.")).on(host);
+    let unverified = |reason: &str| {
+        Issue::unverified(Promise::Clients, SETTLE, format!("/readyz was not checked on {host} ({reason})."))
+    };
+    let broken = |reason: &str| Issue::broken(Promise::Clients, START, format!("On {host}, {reason}.")).on(host);
     match plane.map(|plane| plane.readiness.as_ref().unwrap_or(&Readiness::ABSENT)) {
         Ok(Readiness::Ready) => None,
-        Ok(Readiness::NotReady(why)) => Some(broken(why)),
-        Ok(absent @ Readiness::Unverified(why)) if *absent == Readiness::ABSENT => Some(broken(why)),
-        Ok(Readiness::Unverified(why)) => Some(unverified(why)),
+        Ok(Readiness::NotReady(reason)) => Some(broken(reason)),
+        Ok(absent @ Readiness::Unverified(reason)) if *absent == Readiness::ABSENT => Some(broken(reason)),
+        Ok(Readiness::Unverified(reason)) => Some(unverified(reason)),
         Err(error) => Some(unverified(&error.message)),
     }
 }

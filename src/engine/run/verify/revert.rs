@@ -72,9 +72,9 @@ impl Driver<'_, '_> {
     ) -> Result<(), Halt> {
         self.recorder.record(EventKind::Reverting { step: step.path.clone(), host: host.to_owned(), text })?;
         if !self.copy_journal(true).await
-            && let Some(LockLost::Adopted(why) | LockLost::Gone(why)) = self.lost().await
+            && let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.lost().await
         {
-            return Err(Halt::Taken(why));
+            return Err(Halt::Taken(reason));
         }
         if let To::Host { tag, .. } = &mut call.to {
             let number = self.recorder.with_state(|state| u32::try_from(state.last_seq).unwrap_or(u32::MAX));

@@ -47,7 +47,7 @@ impl<'a> Checker<'a> {
         self.with(with, &(kind.schema)().to_value(), &below, scope, known);
         if self.found.len() == before && is_literal(with) {
             let built = with_sizes(name, with).and_then(|named| action(&named));
-            self.found.extend(built.err().map(|why| self.place.at_value(&below, why)));
+            self.found.extend(built.err().map(|reason| self.place.at_value(&below, reason)));
         }
         self.either(name, with, &below);
         if kind.on_hosts && !scope.on_hosts {
@@ -80,7 +80,7 @@ impl<'a> Checker<'a> {
         self.with(with, &(kind.schema)().to_value(), &below, scope, known);
         if self.found.len() == before && is_literal(with) {
             let built = with_sizes(name, with).and_then(|named| condition(&named));
-            self.found.extend(built.err().map(|why| self.place.at_value(&below, why)));
+            self.found.extend(built.err().map(|reason| self.place.at_value(&below, reason)));
         }
         self.either(name, with, &below);
     }

@@ -136,9 +136,9 @@ impl VisibleNames<'_> {
         }
         let mut late = false;
         for path in template.references() {
-            let resolved = self.resolve(path).map_err(|why| NoReference {
-                message: format!("`{name}` cannot be used here: {}", why.message),
-                ..why
+            let resolved = self.resolve(path).map_err(|error| NoReference {
+                message: format!("`{name}` cannot be used here: {}", error.message),
+                ..error
             })?;
             late |= resolved.late;
         }

@@ -84,9 +84,9 @@ impl VisibleNames<'_> {
         let written = expr.as_str().trim();
         for path in expr.references() {
             let resolved = self.resolve(path);
-            let hint_is_generic = resolved.as_ref().is_err_and(|why| why.hint_is_generic);
+            let hint_is_generic = resolved.as_ref().is_err_and(|error| error.hint_is_generic);
             let (message, hint) = match resolved {
-                Err(why) => (why.message, why.hint),
+                Err(error) => (error.message, error.hint),
                 Ok(resolved) if resolved.late && known == Timing::Early => {
                     let hint =
                         "step output is allowed only in parameters that the reference marks `accepts step output`";
@@ -110,13 +110,13 @@ impl VisibleNames<'_> {
             found.push(Diagnostic { hint, hint_is_generic, ..self.place.within(pointer, text, range, message) });
         }
         if found.is_empty()
-            && let Err(why) = self.type_of(expr.as_str())
+            && let Err(error) = self.type_of(expr.as_str())
         {
             let range = start..start + expr.as_str().len();
             found.push(Diagnostic {
-                hint: why.hint,
-                hint_is_generic: why.hint_is_generic,
-                ..self.place.within(pointer, text, range, why.message)
+                hint: error.hint,
+                hint_is_generic: error.hint_is_generic,
+                ..self.place.within(pointer, text, range, error.message)
             });
         }
         found

@@ -72,7 +72,7 @@ fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, ser
     let to = override_target(host, name);
     let draft = match draft(&service.config, to, settings) {
         Ok(draft) => draft,
-        Err(why) => return vec![format!("# {why}")],
+        Err(reason) => return vec![format!("# {reason}")],
     };
     let written = |text: &str, path: &str| {
         let words: Vec<String> = text.lines().map(quote).collect();

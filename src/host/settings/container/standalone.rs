@@ -41,7 +41,7 @@ pub struct Inspected<'a> {
 
 impl Standalone {
     /// Why etcdops cannot change a setting, and where it is defined.
-    pub(in crate::host::settings) fn why_fixed(&self) -> String {
+    pub(in crate::host::settings) fn immutable_reason(&self) -> String {
         let defined = match &self.compose {
             Some(Compose { service, files, .. }) if !files.is_empty() => {
                 format!("the service {service} in {}", files.join(" and "))
@@ -74,7 +74,7 @@ impl Standalone {
 
 impl ConfigState {
     /// Why the container that the inventory names was not found. `None`: it exists.
-    pub fn why_no_container(&self) -> Option<Blocked> {
+    pub fn missing_container_error(&self) -> Option<Blocked> {
         let missing = || Blocked {
             message: "the container that the inventory names does not exist".to_owned(),
             remedy: "create it with `docker compose up --no-start`, or correct `service.container` in the inventory"

@@ -87,7 +87,7 @@ fn a_temporary_setting_is_written_where_the_container_has_it() {
 
 #[test]
 fn a_container_that_restarts_itself_or_holds_the_data_is_not_changed() {
-    let blocked = |line: &str| read_config(&format!("/usr/bin/docker run {line}")).blocked.map(|why| why.message);
+    let blocked = |line: &str| read_config(&format!("/usr/bin/docker run {line}")).blocked.map(|reason| reason.message);
     let restarts = blocked("--restart=always -v /d:/d etcd:3.5 --data-dir=/d").unwrap();
     assert!(restarts.contains("--restart"), "{restarts}");
     let inside = blocked("--rm -v /d:/d etcd:3.5 --data-dir=/data").unwrap();

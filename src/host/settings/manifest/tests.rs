@@ -177,7 +177,7 @@ spec:
     assert_eq!(written(text, &settings), expected);
     let quota = wanted(&[("quota-backend-bytes", "1")], &[]);
     let refused = edits("etcd", &read_config(text), &quota).unwrap_err();
-    assert!(refused.why.contains("gets its value from elsewhere"), "{refused:?}");
+    assert!(refused.reason.contains("gets its value from elsewhere"), "{refused:?}");
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn data_without_a_single_host_directory_is_reported() {
 fn a_manifest_on_one_line_is_not_changed() {
     let on_one_line = "spec: {containers: [{command: [etcd, --name=a]}]}";
     let refused = edits("etcd", &read_config(on_one_line), &wanted(&[], &["name"])).unwrap_err();
-    assert!(refused.why.contains("cannot be edited safely"), "{refused:?}");
+    assert!(refused.reason.contains("cannot be edited safely"), "{refused:?}");
 }
 
 #[test]

@@ -53,11 +53,11 @@ pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
     let mut reported = Vec::new();
     let mut found = Vec::new();
     for (key, path) in in_use(config).chain(token_keys(config)).filter(|(_, path)| start.is_on_host(path)) {
-        let Some((why, remedy)) = fault(start, key, path).filter(|_| !reported.contains(&path)) else { continue };
+        let Some((reason, remedy)) = fault(start, key, path).filter(|_| !reported.contains(&path)) else { continue };
         reported.push(path);
         let message = match key {
-            "auth-token" => format!("{} with the key {path}, which {why}", name_in_source(config, key)),
-            _ => format!("{}={path}, which {why}", name_in_source(config, key)),
+            "auth-token" => format!("{} with the key {path}, which {reason}", name_in_source(config, key)),
+            _ => format!("{}={path}, which {reason}", name_in_source(config, key)),
         };
         found.push(StartFault::fatal(config.place_of(key), message, remedy).of(Check::Certificates));
     }

@@ -68,10 +68,10 @@ pub(super) fn faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
     let mut found = Vec::new();
     for (key, _) in LISTENERS {
         for url in config.value(key).unwrap_or_default().split(',') {
-            let Some(why) = why_not(url.trim(), ground.addresses.as_deref()) else {
+            let Some(reason) = listen_error(url.trim(), ground.addresses.as_deref()) else {
                 continue;
             };
-            let message = format!("{}={url}, and {why}: etcd does not start", name_in_source(config, key));
+            let message = format!("{}={url}, and {reason}: etcd does not start", name_in_source(config, key));
             let remedy = "name an address of the host there, or 0.0.0.0 for all";
             found.push(StartFault::fatal(config.place_of(key), message, remedy));
         }
@@ -88,7 +88,7 @@ pub(super) fn faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
 }
 
 /// Why etcd cannot listen there.
-fn why_not(url: &str, addresses: Option<&[IpAddr]>) -> Option<String> {
+fn listen_error(url: &str, addresses: Option<&[IpAddr]>) -> Option<String> {
     let addresses = addresses?;
     let url = url::Url::parse(url).ok()?;
     let address = match url.host()? {

@@ -156,8 +156,8 @@ fn a_port_that_etcd_would_have_to_open_twice_is_found() {
     let (outcome, message) = found("http://10.0.0.1:2380,http://10.0.0.1:2379", clients, "");
     assert_eq!(outcome, StartOutcome::Fails);
     let place = format!("{ENV} line 1 has ETCD_LISTEN_PEER_URLS=http://10.0.0.1:2380,http://10.0.0.1:2379, but ");
-    let why = "listen-peer-urls and listen-client-urls both need port 2379: etcd does not start.";
-    assert!(message[0].starts_with(&format!("{place}{why}")), "{message:?}");
+    let reason = "listen-peer-urls and listen-client-urls both need port 2379: etcd does not start.";
+    assert!(message[0].starts_with(&format!("{place}{reason}")), "{message:?}");
     assert_eq!(found(peers, clients, "http://0.0.0.0:2379").0, StartOutcome::Fails);
     assert_eq!(found("http://[::]:2379", "http://localhost:2379", "").0, StartOutcome::Fails);
     let set = |text: &str| judged(NEW, &[(UNIT, &unit("", "")), (ENV, text)]).0;

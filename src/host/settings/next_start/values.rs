@@ -24,11 +24,12 @@ pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
         catalog::find(key).zip(start.ground.version).is_none_or(|(known, version)| known.is_in(version))
     });
     let accepted = start.running_settings().filter(|_| !next.is_empty()).map(invalid).unwrap_or_default();
-    let is_new = |(key, why): &Invalid<'_>| {
-        !accepted.iter().any(|(other, reason)| other == key && reason == why) && config.doubt_about(key).is_none()
+    let is_new = |(key, cause): &Invalid<'_>| {
+        !accepted.iter().any(|(other, reason)| other == key && reason == cause) && config.doubt_about(key).is_none()
     };
-    let fault = |(key, why): Invalid<'_>| {
-        let message = format!("{}={}, but {why}", name_in_source(config, key), config.value(key).unwrap_or_default());
+    let fault = |(key, reason): Invalid<'_>| {
+        let message =
+            format!("{}={}, but {reason}", name_in_source(config, key), config.value(key).unwrap_or_default());
         StartFault::fatal(config.place_of(key), message, "correct the setting")
     };
     let mut found: Vec<StartFault> = next.into_iter().filter(is_new).map(fault).collect();

@@ -12,8 +12,8 @@ impl UnitReading<'_> {
         let argv: Vec<&str> = arguments.iter().map(|argument| argument.text.as_str()).collect();
         let Some(line) = container::read(&argv, self.sources.volume) else {
             if argv.first().is_some_and(|program| container::is_engine(program)) {
-                let why = format!("`{}` starts a container whose settings are elsewhere", argv.join(" "));
-                self.config.doubts.push(Doubt::of_all(why));
+                let reason = format!("`{}` starts a container whose settings are elsewhere", argv.join(" "));
+                self.config.doubts.push(Doubt::of_all(reason));
             }
             return arguments;
         };
@@ -44,8 +44,8 @@ impl UnitReading<'_> {
         if is_flag {
             rest.insert(0, literal("etcd"));
         } else if !rest[0].text.ends_with("etcd") {
-            let why = format!("the container starts {}, and what that starts etcd with is not known", rest[0].text);
-            self.config.doubts.push(Doubt::of_all(why));
+            let reason = format!("the container starts {}, and what that starts etcd with is not known", rest[0].text);
+            self.config.doubts.push(Doubt::of_all(reason));
         }
         self.config.container = Some(container);
         rest

@@ -27,9 +27,9 @@ impl UnitReading<'_> {
         let words: Vec<&str> = run.words.iter().map(|word| word.argument.text.as_str()).collect();
         let line = container::read(&words, self.sources.volume)?;
         self.config.doubts.extend(run.doubts.iter().cloned());
-        self.config
-            .doubts
-            .extend(not_understood(&run, &line).map(|why| Doubt { place: run.place.clone(), ..Doubt::of_all(why) }));
+        self.config.doubts.extend(
+            not_understood(&run, &line).map(|reason| Doubt { place: run.place.clone(), ..Doubt::of_all(reason) }),
+        );
 
         let (mut own, mut fixed) = self.passed_variables(&run, &line);
         let program = RunWord { argument: literal("etcd"), of_unit: false, start: None };
@@ -113,8 +113,12 @@ impl UnitReading<'_> {
 
     fn note_computed(&mut self, variable: &str, value: &str, place: Option<&Place>) {
         if value.contains(COMPUTED) {
-            let why = format!("the script computes the value of {variable}");
-            self.config.doubts.push(Doubt { place: place.cloned(), why, about: About::Variable(variable.to_owned()) });
+            let reason = format!("the script computes the value of {variable}");
+            self.config.doubts.push(Doubt {
+                place: place.cloned(),
+                reason,
+                about: About::Variable(variable.to_owned()),
+            });
         }
     }
 }

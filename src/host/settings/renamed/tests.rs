@@ -90,12 +90,12 @@ fn client_certificates_stay_required_after_3_3() {
 
 #[test]
 fn a_security_setting_without_an_equivalent_is_refused() {
-    let why = edited(ENV_FILE, "ETCD_TRUSTED_CA_FILE=/b\nETCD_CA_FILE=/a\n", "3.4.23").unwrap_err();
-    assert!(why.starts_with("ca-file (/etc/default/etcd line 2) has no equivalent in etcd 3.4.23"), "{why}");
-    assert!(why.contains("Append /a to /b"), "{why}");
+    let reason = edited(ENV_FILE, "ETCD_TRUSTED_CA_FILE=/b\nETCD_CA_FILE=/a\n", "3.4.23").unwrap_err();
+    assert!(reason.starts_with("ca-file (/etc/default/etcd line 2) has no equivalent in etcd 3.4.23"), "{reason}");
+    assert!(reason.contains("Append /a to /b"), "{reason}");
     let yaml = "peer-transport-security:\n  skip-client-san-verification: true\n";
-    let why = edited(CONFIG_FILE, yaml, "3.5.35").unwrap_err();
-    assert!(why.contains("(/etc/etcd.yaml line 2) has no equivalent"), "{why}");
+    let reason = edited(CONFIG_FILE, yaml, "3.5.35").unwrap_err();
+    assert!(reason.contains("(/etc/etcd.yaml line 2) has no equivalent"), "{reason}");
 }
 
 #[test]

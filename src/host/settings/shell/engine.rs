@@ -147,8 +147,8 @@ fn is_redirection(written: &str) -> bool {
 }
 
 impl Reading<'_> {
-    fn doubt(&self, why: impl Into<String>) -> Doubt {
-        Doubt { place: self.scope.place.clone(), ..Doubt::of_all(why) }
+    fn doubt(&self, reason: impl Into<String>) -> Doubt {
+        Doubt { place: self.scope.place.clone(), ..Doubt::of_all(reason) }
     }
 
     fn redirected(&mut self, command: &ShellCommand, text: &str) -> Option<String> {

@@ -258,22 +258,22 @@ fn members_in_another_order_are_the_same_members() {
 fn unclear_places_are_refused_with_the_lines_to_write() {
     let refused = |files: Files| edits("etcd", &read_config(&files), &joining()).unwrap_err();
     let shell = "[Service]\nExecStart=/bin/sh -c \"GOMAXPROCS=2 /usr/bin/etcd --name x\"\n";
-    let why = refused(Files::from([(LIB_UNIT, shell.to_owned())]));
+    let reason = refused(Files::from([(LIB_UNIT, shell.to_owned())]));
     let message = "etcd.service line 2: ExecStart= starts etcd through a shell, with --name";
-    assert!(why.why.ends_with(message), "{why:?}");
-    assert!(why.lines.contains(&format!("ETCD_INITIAL_CLUSTER=\"{CLUSTER}\"")), "{why:?}");
+    assert!(reason.reason.ends_with(message), "{reason:?}");
+    assert!(reason.lines.contains(&format!("ETCD_INITIAL_CLUSTER=\"{CLUSTER}\"")), "{reason:?}");
     let torn = refused(Files::from([(LIB_UNIT, UNIT.to_owned()), ("/etc/default/etcd", "ETCD_NAME='a\n".to_owned())]));
-    assert!(torn.why.contains("/etc/default/etcd"), "{torn:?}");
+    assert!(torn.reason.contains("/etc/default/etcd"), "{torn:?}");
     let flow = Files::from([
         (LIB_UNIT, "[Service]\nExecStart=/usr/bin/etcd --config-file /etc/e.yml\n".to_owned()),
         ("/etc/e.yml", "{name: x}\n".to_owned()),
     ]);
-    let why = refused(flow);
-    assert!(why.why.contains("/etc/e.yml"), "{why:?}");
-    assert!(why.lines.contains(&"name: 'etcd-4'".to_owned()), "{why:?}");
+    let reason = refused(flow);
+    assert!(reason.reason.contains("/etc/e.yml"), "{reason:?}");
+    assert!(reason.lines.contains(&"name: 'etcd-4'".to_owned()), "{reason:?}");
     let both = "[Service]\nEnvironment=ETCD_NAME=a\nExecStart=/usr/bin/etcd --name b\n";
-    let why = refused(Files::from([(LIB_UNIT, both.to_owned())]));
-    assert!(why.why.contains("both --name and ETCD_NAME"), "{why:?}");
+    let reason = refused(Files::from([(LIB_UNIT, both.to_owned())]));
+    assert!(reason.reason.contains("both --name and ETCD_NAME"), "{reason:?}");
 }
 
 #[test]

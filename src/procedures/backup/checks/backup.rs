@@ -135,9 +135,9 @@ impl Condition for BackupIs {
                 self.instead(context, manifest, backup_store),
             );
         }
-        if let Some(why) = undecryptable.as_ref().filter(|_| self.restorable || self.v2_backup) {
+        if let Some(reason) = undecryptable.as_ref().filter(|_| self.restorable || self.v2_backup) {
             return refuse(
-                format!("backup {name} cannot be decrypted here: {why}"),
+                format!("backup {name} cannot be decrypted here: {reason}"),
                 "the same command with --identity FILE",
             );
         }
@@ -158,8 +158,8 @@ impl Condition for BackupIs {
                 format!("etcdops recover --from-backup {name}"),
             );
         }
-        if let Some(why) = self.another_clusters(context, manifest, backup_store) {
-            return refuse(why, "take one of this cluster: etcdops backups list");
+        if let Some(reason) = self.another_clusters(context, manifest, backup_store) {
+            return refuse(reason, "take one of this cluster: etcdops backups list");
         }
         Ok(format!("taken {}", rfc3339(manifest.taken)))
     }

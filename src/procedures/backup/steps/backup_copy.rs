@@ -56,8 +56,8 @@ impl Action for BackupCopy {
             return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SUMMARY_KEY: message }));
         }
         let service = service?;
-        if let Some(why) = service.why_not_stopped() {
-            return conflict(format!("a copy of the data could be torn: {why}"));
+        if let Some(reason) = service.not_stopped_reason() {
+            return conflict(format!("a copy of the data could be torn: {reason}"));
         }
         if let Some(doubt) = service.data_dir_doubt() {
             return conflict(format!("{}: {}", doubt.message, doubt.remedy));
@@ -114,13 +114,13 @@ mod tests {
         let observed = "unit is inactive, but data directory held by 4711 rsync";
         with_host_context("etcd-1", |context| {
             let stop = ServiceStop::default().probed(context, None, std::slice::from_ref(&service));
-            assert!(matches!(&stop, Err(Undone::NotYet(why)) if why == observed), "{stop:?}");
+            assert!(matches!(&stop, Err(Undone::NotYet(reason)) if reason == observed), "{stop:?}");
             for probe in [
                 BackupCopy::default().probed(context, None, &[service.clone(), no_file.clone()]),
                 fetch.probed(context, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
                 salvage.probed(context, None, &[no_backup.clone(), service.clone()]),
             ] {
-                assert!(matches!(&probe, Err(Undone::Conflict(why)) if why.ends_with(observed)), "{probe:?}");
+                assert!(matches!(&probe, Err(Undone::Conflict(reason)) if reason.ends_with(observed)), "{probe:?}");
             }
         });
     }

@@ -62,9 +62,9 @@ impl Action for BackupFetch {
         // A reboot of the host may have started etcd again.
         if let Ok(service) = service
             && self.database_of.is_some()
-            && let Some(why) = service.why_not_stopped()
+            && let Some(reason) = service.not_stopped_reason()
         {
-            return conflict(format!("a copy of the database could be torn: {why}"));
+            return conflict(format!("a copy of the database could be torn: {reason}"));
         }
         match stat?.kind.as_deref() {
             Some("file") => not_yet("not fetched yet"),

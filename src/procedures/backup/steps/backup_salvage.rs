@@ -61,8 +61,8 @@ impl Action for BackupSalvage {
         if let Some(kept) = kept? {
             return Ok(output(kept));
         }
-        match services?.iter().find_map(|(host, service)| Some((host, service.why_not_stopped()?))) {
-            Some((host, why)) => conflict(format!("the data on {host} could change while it is read: {why}")),
+        match services?.iter().find_map(|(host, service)| Some((host, service.not_stopped_reason()?))) {
+            Some((host, reason)) => conflict(format!("the data on {host} could change while it is read: {reason}")),
             None => not_yet("not read yet"),
         }
     }

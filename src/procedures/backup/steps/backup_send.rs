@@ -53,9 +53,9 @@ impl Action for BackupSend {
             let Some(listed) = listed else { continue };
             let there = match &listed.found {
                 Ok(found) => &found.backups,
-                Err(why) => {
+                Err(reason) => {
                     notes.push(format!(
-                        "This run deletes no copies from {}, which could not be listed: {why}",
+                        "This run deletes no copies from {}, which could not be listed: {reason}",
                         place.to
                     ));
                     continue;

@@ -180,7 +180,7 @@ fn registered(key: Key) -> Key {
 
 /// The key that the program prints as `{"Version": 1, "AccessKeyId": …}`.
 async fn of_process(command: &str, from: &str) -> Result<Key, String> {
-    let failed = |why: &str| format!("the `credential_process` of {from} gave no credentials: {why}");
+    let failed = |reason: &str| format!("the `credential_process` of {from} gave no credentials: {reason}");
     let ended = process::run(&["sh", "-c", command], &[], TIMEOUT).await;
     let ended = ended.map_err(|error| failed(&error.to_string()))?;
     if ended.code != Some(0) {
@@ -286,8 +286,8 @@ mod tests {
             ("broken", "gave no credentials: locked"),
             ("role", "export-credentials --profile role"),
         ] {
-            let why = found(profile(name), &[]).await.unwrap_err();
-            assert!(why.contains(fragment), "{why}");
+            let reason = found(profile(name), &[]).await.unwrap_err();
+            assert!(reason.contains(fragment), "{reason}");
         }
     }
 

@@ -40,8 +40,8 @@ pub(super) fn is_dir(name: &str) -> bool {
 pub fn list(dir: &Path) -> Result<BackupList, CallError> {
     let failed = |error: &io::Error| {
         let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
-        let why = if is_denied { format!("permission denied; {HOW_TO_SHARE}") } else { error.to_string() };
-        CallError::new(Fault::Refused, "list the backups", place(dir), why)
+        let reason = if is_denied { format!("permission denied; {HOW_TO_SHARE}") } else { error.to_string() };
+        CallError::new(Fault::Refused, "list the backups", place(dir), reason)
     };
     let names = match Directory::open(dir).and_then(|directory| directory.names()) {
         Ok(names) => names,
@@ -57,7 +57,7 @@ pub fn list(dir: &Path) -> Result<BackupList, CallError> {
         match read(dir, &name) {
             Ok(Some(kept)) => backup_list.backups.push(kept),
             Ok(None) => {}
-            Err(why) => backup_list.broken.push((name.into_owned(), why)),
+            Err(reason) => backup_list.broken.push((name.into_owned(), reason)),
         }
     }
     newest_first(&mut backup_list.backups);
@@ -70,7 +70,7 @@ pub(super) fn find(dir: &Path, name: &str) -> Result<Option<StoredBackup>, CallE
     if !is_name(name) {
         return Ok(None);
     }
-    read(dir, name).map_err(|why| unreadable(dir, name, why))
+    read(dir, name).map_err(|reason| unreadable(dir, name, reason))
 }
 
 /// The manifest of a backup as its file has it.
@@ -78,11 +78,11 @@ pub(super) fn stored_manifest(dir: &Path, name: &str) -> Result<Option<Manifest>
     if !is_name(name) {
         return Ok(None);
     }
-    read_manifest(dir, name).map_err(|why| unreadable(dir, name, why))
+    read_manifest(dir, name).map_err(|reason| unreadable(dir, name, reason))
 }
 
-fn unreadable(dir: &Path, name: &str, why: String) -> CallError {
-    CallError::new(Fault::Garbage, format!("read the manifest of backup {name}"), place(dir), why)
+fn unreadable(dir: &Path, name: &str, reason: String) -> CallError {
+    CallError::new(Fault::Garbage, format!("read the manifest of backup {name}"), place(dir), reason)
 }
 
 /// A backup that etcdops has made, outside of the backup store; `path`: its directory, or the file in it.
@@ -94,7 +94,7 @@ pub(super) fn outside(path: &Path) -> Result<Option<StoredBackup>, String> {
     let Some((dir, name)) = place else { return Ok(None) };
     match read(dir, name) {
         Ok(found) => Ok(found.filter(|kept| is_dir || Path::new(&kept.path) == path)),
-        Err(why) if is_dir => Err(why),
+        Err(reason) if is_dir => Err(reason),
         // The file of another program may lie next to anything.
         Err(_) => Ok(None),
     }
@@ -124,7 +124,7 @@ pub(super) fn parse(text: &[u8], name: &str, place: &str) -> Result<Manifest, St
     let wrong = |error: serde_json::Error| format!("{place}: {error}");
     let header: ManifestHeader = serde_json::from_slice(text).map_err(wrong)?;
     format::known(Some(&header.schema), manifest::FORMAT, header.made_by.as_deref())
-        .map_err(|why| format!("{place}: {why}"))?;
+        .map_err(|reason| format!("{place}: {reason}"))?;
     let manifest: Manifest = serde_json::from_slice(text).map_err(wrong)?;
     if manifest.name != name || !is_name(name) || !is_name(&manifest.file) {
         return Err(format!("{place} belongs to backup {}: rename the directory to match", manifest.name));
@@ -199,8 +199,8 @@ mod tests {
         let text = std::fs::read_to_string(&path).unwrap();
         let newer = text.replace("etcdops/backup/v1", "etcdops/backup/v9").replacen('{', "{\"made_by\": \"7.1.0\",", 1);
         write_private(&path, newer.as_bytes()).unwrap();
-        let (_, why) = list(root.path()).unwrap().broken.remove(0);
-        assert!(why.contains("format is 9") && why.contains("install etcdops 7.1.0 or newer"), "{why}");
+        let (_, reason) = list(root.path()).unwrap().broken.remove(0);
+        assert!(reason.contains("format is 9") && reason.contains("install etcdops 7.1.0 or newer"), "{reason}");
     }
 
     #[test]
@@ -211,10 +211,10 @@ mod tests {
         std::fs::create_dir(root.path().join("notes of ours")).unwrap();
         let backup_list = list(root.path()).unwrap();
         assert!(backup_list.backups.is_empty(), "{backup_list:?}");
-        let [(name, why)] = backup_list.broken.as_slice() else {
+        let [(name, reason)] = backup_list.broken.as_slice() else {
             panic!("{backup_list:?}");
         };
         assert_eq!(name, "before the upgrade");
-        assert!(why.contains("belongs to backup b: rename the directory to match"), "{why}");
+        assert!(reason.contains("belongs to backup b: rename the directory to match"), "{reason}");
     }
 }

@@ -36,19 +36,19 @@ pub(super) enum BootFailure {
 }
 
 impl BootFailure {
-    fn failed(why: impl Into<String>) -> Self {
-        let why = why.into();
-        let fault = if reports_disk_full(&why) { Fault::DiskFull } else { Fault::Refused };
-        Self::Failed(CallError::new(fault, WHAT, THIS_MACHINE, why))
+    fn failed(reason: impl Into<String>) -> Self {
+        let reason = reason.into();
+        let fault = if reports_disk_full(&reason) { Fault::DiskFull } else { Fault::Refused };
+        Self::Failed(CallError::new(fault, WHAT, THIS_MACHINE, reason))
     }
 
     /// Classifies the failure of a binary by its output.
     fn from_output(binary: &str, output: &str, last: &str) -> Self {
-        let why = format!("{binary}: {last}");
+        let reason = format!("{binary}: {last}");
         if !reports_disk_full(output) && CORRUPT.iter().any(|mark| output.contains(mark)) {
-            Self::Damage(why)
+            Self::Damage(reason)
         } else {
-            Self::failed(why)
+            Self::failed(reason)
         }
     }
 }
@@ -102,7 +102,7 @@ async fn compare(
     }
     let theirs = client::hashed(dir, revision)
         .await
-        .map_err(|why| BootFailure::failed(format!("etcd {} was asked for its hash: {why}", tools.version)))?;
+        .map_err(|reason| BootFailure::failed(format!("etcd {} was asked for its hash: {reason}", tools.version)))?;
     if let Some(theirs) = theirs
         && let Some(ours) = own_hash(kept, revision, theirs).await.map_err(BootFailure::Failed)?
         && ours != theirs.hash

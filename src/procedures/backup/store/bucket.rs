@@ -53,11 +53,11 @@ impl ObjectBucket {
     /// Does not connect yet. `cluster` is the name of its directory in the backup store.
     pub(super) async fn open(place: &OffSite, cluster: &str) -> Result<Self, CallError> {
         let shown = format!("{}/{cluster}", place.to);
-        let failed = |fault, why: String| CallError::new(fault, "use the copies", &place.to, why);
+        let failed = |fault, reason: String| CallError::new(fault, "use the copies", &place.to, reason);
         let environment =
             AwsEnvironment { variable: &|name| std::env::var(name).ok(), home: etcetera::home_dir().ok() };
-        let access = access(place, &environment).await.map_err(|why| failed(Fault::Auth, why))?;
-        let client = S3Client::new(place, &access).map_err(|why| failed(Fault::Tls, why))?;
+        let access = access(place, &environment).await.map_err(|reason| failed(Fault::Auth, reason))?;
+        let client = S3Client::new(place, &access).map_err(|reason| failed(Fault::Tls, reason))?;
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(place.bucket())
             .with_http_connector(client)
@@ -146,7 +146,7 @@ impl ObjectBucket {
     /// Finds the intact copy with this name.
     pub(super) async fn find(&self, name: &str) -> Result<Option<StoredBackup>, CallError> {
         let what = format!("check copy {name}");
-        let useless = |why| CallError::new(Fault::Refused, &what, &self.shown, why);
+        let useless = |reason| CallError::new(Fault::Refused, &what, &self.shown, reason);
         let Some(content) = self.read_small(name, MANIFEST).await? else {
             return Ok(None);
         };
@@ -183,8 +183,8 @@ impl ObjectBucket {
                 // Parts that have arrived would be charged.
                 let _ = goal.abort().await;
                 let digest = ended?;
-                let why = format!("its SHA-256 is {digest}, not {known}: it is damaged here, and was not copied");
-                return Err(CallError::new(Fault::Refused, what, from.display().to_string(), why));
+                let reason = format!("its SHA-256 is {digest}, not {known}: it is damaged here, and was not copied");
+                return Err(CallError::new(Fault::Refused, what, from.display().to_string(), reason));
             }
         }
         let path = self.path(&[&manifest.name, MANIFEST])?;
@@ -248,13 +248,13 @@ impl ObjectBucket {
     }
 
     fn failed(&self, what: &str, error: &object_store::Error) -> CallError {
-        let (fault, why) = explain(error, &self.access);
-        CallError::new(fault, what, &self.shown, why)
+        let (fault, reason) = explain(error, &self.access);
+        CallError::new(fault, what, &self.shown, reason)
     }
 
     fn broken(&self, what: &str, error: &std::io::Error) -> CallError {
-        let (fault, why) =
+        let (fault, reason) =
             explain(error.get_ref().map_or(error as &(dyn Error + 'static), |inner| inner), &self.access);
-        CallError::new(fault, what, &self.shown, why)
+        CallError::new(fault, what, &self.shown, reason)
     }
 }

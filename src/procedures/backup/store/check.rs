@@ -39,10 +39,10 @@ impl BackupStore {
             *stored = Manifest { source, restored_as, ..manifest };
         });
         match (failed, recorded.map(drop)) {
-            (Some(why), Ok(())) => Err(damaged_error(what, kept.path, why)),
-            (Some(why), Err(error)) => {
-                let why = format!("{why} (which could not be recorded: {})", error.message);
-                Err(damaged_error(what, kept.path, why))
+            (Some(reason), Ok(())) => Err(damaged_error(what, kept.path, reason)),
+            (Some(reason), Err(error)) => {
+                let reason = format!("{reason} (which could not be recorded: {})", error.message);
+                Err(damaged_error(what, kept.path, reason))
             }
             (None, Ok(())) => Ok(()),
             (None, Err(error)) => Err(CallError {
@@ -63,7 +63,7 @@ impl BackupStore {
         let kept = tokio::task::block_in_place(|| self.open_file(name))?;
         let manifest = self.examine(&kept, boot, None, &Unwatched).await?;
         match manifest.damage {
-            Some(why) => Err(damaged_error(what, kept.path, why)),
+            Some(reason) => Err(damaged_error(what, kept.path, reason)),
             None => Ok(StoredBackup { manifest, ..kept }),
         }
     }
@@ -88,8 +88,8 @@ impl BackupStore {
         } else if boot && checked.damage.is_none() {
             match self.boot(kept, watch).await {
                 Ok(found) => boot_result = Some(found),
-                Err(BootFailure::NotTried(why)) => boot_result = Some(BootVerification::NotTried(why)),
-                Err(BootFailure::Damage(why)) => checked.damage = Some(why),
+                Err(BootFailure::NotTried(reason)) => boot_result = Some(BootVerification::NotTried(reason)),
+                Err(BootFailure::Damage(reason)) => checked.damage = Some(reason),
                 Err(BootFailure::Failed(error)) => return Err(error),
             }
         }
@@ -147,9 +147,9 @@ impl BackupStore {
         let Some(encrypted) = &kept.manifest.encrypted else {
             return checked(&kept.manifest, self.plain(kept)?.path()).await;
         };
-        let damaged = |why: String| CheckResult::new(Compared::Blake3, Some(why));
-        if let Some(why) = changed(path, encrypted).await? {
-            return Ok(damaged(why));
+        let damaged = |reason: String| CheckResult::new(Compared::Blake3, Some(reason));
+        if let Some(reason) = changed(path, encrypted).await? {
+            return Ok(damaged(reason));
         }
         match tokio::task::block_in_place(|| self.plain(kept)) {
             Ok(plain) => {
@@ -223,8 +223,8 @@ fn update_manifest(
 }
 
 /// The error of a backup that is certainly damaged.
-pub(super) fn damaged_error(what: String, path: String, why: String) -> CallError {
-    CallError { maybe_done: false, ..CallError::new(Fault::Garbage, what, path, why) }
+pub(super) fn damaged_error(what: String, path: String, reason: String) -> CallError {
+    CallError { maybe_done: false, ..CallError::new(Fault::Garbage, what, path, reason) }
 }
 
 /// The result of a check.

@@ -20,8 +20,8 @@ impl BackupStore {
             return Err(refused(what, backup_list::not_a_name(name)));
         }
         if backup_list::find(&self.dir, name)?.is_some() {
-            let why = format!("there is a backup {name} already");
-            return Err(CallError::new(Fault::Refused, what, self.place(), why));
+            let reason = format!("there is a backup {name} already");
+            return Err(CallError::new(Fault::Refused, what, self.place(), reason));
         }
         self.draft(name, what)
     }

@@ -21,7 +21,7 @@ impl BackupStore {
             return Err(not_sent(refused(&what, format!("{} is not a copy of this backup", restore.file))));
         }
         let plain = self.plain(&kept)?;
-        with_archive(restore, plain.path()).map_err(|why| not_sent(refused(&what, why)))
+        with_archive(restore, plain.path()).map_err(|reason| not_sent(refused(&what, reason)))
     }
 }
 

@@ -82,7 +82,8 @@ impl BackupStore {
             let path = dir.join(&manifest.file);
             return unnamed_file::link(file, &path).map_err(|error| disk_error(what, &path, &error));
         }
-        let recipients = Recipients::read(to).map_err(|why| refused(what, format!("cannot encrypt it: {why}")))?;
+        let recipients =
+            Recipients::read(to).map_err(|reason| refused(what, format!("cannot encrypt it: {reason}")))?;
         watch.line("compresses and encrypts it");
         manifest.file += ENDING;
         let path = dir.join(&manifest.file);
@@ -143,13 +144,13 @@ impl BackupStore {
         unnamed_file::check_paths_supported().map_err(|error| failed(kept, Fault::Unsupported, &error.to_string()))?;
         let file =
             directory::open(&kept.path).map_err(|error| failed(kept, Fault::of_disk(&error), &error.to_string()))?;
-        let keys = self.private_keys().map_err(|why| failed(kept, Fault::Auth, &why))?;
-        decrypt(file, &keys).map_err(|why| {
-            let fault = match why {
+        let keys = self.private_keys().map_err(|reason| failed(kept, Fault::Auth, &reason))?;
+        decrypt(file, &keys).map_err(|reason| {
+            let fault = match reason {
                 NotDecrypted::Damaged(_) => Fault::Garbage,
                 _ => Fault::Auth,
             };
-            failed(kept, fault, &why.to_string())
+            failed(kept, fault, &reason.to_string())
         })
     }
 
@@ -171,16 +172,16 @@ impl BackupStore {
     }
 }
 
-fn failed(kept: &StoredBackup, fault: Fault, why: &str) -> CallError {
+fn failed(kept: &StoredBackup, fault: Fault, reason: &str) -> CallError {
     let what = format!("decrypt backup {}", kept.manifest.name);
     let to = kept.manifest.encrypted.iter().flat_map(|encrypted| &encrypted.to);
     let to: Vec<&str> = to.map(|key| key_comment(key)).collect();
-    let why = match fault {
-        Fault::Auth => format!("{why}; it is encrypted to {}; {HOW}", to.join(", ")),
-        _ => why.to_owned(),
+    let reason = match fault {
+        Fault::Auth => format!("{reason}; it is encrypted to {}; {HOW}", to.join(", ")),
+        _ => reason.to_owned(),
     };
     // Nothing was sent to a host yet.
-    CallError { maybe_done: false, ..CallError::new(fault, what, &kept.path, why) }
+    CallError { maybe_done: false, ..CallError::new(fault, what, &kept.path, reason) }
 }
 
 /// The comment of an ssh key, which usually names its owner; other keys unchanged.

@@ -25,7 +25,7 @@ impl BackupStore {
     pub(super) fn extract(&self, from: &str, name: &str, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
         let what = format!("take the database out of backup {from}");
         let kept = self.kept(from, &what)?;
-        let refused = |why: String| super::refused(&what, why);
+        let refused = |reason: String| super::refused(&what, reason);
         if kept.manifest.is_restorable() {
             return Err(refused(format!(
                 "it is a file that a restore takes already: etcdops recover --from-backup {from}"
@@ -36,8 +36,8 @@ impl BackupStore {
         let plain = self.plain(&kept)?;
         let archive = plain.path();
         let (whole, entries) = read(archive, &kept.manifest)?;
-        if let Some(why) = difference(&kept.manifest, &whole) {
-            return Err(refused(format!("it is damaged: {why}")));
+        if let Some(reason) = difference(&kept.manifest, &whole) {
+            return Err(refused(format!("it is damaged: {reason}")));
         }
         let entry = match entries.iter().find(|entry| entry.path == DATABASE) {
             None => return Err(refused(v2_restore_hint(&kept, "it holds only what `etcdctl backup` made"))),

@@ -26,8 +26,8 @@ impl BackupStore {
         let (path, hidden) = self.new_file(draft.dir(), ARCHIVE, &what)?;
         let (sha256, blake3) = download(fetch, &path, hosts, watch).await?;
         if sha256 != fetch.sha256 {
-            let why = format!("its SHA-256 is {sha256}, on the host it was {}", fetch.sha256);
-            return Err(CallError::new(Fault::Refused, what, &fetch.host, why));
+            let reason = format!("its SHA-256 is {sha256}, on the host it was {}", fetch.sha256);
+            return Err(CallError::new(Fault::Refused, what, &fetch.host, reason));
         }
         let (found, damage) = match read(&path, fetch.form, WantedDigests::Blake3).await? {
             Ok(found) => (found, None),

@@ -38,11 +38,11 @@ impl BackupStore {
     /// Adds a copy of the file, and checks that copy. The file itself stays unchanged.
     pub(super) fn add(&self, add: &Add, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
         let what = format!("add {} to the backups", add.from);
-        if let Some(own) = backup_list::outside(Path::new(&add.from)).map_err(|why| refused(&what, why))? {
+        if let Some(own) = backup_list::outside(Path::new(&add.from)).map_err(|reason| refused(&what, reason))? {
             return self.add_own(add, own, &what, watch);
         }
         let is_free = backup_list::is_name(&add.name) && backup_list::find(&self.dir, &add.name)?.is_none();
-        let mut content = self.content(add, watch).map_err(|why| refused(&what, why))?;
+        let mut content = self.content(add, watch).map_err(|reason| refused(&what, reason))?;
         let all = backup_list::list(&self.dir)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
         if let Some(twin) = twin.filter(|_| add.reuse) {
@@ -99,7 +99,7 @@ impl BackupStore {
             own.manifest.name = free(&self.dir, &add.name);
             return Ok((own, false));
         }
-        let content = self.content(add, &Unwatched).map_err(|why| refused(&what, why))?;
+        let content = self.content(add, &Unwatched).map_err(|reason| refused(&what, reason))?;
         let all = backup_list::list(&self.dir)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
         if let Some(twin) = twin {
@@ -258,6 +258,6 @@ pub(super) fn check_digest(kept: &StoredBackup, digest: &str, what: &str) -> Res
     if digest == known {
         return Ok(());
     }
-    let why = format!("its SHA-256 is {digest}, not {known}: it is damaged");
-    Err(damaged_error(what.to_owned(), kept.path.clone(), why))
+    let reason = format!("its SHA-256 is {digest}, not {known}: it is damaged");
+    Err(damaged_error(what.to_owned(), kept.path.clone(), reason))
 }

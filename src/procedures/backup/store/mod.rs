@@ -274,16 +274,16 @@ fn disk_error(what: &str, path: &Path, error: &std::io::Error) -> CallError {
     CallError::new(Fault::of_disk(error), what, THIS_MACHINE, message)
 }
 
-pub(in crate::procedures) fn refused(what: &str, why: impl std::fmt::Display) -> CallError {
-    CallError::new(Fault::Refused, what, THIS_MACHINE, why.to_string())
+pub(in crate::procedures) fn refused(what: &str, reason: impl std::fmt::Display) -> CallError {
+    CallError::new(Fault::Refused, what, THIS_MACHINE, reason.to_string())
 }
 
 fn hosts_missing(what: &str, host: &str) -> CallError {
     CallError::new(Fault::Unsupported, what, host, "hosts cannot be reached from here")
 }
 
-fn unreadable(path: &Path, why: impl std::fmt::Display) -> CallError {
-    CallError::new(Fault::Refused, "read the backup", path.display().to_string(), why.to_string())
+fn unreadable(path: &Path, reason: impl std::fmt::Display) -> CallError {
+    CallError::new(Fault::Refused, "read the backup", path.display().to_string(), reason.to_string())
 }
 
 #[cfg(test)]

@@ -132,10 +132,15 @@ impl BackupStore {
         for backup in backups {
             let name = &backup.manifest.name;
             if listing.is_foreign(name) {
-                let why = format!(
+                let reason = format!(
                     "{name}/manifest.json exists and was not written by etcdops; move it, or change `copies.to`"
                 );
-                refused.get_or_insert(CallError::new(Fault::Refused, format!("copy backup {name}"), bucket.url(), why));
+                refused.get_or_insert(CallError::new(
+                    Fault::Refused,
+                    format!("copy backup {name}"),
+                    bucket.url(),
+                    reason,
+                ));
                 continue;
             }
             watch.line(&format!("copies {name} to {}", bucket.url()));
@@ -167,16 +172,16 @@ impl BackupStore {
         let mut manifest = kept.manifest.clone();
         let found = digest(path).await?.map_err(|damage| unreadable(path, damage))?;
         if manifest.blake3.as_ref().is_some_and(|known| *known != found) {
-            let why = format!("its BLAKE3 is {found}, not the known one: it is damaged here, and was not copied");
-            return Err(CallError::new(Fault::Refused, what, &kept.path, why));
+            let reason = format!("its BLAKE3 is {found}, not the known one: it is damaged here, and was not copied");
+            return Err(CallError::new(Fault::Refused, what, &kept.path, reason));
         }
         let name = format!("{}.copy", manifest.name);
         let draft = DirDraft::begin(&self.dir, &name).map_err(|error| on_disk(&what, &error))?;
         let source = directory::open(path).map_err(|error| unreadable(path, error))?;
         tokio::task::block_in_place(|| self.store((&source, draft.dir(), &[]), &mut manifest, &what, watch))?;
         if manifest.encrypted.is_none() {
-            let why = "backups are not encrypted, and copies leave this machine: set `backups.encrypt`";
-            return Err(CallError::new(Fault::Refused, what, THIS_MACHINE, why));
+            let reason = "backups are not encrypted, and copies leave this machine: set `backups.encrypt`";
+            return Err(CallError::new(Fault::Refused, what, THIS_MACHINE, reason));
         }
         bucket.put(&draft.dir().join(&manifest.file), &manifest, watch).await?;
         Ok(manifest)
@@ -228,8 +233,8 @@ impl BackupStore {
         let manifest = copy.manifest;
         let known = stored_sha256(&manifest);
         if digest != *known {
-            let why = format!("the SHA-256 of the download is {digest}, not {known}: the copy is damaged");
-            return Err(CallError::new(Fault::Refused, what, copy.path, why));
+            let reason = format!("the SHA-256 of the download is {digest}, not {known}: the copy is damaged");
+            return Err(CallError::new(Fault::Refused, what, copy.path, reason));
         }
         self.remove_corrupt(name)?;
         publish(draft, manifest, &what).map(Some)

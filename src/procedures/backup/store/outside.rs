@@ -53,13 +53,13 @@ impl BackupStore {
             Some(own) => (own, None),
             None => {
                 let add = Add { from: path.to_owned(), ..Add::default() };
-                let content = self.content(&add, &Unwatched).map_err(|why| refused(&what, why))?;
+                let content = self.content(&add, &Unwatched).map_err(|reason| refused(&what, reason))?;
                 let manifest = self.added_manifest(path, read(&content.file, &what)?, content.taken);
                 (StoredBackup::new(manifest, path.to_owned()), Some(Arc::new(content.file)))
             }
         };
-        if let Some(why) = kept.manifest.damage {
-            return Err(damaged_error(what, kept.path, why));
+        if let Some(reason) = kept.manifest.damage {
+            return Err(damaged_error(what, kept.path, reason));
         }
         path.clone_into(&mut kept.manifest.name);
         lock(&self.files).insert(path.to_owned(), (kept.clone(), file));
@@ -68,7 +68,7 @@ impl BackupStore {
 
     /// The backup of etcdops at this path, with its manifest, if there is one. Its file must match the manifest.
     pub(super) fn own_backup(&self, path: &str, what: &str) -> Result<Option<StoredBackup>, CallError> {
-        let Some(mut own) = backup_list::outside(Path::new(path)).map_err(|why| refused(what, why))? else {
+        let Some(mut own) = backup_list::outside(Path::new(path)).map_err(|reason| refused(what, reason))? else {
             return Ok(None);
         };
         let digest = directory::open(&own.path).and_then(sha256_reader).map_err(|error| refused(what, error))?.0;

@@ -51,10 +51,10 @@ impl BackupStore {
             Some(base) => Ok(vec![source, DamagedReplica { log: Vec::new(), ..base }]),
             None if wal.has_whole_history() => Ok(vec![source]),
             None => {
-                let (host, why) = (&source.name, "no database or backup has the same history");
+                let (host, reason) = (&source.name, "no database or backup has the same history");
                 let own = intact.into_iter().find(|(index, data_dir)| *index > 0 && data_dir.name == *host);
-                let why = format!("{why}. To save the readable keys, run: etcdops recover --salvage {host}");
-                let refusal = || unreadable.unwrap_or_else(|| refused(&format!("replay the WAL of {host}"), why));
+                let reason = format!("{reason}. To save the readable keys, run: etcdops recover --salvage {host}");
+                let refusal = || unreadable.unwrap_or_else(|| refused(&format!("replay the WAL of {host}"), reason));
                 own.map(|(_, own)| vec![own]).ok_or_else(refusal)
             }
         }

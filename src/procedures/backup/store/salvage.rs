@@ -51,8 +51,9 @@ impl BackupStore {
         }
         if found.content.keys == 0 && !wanted.replay {
             let places: Vec<&str> = wrecks.iter().map(|wreck| wreck.name.as_str()).collect();
-            let why = format!("no key could be read on {}: nothing is left that could be restored", places.join(", "));
-            return Err(refused(what, why));
+            let reason =
+                format!("no key could be read on {}: nothing is left that could be restored", places.join(", "));
+            return Err(refused(what, reason));
         }
         let mut manifest = Manifest {
             step: wanted.step.clone(),
@@ -86,7 +87,7 @@ impl BackupStore {
                         tokio::task::block_in_place(|| self.open_damaged(&kept))?
                     }
                     kept => local(from, kept.as_ref().map_or(&from.data, |kept| &kept.path))
-                        .map_err(|why| refused(what, why))?,
+                        .map_err(|reason| refused(what, reason))?,
                 },
                 (Some(host), Some(hosts)) => {
                     let copier = HostCopier { dir, host, hosts, watch };

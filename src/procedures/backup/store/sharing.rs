@@ -25,7 +25,7 @@ pub(super) const HOW_TO_SHARE: &str =
 /// Why this account cannot add backups.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoAccess {
-    pub why: String,
+    pub reason: String,
     pub hint: String,
 }
 
@@ -36,11 +36,11 @@ impl BackupStore {
         match Group::find(name) {
             Some(group) if group.includes_this_process() => Ok(Some(group)),
             Some(_) => Err(NoAccess {
-                why: format!("cannot use the backup store: this account is not in the group {name}"),
+                reason: format!("cannot use the backup store: this account is not in the group {name}"),
                 hint: format!("run `usermod -aG {name} ACCOUNT` as root, then log in again"),
             }),
             None => Err(NoAccess {
-                why: format!("cannot use the backup store: the group {name} does not exist"),
+                reason: format!("cannot use the backup store: the group {name} does not exist"),
                 hint: format!("correct `backups.group` in the inventory, or run as root: groupadd {name}"),
             }),
         }
@@ -49,14 +49,14 @@ impl BackupStore {
     /// Checks that this account may add backups. It changes nothing.
     pub fn check_access(self) -> Result<(), NoAccess> {
         let checked = self.unless_hung(STORE_TIMEOUT, Self::check_permissions);
-        checked.map_err(|why| NoAccess { why, hint: CHECK_FILE_SERVER.to_owned() })?
+        checked.map_err(|reason| NoAccess { reason, hint: CHECK_FILE_SERVER.to_owned() })?
     }
 
     fn check_permissions(&self) -> Result<(), NoAccess> {
         self.group()?;
         if !self.encryption.to.is_empty() {
             super::unnamed_file::check_paths_supported().map_err(|error| NoAccess {
-                why: format!("cannot use the backup store: {error}"),
+                reason: format!("cannot use the backup store: {error}"),
                 hint: NeedsLinux::HINT.to_owned(),
             })?;
         }
@@ -64,7 +64,7 @@ impl BackupStore {
             && error.kind() == std::io::ErrorKind::InvalidInput
         {
             return Err(NoAccess {
-                why: format!("cannot use the backup store: {error}"),
+                reason: format!("cannot use the backup store: {error}"),
                 hint: format!(
                     "check who created the link, then replace it with a directory or a bind mount: ls -ld {}",
                     quote(&self.dir.to_string_lossy())
@@ -88,14 +88,14 @@ impl BackupStore {
             None => HOW_TO_SHARE.to_owned(),
         };
         Err(NoAccess {
-            why: format!("cannot write to the backup store: permission denied for {}", directory.display()),
+            reason: format!("cannot write to the backup store: permission denied for {}", directory.display()),
             hint,
         })
     }
 
     /// Creates the store's directory if it is missing, and returns the group that shares it.
     pub(super) fn create(&self, what: &str) -> Result<Option<Group>, CallError> {
-        let group = self.group().map_err(|denied| refused(what, denied.why))?;
+        let group = self.group().map_err(|denied| refused(what, denied.reason))?;
         let created = group.map_or_else(|| create_private_dir(&self.dir), |group| group.create_dir(&self.dir));
         created.map(|()| group).map_err(|error| on_disk(what, &error))
     }

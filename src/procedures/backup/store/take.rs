@@ -49,8 +49,8 @@ impl BackupStore {
         check_written(found.blake3 == blake3, WHAT, &path)?;
         let revision = found.content.store_revision();
         if revision < at_least {
-            let why = format!("its snapshot ends at revision {revision}, but {at_least} was acknowledged before");
-            return Err(CallError::new(Fault::Refused, WHAT, &take.endpoint, why));
+            let reason = format!("its snapshot ends at revision {revision}, but {at_least} was acknowledged before");
+            return Err(CallError::new(Fault::Refused, WHAT, &take.endpoint, reason));
         }
         let mut manifest = Manifest {
             step: take.step.clone(),
@@ -98,8 +98,8 @@ async fn current(
 }
 
 fn unexpected_response(take: &TakeSnapshot, response: &EtcdResponse) -> CallError {
-    let why = format!("unexpected response: {response:?}");
-    CallError::new(Fault::Garbage, WHAT, &take.endpoint, why)
+    let reason = format!("unexpected response: {response:?}");
+    CallError::new(Fault::Garbage, WHAT, &take.endpoint, reason)
 }
 
 /// Syncs the file to the disk, outside the threads of the async runtime.
@@ -152,8 +152,8 @@ pub(super) fn check_written(same: bool, what: &str, path: &Path) -> Result<(), C
     if same {
         return Ok(());
     }
-    let why = "the disk does not hold what was written: the disk, or this machine's memory, is faulty";
-    Err(CallError::new(Fault::Refused, what, path.display().to_string(), why))
+    let reason = "the disk does not hold what was written: the disk, or this machine's memory, is faulty";
+    Err(CallError::new(Fault::Refused, what, path.display().to_string(), reason))
 }
 
 pub(super) fn to_json(manifest: &Manifest) -> Vec<u8> {

@@ -71,7 +71,7 @@ impl<'a> Unpacker<'a> {
             let Some(packing) = Packing::of(&source) else {
                 return Ok(found);
             };
-            let next = self.opened(packing, current).map_err(|why| format!("{}: {why}", packing.name()))?;
+            let next = self.opened(packing, current).map_err(|reason| format!("{}: {reason}", packing.name()))?;
             let Some(next) = next else { return Ok(found) };
             let (modified, before) = found.map_or((None, false), |found| (found.modified, found.was_encrypted));
             found = Some(Unpacked {
@@ -94,11 +94,11 @@ impl<'a> Unpacker<'a> {
                 self.write_out(&mut decoder, modified).map(Some)
             }
             Packing::Age => {
-                let keys = self.keys.as_ref().map_err(|why| format!("{why}; {HOW}"))?;
-                let mut plain = decrypt(packed, keys).map_err(|why| match why {
-                    NotDecrypted::NoKey => format!("{why}; {HOW}"),
-                    NotDecrypted::ByPassphrase => format!("{why}: age -d FILE >NAME.db opens it"),
-                    why => why.to_string(),
+                let keys = self.keys.as_ref().map_err(|reason| format!("{reason}; {HOW}"))?;
+                let mut plain = decrypt(packed, keys).map_err(|reason| match reason {
+                    NotDecrypted::NoKey => format!("{reason}; {HOW}"),
+                    NotDecrypted::ByPassphrase => format!("{reason}: age -d FILE >NAME.db opens it"),
+                    reason => reason.to_string(),
                 })?;
                 self.write_out(&mut plain, None).map(Some)
             }
@@ -289,10 +289,10 @@ impl Archive for ZipArchive<BufReader<File>> {
 fn zip_error(error: &zip::result::ZipError) -> String {
     use zip::result::ZipError;
     match error {
-        ZipError::UnsupportedArchive(why) if *why == ZipError::PASSWORD_REQUIRED => {
+        ZipError::UnsupportedArchive(reason) if *reason == ZipError::PASSWORD_REQUIRED => {
             "it has a password: unpack it with `unzip`, then take what comes out".to_owned()
         }
-        ZipError::InvalidArchive(why) => format!("it is cut off or damaged ({why})"),
+        ZipError::InvalidArchive(reason) => format!("it is cut off or damaged ({reason})"),
         error => error.to_string(),
     }
 }

@@ -95,9 +95,9 @@ impl Condition for Served {
             return refuse(saw, "etcdops health");
         }
         if !observed.quorum_verified
-            && let Some(why) = too_few(observed, &units)
+            && let Some(reason) = too_few(observed, &units)
         {
-            return Ok(why);
+            return Ok(reason);
         }
         let ours = |state: &&MemberState| state.host.as_ref().is_some_and(|host| self.by.contains(host));
         let still_runs =
@@ -171,7 +171,7 @@ mod tests {
             message = match (Served { by }).judged(context, &observations) {
                 Ok(saw) => format!("holds: {saw}"),
                 Err(Unmet::No { saw, .. }) => format!("not: {saw}"),
-                Err(Unmet::Unknown(why)) => format!("unknown: {why}"),
+                Err(Unmet::Unknown(reason)) => format!("unknown: {reason}"),
             }
         });
         message

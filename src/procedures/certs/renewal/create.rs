@@ -8,10 +8,10 @@ use crate::transport::host_access::HostAccess;
 impl HostAccess<'_> {
     /// The certificate is written last: if it is there, the other files are, too.
     pub(super) async fn make(&self, making: &op::MakeCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
-        let refused = |why: String| self.refused("make certificates for etcd", why);
+        let refused = |reason: String| self.refused("make certificates for etcd", reason);
         let key = self.key(&making.ca_key).await?;
         let ca = CertificateAuthority::of(&key, &all(&making.ca))
-            .map_err(|why| refused(format!("{}: {why}", making.ca_key)))?;
+            .map_err(|reason| refused(format!("{}: {reason}", making.ca_key)))?;
         let terms =
             Terms { names: &making.names, now: self.ask(op::Certificates).await?.now, valid_for: making.valid_for };
         let made = ca.issue(self.host, terms).map_err(refused)?;

@@ -134,8 +134,8 @@ impl AuthoritiesInspect {
 /// Why etcd cannot use one of its files.
 fn find_fault(host: &str, files: &[CertificateState]) -> Option<String> {
     files.iter().find_map(|file| {
-        let why = file.fault.as_ref()?;
-        Some(format!("{host}: {}, its {}, {why}", file.path, file.setting))
+        let reason = file.fault.as_ref()?;
+        Some(format!("{host}: {}, its {}, {reason}", file.path, file.setting))
     })
 }
 
@@ -190,8 +190,8 @@ impl Action for AuthoritiesInspect {
             if after.is_empty() && self.spare {
                 continue;
             }
-            if let Some(why) = self.held_by_clients(context, file, &files) {
-                return conflict(why);
+            if let Some(reason) = self.held_by_clients(context, file, &files) {
+                return conflict(reason);
             }
             trusts.extend(subjects(after.iter()));
             dropped.extend(subjects(before.iter().filter(|one| !after.contains(one))));
@@ -310,8 +310,8 @@ mod tests {
             let bundle = file("trusted-ca-file", &(old.0.pem() + &new.0.pem()));
             [vec![file("cert-file", &new.issue("etcd-1")), bundle, file("client", &client)]]
         };
-        let Err(Undone::Conflict(why)) = probed(&action, &host(old.issue("admin"))) else { panic!("it is in use") };
-        assert!(why.contains("\"old\": it issued /pki/client on etcd-1"), "{why}");
+        let Err(Undone::Conflict(reason)) = probed(&action, &host(old.issue("admin"))) else { panic!("it is in use") };
+        assert!(reason.contains("\"old\": it issued /pki/client on etcd-1"), "{reason}");
         assert_eq!(probed(&action, &host(new.issue("admin"))).ok().unwrap()["dropped"], "old");
     }
 

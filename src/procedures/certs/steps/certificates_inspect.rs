@@ -142,8 +142,8 @@ impl CertificatesInspect {
         let found = observations.ask(context.host_name(), op::Certificates)?;
         let is_signed = |file: &&CertificateState| file.setting.ends_with("cert-file") || file.is_of_client();
         let uses_any = found.files.iter().filter(is_signed).any(|file| self.is_due(file, found.now));
-        ca.filter(|_| uses_any).transpose().map_err(|why| {
-            format!("{why}; name it with --ca-key FILE or --ca-key HOST:FILE, or what renews the certificates with --command")
+        ca.filter(|_| uses_any).transpose().map_err(|reason| {
+            format!("{reason}; name it with --ca-key FILE or --ca-key HOST:FILE, or what renews the certificates with --command")
         })
     }
 }

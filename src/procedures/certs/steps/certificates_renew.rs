@@ -73,8 +73,8 @@ impl Action for CertificatesRenew {
             }
             until = Some(until.map_or(now.not_after, |until: jiff::Timestamp| until.min(now.not_after)));
         }
-        if let Some(why) = certificate_mismatch(&found.files, shown?) {
-            return not_yet(why);
+        if let Some(reason) = certificate_mismatch(&found.files, shown?) {
+            return not_yet(reason);
         }
         let until = until.map(rfc3339).unwrap_or_default();
         Ok(json!({ "until": until, SUMMARY_KEY: format!("new connections see it; valid until {until}") }))

@@ -87,7 +87,7 @@ pub(super) fn heavy(case: &Case<'_>, index: usize) -> Option<Finding> {
     if address.is_none() {
         finding.evidence.push("The address of the client is unknown.".to_owned());
     }
-    let unknown = |why: &str| prefix.is_none().then(|| format!("The key prefix is unknown. {why}"));
+    let unknown = |reason: &str| prefix.is_none().then(|| format!("The key prefix is unknown. {reason}"));
     Some(match load {
         Load::Reads => finding
             .shown_by(unknown("It is read from the log, which has only requests that take over 100 ms."))

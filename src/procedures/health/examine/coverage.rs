@@ -126,7 +126,7 @@ fn hashes(evidence: &Evidence) -> Vec<CheckResult> {
             Some(Ok(equal)) => {
                 return equal.iter().map(|place| CheckResult::of_host(Check::Hashes, place, Outcome::Passed)).collect();
             }
-            Some(Err(why)) => Gap::Unavailable((*why).to_owned()),
+            Some(Err(reason)) => Gap::Unavailable((*reason).to_owned()),
             None => Gap::NotRequested("needs --deep".to_owned()),
         };
         return vec![CheckResult::of_cluster(Check::Hashes, Outcome::NotChecked(gap))];
@@ -137,8 +137,8 @@ fn hashes(evidence: &Evidence) -> Vec<CheckResult> {
     let equal = verified.groups.iter().filter(|_| !compared.differs()).flat_map(|group| &group.places);
     let passed = equal.map(|place| CheckResult::of_host(Check::Hashes, place, Outcome::Passed));
     let unknown = verified.unknown.iter();
-    let gap = |why: &String| Outcome::NotChecked(Gap::Failed(why.clone()));
-    passed.chain(unknown.map(|(place, why)| CheckResult::of_host(Check::Hashes, place, gap(why)))).collect()
+    let gap = |reason: &String| Outcome::NotChecked(Gap::Failed(reason.clone()));
+    passed.chain(unknown.map(|(place, reason)| CheckResult::of_host(Check::Hashes, place, gap(reason)))).collect()
 }
 
 /// The same for the runs on the hosts. If all hosts are skipped, the other checks say so once.

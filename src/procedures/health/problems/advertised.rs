@@ -20,7 +20,7 @@ pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option
     };
     let through_ssh = host.map_or(cluster.route, |host| cluster.route_to(host)) != Route::Direct;
     let only_local = !through_ssh && !working_url.is_loopback() && urls.iter().all(Address::is_loopback);
-    let why = if urls.iter().any(has_other_scheme) {
+    let reason = if urls.iter().any(has_other_scheme) {
         if working_url.is_https {
             "etcd advertises http:// to clients on a port that uses TLS"
         } else {
@@ -42,7 +42,7 @@ pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option
         severity: Severity::Warning,
         code: Code::ClientUrlWrong,
         state: "misconfigured",
-        text: format!("{why}. Clients that use the member list, such as `etcdctl --cluster`, cannot connect"),
+        text: format!("{reason}. Clients that use the member list, such as `etcdctl --cluster`, cannot connect"),
         detail: None,
         hint: Hint::text(format!("On {HOST}, set ETCD_ADVERTISE_CLIENT_URLS=\"{right}\" or the equivalent flag."))
             .line(Hint::when("Then run", etcdops("restart").arg(HOST))),

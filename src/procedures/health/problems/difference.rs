@@ -48,13 +48,13 @@ fn earlier(evidence: &Evidence) -> Option<Problem> {
     let found = evidence.compared.clone().unwrap_or_default().verified_among(&voters(&evidence.observed));
     let found = with_names(evidence, &found);
     let missing: Vec<&str> = found.unknown.iter().map(|(place, _)| place.as_str()).collect();
-    let why = match found.unknown.first() {
-        Some((_, why)) => format!("{} could not be compared again: {why}", and_list(&missing)),
+    let reason = match found.unknown.first() {
+        Some((_, reason)) => format!("{} could not be compared again: {reason}", and_list(&missing)),
         None => "A member has not reached that revision yet".to_owned(),
     };
     let hint = Hint::text("This clears when all voters have the same hash.")
         .line(Hint::when("To clear it without a comparison", etcdops("health").arg("--accept-state")));
-    Some(warning(Code::DataDiffers, format!("{text} {why}."), hint))
+    Some(warning(Code::DataDiffers, format!("{text} {reason}."), hint))
 }
 
 /// The sentence that describes the current difference, without calling any side correct.
@@ -127,7 +127,7 @@ fn current(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
 
 fn why_not(evidence: &Evidence) -> String {
     let unknown = evidence.compared.iter().flat_map(|found| &found.unknown).next();
-    unknown.map_or_else(String::new, |(place, why)| format!(" ({place}: {why})"))
+    unknown.map_or_else(String::new, |(place, reason)| format!(" ({place}: {reason})"))
 }
 
 /// The comparison with the names that commands take: hosts, or member names if the inventory has no host for them.

@@ -70,28 +70,31 @@ pub(super) fn member(
         });
     }
     let inquiry = case(evidence, cluster, member_state);
-    let why = inquiry.as_ref().and_then(|case| {
+    let explanation = inquiry.as_ref().and_then(|case| {
         // A certificate or a name that fails from here is a more direct cause than its effects on other members.
         let on_host = || explain(case.subject.service?, evidence.observed.is_new_on(case.subject.host));
         if shows_no_cause(member_state) {
             case.cause().or_else(|| cut_link(evidence, case))
         } else {
-            case.cause().filter(|why| why.reason == Reason::EndpointWrong).or_else(on_host)
+            case.cause().filter(|reason| reason.reason == Reason::EndpointWrong).or_else(on_host)
         }
     });
     // A member that has never started has no data to lose.
-    let why = why.filter(|why| why.reason != Reason::DataLost || member_state.role != Some(Role::Unstarted));
+    let explanation =
+        explanation.filter(|reason| reason.reason != Reason::DataLost || member_state.role != Some(Role::Unstarted));
     let starts_in_vain = matches!(service, Some(Ok(service)) if service.start_timed_out());
-    let is_effect = why.as_ref().is_none_or(|why| starts_in_vain && why.reason == Reason::CrashLoop);
+    let is_effect = explanation.as_ref().is_none_or(|reason| starts_in_vain && reason.reason == Reason::CrashLoop);
     // The lost quorum is the cause, which has a problem of its own.
     if verdict == ClusterVerdict::NoQuorum && is_effect && may_wait(evidence, member_state) {
         return None;
     }
-    let (text, detail) = match (&why, service) {
-        (Some(why), _) if why.evidence.is_some() || cause.symptom == Some(Symptom::ConnectionRefused) => {
-            (why.text.clone(), why.evidence.clone())
+    let (text, detail) = match (&explanation, service) {
+        (Some(explanation), _)
+            if explanation.evidence.is_some() || cause.symptom == Some(Symptom::ConnectionRefused) =>
+        {
+            (explanation.text.clone(), explanation.evidence.clone())
         }
-        (Some(why), _) => (why.text.clone(), Some(format!("Client port: {}", cause.message))),
+        (Some(explanation), _) => (explanation.text.clone(), Some(format!("Client port: {}", cause.message))),
         (None, Some(Err(error))) if around.inventory => {
             (cause.message.clone(), Some(format!("Checking the host also failed ({})", error.message)))
         }
@@ -106,9 +109,9 @@ pub(super) fn member(
         (None, _) => (cause.message.clone(), None),
     };
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
-    let reason = why.as_ref().map(|why| why.reason);
+    let reason = explanation.as_ref().map(|reason| reason.reason);
     let code = code(member_state, reason);
-    let hint = remedy(evidence, member_state, why, (verdict, quorum));
+    let hint = remedy(evidence, member_state, explanation, (verdict, quorum));
     let hint = if verdict == ClusterVerdict::NoQuorum { no_quorum::without_quorum(&hint) } else { hint };
     Some(Fault { severity, code, reason, state: state(code, member_state), text, detail, hint })
 }
@@ -182,16 +185,16 @@ fn check_log_hint(state: &MemberState) -> Hint {
 fn remedy(
     evidence: &Evidence,
     state: &MemberState,
-    why: Option<Explanation>,
+    reason: Option<Explanation>,
     (verdict, quorum): (ClusterVerdict, Quorum),
 ) -> Hint {
     if let Some(hint) = refused_certificate(state, evidence.service_of(state)) {
         return hint;
     }
-    if let Some(why) = why {
+    if let Some(reason) = reason {
         return match verdict {
-            ClusterVerdict::NoQuorum if why.reason.is_lost() => etcdops("recover").into(),
-            _ => lost_host::without_refused_replacement(evidence, state, why.hint),
+            ClusterVerdict::NoQuorum if reason.reason.is_lost() => etcdops("recover").into(),
+            _ => lost_host::without_refused_replacement(evidence, state, reason.hint),
         };
     }
     match state.symptom() {

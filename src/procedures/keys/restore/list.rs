@@ -167,7 +167,8 @@ impl KeyChangeList {
         };
         let mut opened = Self { path, file: BufReader::new(file), place: 0, line: String::new() };
         opened.next_line()?;
-        format::known(Some(opened.line.trim()), FORMAT, None).map_err(|why| refused("read a list of keys", why))?;
+        format::known(Some(opened.line.trim()), FORMAT, None)
+            .map_err(|reason| refused("read a list of keys", reason))?;
         Ok(Some(opened))
     }
 

@@ -204,7 +204,7 @@ impl Undo {
         let read = |revision| values.at(revision, &key).map_err(|damage| refused(COMPARE, damage));
         let note: Note =
             serde_json::from_slice(&read(Revision::first_of(last.main))?).map_err(|error| refused(COMPARE, error))?;
-        format::known(Some(&note.schema), 1, None).map_err(|why| refused(COMPARE, why))?;
+        format::known(Some(&note.schema), 1, None).map_err(|reason| refused(COMPARE, reason))?;
         let previous = (last.sub > 0).then(|| read(last)).transpose()?;
         let value = live.map(|(_, content)| content.value.expose().as_slice());
         let is_leased = live.is_some_and(|(_, content)| content.leased);

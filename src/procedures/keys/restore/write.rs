@@ -32,8 +32,8 @@ impl KeyRestorer<'_> {
         }
         let mut list = self.list_of(restore)?;
         if list.digest()? != restore.list {
-            let why = "the list of its keys has changed since the plan; no key was written now: compare again with etcdops restore-keys";
-            return Err(refused(WHAT, why));
+            let reason = "the list of its keys has changed since the plan; no key was written now: compare again with etcdops restore-keys";
+            return Err(refused(WHAT, reason));
         }
         // The list has the revision of each value.
         let (stored, _plain) =
@@ -72,8 +72,8 @@ impl KeyRestorer<'_> {
 
     fn list_of(self, restore: &RestoreKeys) -> Result<KeyChangeList, CallError> {
         self.listed(&restore.run, &restore.list)?.ok_or_else(|| {
-            let why = "the list of its keys is not on this machine, or was removed; no key was written now: compare again with etcdops restore-keys";
-            CallError::new(Fault::Missing, WHAT, THIS_MACHINE, why)
+            let reason = "the list of its keys is not on this machine, or was removed; no key was written now: compare again with etcdops restore-keys";
+            CallError::new(Fault::Missing, WHAT, THIS_MACHINE, reason)
         })
     }
 }
@@ -105,12 +105,12 @@ async fn write(member: AskedMember<'_>, writes: Vec<ListedWrite>, progress: &mut
                 groups.extend([rest, writes]);
             }
             Err(error) if is_too_large(&error) => {
-                let why = format!(
+                let reason = format!(
                     "{}: the value of {} is longer than what this cluster takes (--max-request-bytes)",
                     error.message,
                     key_text(&writes[0].write.key)
                 );
-                return Err(CallError { message: why, ..error });
+                return Err(CallError { message: reason, ..error });
             }
             Err(error) => return Err(error),
         }

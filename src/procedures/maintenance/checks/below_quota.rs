@@ -130,7 +130,7 @@ mod tests {
             });
             verdict.unwrap()
         };
-        assert!(matches!(judged(&["NOSPACE"]), Err(Unmet::Unknown(why)) if why.contains("reports the quota")));
+        assert!(matches!(judged(&["NOSPACE"]), Err(Unmet::Unknown(reason)) if reason.contains("reports the quota")));
         assert!(judged(&[]).unwrap().contains("of 2 GiB at most (etcd's default"));
     }
 

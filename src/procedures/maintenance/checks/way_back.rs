@@ -66,8 +66,8 @@ impl Condition for LogLevelRevertible {
             }
             // From 3.5 on, only the running process shows its log level.
             let by_process = service.version.is_none_or(Version::log_level_needs_restart);
-            if let Some(why) = service.process_unread.as_ref().filter(|_| by_process) {
-                return Err(Unmet::Unknown(format!("{host}: {why}")));
+            if let Some(reason) = service.process_unread.as_ref().filter(|_| by_process) {
+                return Err(Unmet::Unknown(format!("{host}: {reason}")));
             }
             if let Some(container) = service.config.container.as_ref().filter(|_| service.version.is_none()) {
                 return refuse(
@@ -121,10 +121,10 @@ mod tests {
             with_context(|context| verdict = Some(condition.judged(context, &observations)));
             verdict.unwrap()
         };
-        let Err(Unmet::Unknown(why)) = judged(Version::new(3, 5, 30)) else {
+        let Err(Unmet::Unknown(reason)) = judged(Version::new(3, 5, 30)) else {
             panic!("the restart would be made, and never be proved");
         };
-        assert_eq!(why, "etcd-1: cannot be read");
+        assert_eq!(reason, "etcd-1: cannot be read");
         assert!(judged(Version::new(3, 4, 23)).is_ok());
     }
 

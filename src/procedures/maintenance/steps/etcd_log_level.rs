@@ -91,8 +91,8 @@ impl Action for EtcdLogLevel {
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
         let (service, log) = (observations.service(context.host_name()), log(context, observations));
         let service = service?;
-        if let Some(why) = impossible(service) {
-            return conflict(why);
+        if let Some(reason) = impossible(service) {
+            return conflict(reason);
         }
         let log = log?;
         // Even if the earlier level is unknown, the log shows the change by this step.
@@ -101,7 +101,9 @@ impl Action for EtcdLogLevel {
                 let lack = format!("the unit logs no change of the level; it is {level}");
                 (Some(level), lack)
             }
-            Level::Doubtful(why) => (level_set_since(service, before, log), format!("the log level is unknown: {why}")),
+            Level::Doubtful(reason) => {
+                (level_set_since(service, before, log), format!("the log level is unknown: {reason}"))
+            }
         };
         let Some(current) = current.filter(|current| *current == self.wanted(service)) else {
             if client_url_of(context, service).is_none() {

@@ -71,7 +71,7 @@ impl Action for HostReboot {
         };
         match (now, request) {
             (Ok(now), _) if first != now => Ok(json!({ "boot": now })),
-            (Err(why), _) => not_yet(format!("{host} has not come back yet: {why}")),
+            (Err(reason), _) => not_yet(format!("{host} has not come back yet: {reason}")),
             (_, Some(Err(error))) => not_yet(format!("{host} has not come back yet: {error}")),
             (_, Some(Ok(request))) if is_accepted(request) => {
                 not_yet(format!("{host} has not come back yet: it accepted the reboot and is still shutting down"))
@@ -141,10 +141,10 @@ mod tests {
             assert!(matches!(probe(None, gone()), Err(Undone::Unknown(_))));
             assert!(matches!(probe(None, boot_observation("a")), Err(Undone::NotYet(_))));
             assert!(
-                matches!(probe(Some(&before), gone()), Err(Undone::NotYet(why)) if why.contains("has not come back"))
+                matches!(probe(Some(&before), gone()), Err(Undone::NotYet(reason)) if reason.contains("has not come back"))
             );
             assert!(
-                matches!(probe(Some(&before), boot_observation("a")), Err(Undone::NotYet(why)) if why.contains("has not rebooted"))
+                matches!(probe(Some(&before), boot_observation("a")), Err(Undone::NotYet(reason)) if reason.contains("has not rebooted"))
             );
             assert_eq!(probe(Some(&before), boot_observation("b")), Ok(json!({ "boot": "b" })));
             assert_eq!(reboot.called(context, &[gone()]), None);

@@ -74,7 +74,7 @@ impl Action for LeaderMove {
             return match new_leader(observed, to) {
                 Ok(wanted) if wanted == leader => Ok(json!({ "leader": leader })),
                 Ok(_) => not_yet(format!("{leader} leads")),
-                Err(why) => conflict(why),
+                Err(reason) => conflict(reason),
             };
         }
         let found = observation::member(observed, &self.away_from)?;
@@ -152,7 +152,9 @@ mod tests {
             let to = |name: &str| LeaderMove { away_from: "1".to_owned(), to: Some(name.to_owned()) };
             let probe = |name| to(name).probed(context, None, std::slice::from_ref(&cluster));
             assert!(probe("etcd-1").is_ok());
-            assert!(matches!(probe("etcd-3"), Err(Undone::Conflict(why)) if why.contains("cannot become leader")));
+            assert!(
+                matches!(probe("etcd-3"), Err(Undone::Conflict(reason)) if reason.contains("cannot become leader"))
+            );
             assert!(matches!(probe("etcd-2"), Err(Undone::NotYet(_))));
             let call = to("etcd-2").called(context, std::slice::from_ref(&cluster)).unwrap();
             assert!(matches!(call.to, To::Etcd { op: EtcdOp::MoveLeader { to: Id(2) }, .. }));

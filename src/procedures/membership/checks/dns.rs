@@ -100,9 +100,9 @@ impl Condition for Dns {
         }
         for (host, found) in observations.ask_each(&self.seen_from, &op::ServiceRecords { name: self.records() }) {
             let found = found?;
-            if let Some(why) = differing(&self.records(), found, &self.peer_urls) {
+            if let Some(reason) = differing(&self.records(), found, &self.peer_urls) {
                 return refuse(
-                    format!("{host}: {why}"),
+                    format!("{host}: {reason}"),
                     format!("the records must be: {}", needed(&self.discovery(), &self.peer_urls).join("; ")),
                 );
             }

@@ -54,7 +54,8 @@ impl Condition for Listens {
     ) -> Verdict {
         let config = observations.ask(self.host(context), op::ReadConfig)?;
         let (called, host) = (self.called(context), self.host(context));
-        let (saw, lines): (Vec<String>, Vec<String>) = called.iter().filter_map(|one| one.why_not(config)).unzip();
+        let (saw, lines): (Vec<String>, Vec<String>) =
+            called.iter().filter_map(|one| one.connection_problem(config)).unzip();
         if !saw.is_empty() {
             return refuse(
                 format!("{host}: {}", saw.join("; ")),

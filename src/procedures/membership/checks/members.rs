@@ -154,7 +154,7 @@ impl Condition for Members {
         let observed = membership::list(observations)?;
         let saw = self.on(&observed.model().members)?;
         match disagreement(observed).filter(|_| self.agree) {
-            Some(why) => refuse(why, "etcdops members"),
+            Some(reason) => refuse(reason, "etcdops members"),
             None => Ok(saw),
         }
     }

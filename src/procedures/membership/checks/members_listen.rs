@@ -42,7 +42,7 @@ impl Condition for MembersListen {
         for (found, config) in configs {
             let config = config?;
             let mut urls = found.as_member.split(',').filter_map(|part| part.split_once('='));
-            if let Some((saw, _)) = urls.find_map(|(_, url)| AdvertisedUrl::by_peers(url).why_not(config)) {
+            if let Some((saw, _)) = urls.find_map(|(_, url)| AdvertisedUrl::by_peers(url).connection_problem(config)) {
                 on.push(found.host.as_str());
                 deaf.push(format!("{}: {saw}", found.host));
             }

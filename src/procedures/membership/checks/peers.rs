@@ -244,9 +244,9 @@ impl Condition for Peers {
             return Err(Unmet::Unknown(blind.join("; ")));
         };
         // Without its certificate the new host cannot listen, so other failures are not reported.
-        if let Some(why) = &listening.error {
+        if let Some(reason) = &listening.error {
             return refuse(
-                format!("{}: {why}", self.and),
+                format!("{}: {reason}", self.and),
                 "put the peer certificate, its key and its CA at the paths that etcd's settings name",
             );
         }
@@ -288,7 +288,7 @@ impl PeerPath<'_> {
     }
 
     fn describe_fault(&self, state: &PeerState, listening: &PeerState, silent: bool) -> Option<String> {
-        let why = state.error.as_deref().or_else(|| state.fault.as_ref().map(LinkFault::summary))?;
+        let reason = state.error.as_deref().or_else(|| state.fault.as_ref().map(LinkFault::summary))?;
         // If nothing listens there, a refused connection proves that packets arrive.
         let has_no_listener = matches!(listening.verification, PeerVerification::None | PeerVerification::Intermittent);
         let nothing_listens = if self.to_new { has_no_listener } else { silent };
@@ -297,7 +297,7 @@ impl PeerPath<'_> {
         if nothing_listens && state.is_refused() || may_hang && state.fault == Some(LinkFault::Silent) {
             return None;
         }
-        Some(format!("{} does not reach {} on {}:{}: {why}", self.from, self.to, self.address, self.port))
+        Some(format!("{} does not reach {} on {}:{}: {reason}", self.from, self.to, self.address, self.port))
     }
 }
 

@@ -36,11 +36,11 @@ pub struct HostData {
 
 impl HostData {
     fn used(&self) -> Option<String> {
-        let Self { host, why, .. } = self;
+        let Self { host, why: reason, .. } = self;
         if self.empty {
             None
-        } else if !self.read || !why.is_empty() {
-            Some(format!("the data on {host} could not be checked: {why}"))
+        } else if !self.read || !reason.is_empty() {
+            Some(format!("the data on {host} could not be checked: {reason}"))
         } else if self.reaches > 1 {
             Some(format!("{host} holds client data, up to revision {}", self.reaches))
         } else if self.v2_data {
@@ -82,14 +82,14 @@ mod tests {
 
     #[test]
     fn only_data_of_a_fresh_installation_counts_as_unused() {
-        let found = |empty, reaches, members: usize, why: &str| HostData {
+        let found = |empty, reaches, members: usize, reason: &str| HostData {
             host: "etcd-1".to_owned(),
             read: true,
             empty,
             reaches,
             v2_data: false,
             members: vec![serde_json::Value::Null; members],
-            why: why.to_owned(),
+            why: reason.to_owned(),
         };
         assert_eq!(found(true, 0, 0, "no data in /var/lib/etcd").used(), None);
         assert_eq!(found(false, 1, 1, "").used(), None);

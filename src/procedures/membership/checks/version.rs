@@ -82,8 +82,8 @@ impl Condition for VersionIs {
         let service = service?;
         let Some(version) = service.version else {
             let host = self.host(context);
-            if let Some(why) = service.why_masked() {
-                return refuse_without_hint(format!("{host}: {why}"));
+            if let Some(reason) = service.masked_unit_error() {
+                return refuse_without_hint(format!("{host}: {reason}"));
             }
             if !service.exists {
                 return no_unit(context, host, &service.config);

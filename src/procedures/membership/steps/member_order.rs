@@ -37,7 +37,7 @@ const OUTPUT: &[Output] = &[
 /// The order, and its reason.
 struct Order {
     add_first: bool,
-    why: String,
+    reason: String,
 }
 
 /// How many members may fail in each of these states; `None`: quorum is lost in one of them.
@@ -66,14 +66,15 @@ fn after_adding(model: &Model) -> [Model; 2] {
 impl MemberOrder {
     fn order(&self, model: &Model) -> Result<Order, Ambiguous> {
         let Some(old) = model.find(&self.member)? else {
-            let why = format!("{} is no longer a member: only the new one is added", self.member);
-            return Ok(Order { add_first: true, why });
+            let reason = format!("{} is no longer a member: only the new one is added", self.member);
+            return Ok(Order { add_first: true, reason });
         };
         let name = if old.name.is_empty() { &self.member } else { &old.name };
         let before = model.voter_count();
         if old.learner {
-            let why = format!("{name} is removed first, because it is a learner and etcd allows one learner at a time");
-            return Ok(Order { add_first: false, why });
+            let reason =
+                format!("{name} is removed first, because it is a learner and etcd allows one learner at a time");
+            return Ok(Order { add_first: false, reason });
         }
         let rest = without(model, old);
         let [listed, voting] = after_adding(&rest);
@@ -83,12 +84,12 @@ impl MemberOrder {
         let down = format!("{before}→{}→{before}", before.saturating_sub(1));
         let up = format!("{before}→{}→{before}", before + 1);
         if old.host.as_deref() == Some(&self.host) {
-            let why = format!("{name} is removed first ({down}), because one host can run only one member");
-            return Ok(Order { add_first: false, why });
+            let reason = format!("{name} is removed first ({down}), because one host can run only one member");
+            return Ok(Order { add_first: false, reason });
         }
-        if let Err(why) = membership::check_can_add(model) {
-            let why = format!("{name} is removed first ({down}): {why}");
-            return Ok(Order { add_first: false, why });
+        if let Err(cause) = membership::check_can_add(model) {
+            let reason = format!("{name} is removed first ({down}): {cause}");
+            return Ok(Order { add_first: false, reason });
         }
         let describe_tolerance = |tolerance: Option<usize>| match tolerance {
             None => "loses quorum".to_owned(),
@@ -97,20 +98,20 @@ impl MemberOrder {
             Some(count) => format!("tolerates {count} failures"),
         };
         if old.up && add_first >= remove_first || add_first > remove_first {
-            let why = format!(
+            let reason = format!(
                 "The new member joins first ({up}). This order {}, and the opposite order {}",
                 describe_tolerance(add_first),
                 describe_tolerance(remove_first)
             );
-            return Ok(Order { add_first: true, why });
+            return Ok(Order { add_first: true, reason });
         }
         let reason = if old.up { "is running" } else { "is down" };
-        let why = format!(
+        let cause = format!(
             "{name} {reason} and is removed first ({down}). This order {}, and the opposite order {}",
             describe_tolerance(remove_first),
             describe_tolerance(add_first)
         );
-        Ok(Order { add_first: false, why })
+        Ok(Order { add_first: false, reason: cause })
     }
 
     /// The initial cluster once the old member is removed and the new one is added.
@@ -135,10 +136,10 @@ impl MemberOrder {
         let is_outsider =
             |old: &&ModelMember| old.id.zip(majority).is_some_and(|(id, majority)| majority.outsiders().contains(&id));
         let outsider = model.find(&self.member)?.filter(is_outsider).zip(majority);
-        let Order { add_first, why } = match outsider {
+        let Order { add_first, reason } = match outsider {
             Some((old, majority)) => Order {
                 add_first: false,
-                why: format!(
+                reason: format!(
                     "{}. {} is removed first, so that its data cannot be copied.",
                     majority.summary(),
                     old.name
@@ -147,8 +148,8 @@ impl MemberOrder {
             None => self.order(&model)?,
         };
         let initial_cluster = self.initial_cluster(context, observed)?;
-        let warning = if outsider.is_some() { why.as_str() } else { "" };
-        Ok(json!({ "add_first": add_first, "initial_cluster": initial_cluster, "why": why, "warning": warning }))
+        let warning = if outsider.is_some() { reason.as_str() } else { "" };
+        Ok(json!({ "add_first": add_first, "initial_cluster": initial_cluster, "why": reason, "warning": warning }))
     }
 }
 
@@ -182,27 +183,27 @@ mod tests {
         model.members.last_mut().unwrap().up = alive;
         let order = MemberOrder { member: format!("etcd-{size}"), host: host.to_owned() };
         let order = order.order(&model).unwrap();
-        (order.add_first, order.why)
+        (order.add_first, order.reason)
     }
 
     #[test]
     fn the_dead_leave_first_and_the_living_last() {
         let (old, new) = (Version::new(3, 5, 16), Version::new(3, 5, 35));
-        let (first, why) = joins_first(3, false, new, "etcd-9");
-        assert!(!first && why.contains("3→2→3") && why.contains("etcd refuses"), "{why}");
-        let (first, why) = joins_first(3, true, new, "etcd-9");
+        let (first, reason) = joins_first(3, false, new, "etcd-9");
+        assert!(!first && reason.contains("3→2→3") && reason.contains("etcd refuses"), "{reason}");
+        let (first, reason) = joins_first(3, true, new, "etcd-9");
         assert!(
             first
-                && why.contains("3→4→3")
-                && why.contains("tolerates 1 failure, and the opposite order tolerates no failure"),
-            "{why}"
+                && reason.contains("3→4→3")
+                && reason.contains("tolerates 1 failure, and the opposite order tolerates no failure"),
+            "{reason}"
         );
         // With five and one down newer versions would take a learner; the dead one gains nothing from waiting.
         assert!(!joins_first(5, false, new, "etcd-9").0);
         assert!(!joins_first(5, false, old, "etcd-9").0);
         assert!(joins_first(5, true, old, "etcd-9").0);
-        let (first, why) = joins_first(3, true, new, "etcd-3");
-        assert!(!first && why.contains("one host"), "{why}");
+        let (first, reason) = joins_first(3, true, new, "etcd-3");
+        assert!(!first && reason.contains("one host"), "{reason}");
         assert!(joins_first(1, true, new, "etcd-9").0, "a single member never leaves first");
     }
 

@@ -62,8 +62,8 @@ impl Action for MemberUpdate {
         let Some(found) = found.cloned() else {
             return Err(format!("{} is not a member", self.member));
         };
-        if let Some(why) = refusal(found.learner, lowest) {
-            return Err(why);
+        if let Some(reason) = refusal(found.learner, lowest) {
+            return Err(reason);
         }
         membership::check_urls(&urls, Some(&found), model)?;
         for member in model.members.iter_mut().filter(|member| **member == found) {
@@ -85,7 +85,7 @@ impl Action for MemberUpdate {
         membership::check_readable(&self.urls()).map_err(Undone::Conflict)?;
         let lowest = observed.model().lowest_version();
         match refusal(member.learner, lowest) {
-            Some(why) => conflict(why),
+            Some(reason) => conflict(reason),
             None => not_yet(format!("its peer URL is {}", member.peer_urls.join(", "))),
         }
     }
@@ -145,8 +145,8 @@ mod tests {
     fn a_url_that_would_end_the_other_members_is_neither_planned_nor_sent() {
         let fatal = MemberUpdate { peer_url: "https://new:2380/etcd".to_owned(), ..update("3") };
         with_context(|context| {
-            let why = fatal.effect(context, &mut observed(three()).model()).unwrap_err();
-            assert!(why.contains("etcd cannot read the peer URL `https://new:2380/etcd`"), "{why}");
+            let reason = fatal.effect(context, &mut observed(three()).model()).unwrap_err();
+            assert!(reason.contains("etcd cannot read the peer URL `https://new:2380/etcd`"), "{reason}");
             assert!(matches!(fatal.probed(context, None, &cluster_observations(three())), Err(Undone::Conflict(_))));
         });
     }

@@ -106,8 +106,8 @@ impl Action for ServiceListen {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observations.service(context.host_name())?;
-        if let Some(why) = &service.process_unread {
-            return unknown(why.clone());
+        if let Some(reason) = &service.process_unread {
+            return unknown(reason.clone());
         }
         let now = service.setting(FOR_PEERS).unwrap_or(DEFAULT);
         let (own, others) = (service.ground.addresses.as_deref(), other_listeners(service));

@@ -36,10 +36,10 @@ impl Content {
 
     /// The store of the host's member, if it has reached the revision.
     fn held(&self, host: &str, observations: &Observations) -> Result<StoreState, Unmet> {
-        let unknown = |why: &str| Unmet::Unknown(format!("{host}: {why}"));
+        let unknown = |reason: &str| Unmet::Unknown(format!("{host}: {reason}"));
         let store = match observations.stores(self.at())?.iter().find(|(place, _)| place == host) {
             Some((_, Ok(store))) => *store,
-            Some((_, Err(why))) => return Err(unknown(why)),
+            Some((_, Err(reason))) => return Err(unknown(reason)),
             None => return Err(unknown("no member answered for it")),
         };
         if store.revision < self.at() {
@@ -81,7 +81,7 @@ impl Condition for Content {
         let mut short = Vec::new();
         for host in &self.equal_on {
             match self.held(host, observations) {
-                Err(why) => short.push(why),
+                Err(reason) => short.push(reason),
                 Ok(store) => {
                     if let Some(wanted) = self.keys.filter(|keys| *keys != store.keys) {
                         return refuse_without_hint(format!("{host} has {} keys, not {wanted}", store.keys));
@@ -103,7 +103,7 @@ impl Condition for Content {
         }
         let enough = self.quorum && self.equal_on.len() - short.len() > self.equal_on.len() / 2;
         match (short.into_iter().next(), agree) {
-            (Some(why), _) if !enough => Err(why),
+            (Some(reason), _) if !enough => Err(reason),
             (_, Some((store, _))) => Ok(format!(
                 "hash {:08x}, {} keys {}",
                 store.hash,

@@ -56,8 +56,10 @@ impl Condition for Fenced {
         for (host, service) in observations.ask_each(hosts, &op::InspectService) {
             match service {
                 Ok(service) if service.fenced => {
-                    let why = service.why_not_stopped();
-                    not_fenced.extend(why.map(|why| format!("{host} is fenced, but etcd may still be running: {why}")));
+                    let reason = service.not_stopped_reason();
+                    not_fenced.extend(
+                        reason.map(|reason| format!("{host} is fenced, but etcd may still be running: {reason}")),
+                    );
                 }
                 Ok(_) => not_fenced.push(format!("{host} is not fenced")),
                 Err(error) => blind.push(error.to_string()),

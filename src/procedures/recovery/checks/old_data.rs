@@ -112,8 +112,8 @@ impl Condition for OldDataMovable {
         let dir = observations.stat(&self.on, self.dir().unwrap_or("/"));
         let leaving: Vec<_> =
             self.of.iter().map(|host| (host, ask(context, observations, &self.found, host))).collect();
-        if let Err(why) = self.check_dir(context, dir?) {
-            return refuse(why, another);
+        if let Err(reason) = self.check_dir(context, dir?) {
+            return refuse(reason, another);
         }
         let (mut held, mut refused) = (Vec::new(), Vec::new());
         for (host, old) in leaving {
@@ -122,7 +122,7 @@ impl Condition for OldDataMovable {
                 continue;
             };
             match &old.refused {
-                Some(why) => refused.push(format!("{host}: {why}")),
+                Some(reason) => refused.push(format!("{host}: {reason}")),
                 None => held.push(format!("{host}: {}", bytes(old.packed))),
             }
         }

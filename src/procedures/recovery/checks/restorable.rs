@@ -52,8 +52,8 @@ impl Restorable {
 
     /// The tool that restores for this host: its own, another host's, or this machine's.
     fn restored_by(&self, host: &str, service: &ServiceState, by: Help<'_>) -> Result<String, String> {
-        if let Some(why) = service.why_masked() {
-            return Err(format!("{host}: {why}"));
+        if let Some(reason) = service.masked_unit_error() {
+            return Err(format!("{host}: {reason}"));
         }
         if !service.exists {
             return Err(format!("{host} has no unit of etcd"));
@@ -64,7 +64,7 @@ impl Restorable {
             (Ok((tool, version)), _) => format!("{host}: {tool} {version}"),
             (Err(_), None) if let Some(lent) = by.lent => self.lent(host, service, lent)?,
             (Err(_), Some((helper, helping))) => self.helped(host, service, helper, helping)?,
-            (Err(why), None) => return Err(why),
+            (Err(reason), None) => return Err(reason),
         };
         let needed = self.version.as_ref().and_then(|version| version.parse::<Version>().ok());
         let strict = needed.filter(|needed| needed.series() >= STRICT);
@@ -161,7 +161,7 @@ impl Condition for Restorable {
         for &(host, service) in &services {
             match self.restored_by(host, service, help) {
                 Ok(by) => able.push(by),
-                Err(why) => why_not_restorable.push(why),
+                Err(reason) => why_not_restorable.push(reason),
             }
         }
         if !why_not_restorable.is_empty() {

@@ -132,25 +132,25 @@ impl UnmanagedVoters {
         if !self.could_serve() {
             return None;
         }
-        let (mut why, mut hint) = (Vec::new(), Vec::new());
+        let (mut reason, mut hint) = (Vec::new(), Vec::new());
         if !self.homeless.is_empty() {
-            why.push(format!("the inventory has no host for {}", self.homeless.join(" and ")));
+            reason.push(format!("the inventory has no host for {}", self.homeless.join(" and ")));
             hint.push(HOMELESS_HINT.to_owned());
         }
         if !self.unnamed.is_empty() {
-            why.push(format!(
+            reason.push(format!(
                 "the etcd unit that the inventory names does not exist on {}",
                 self.unnamed.join(" and ")
             ));
             hint.push(format!("{UNIT_HINT}; {GONE_HINT}"));
         }
         for (host, how) in &self.masked {
-            why.push(format!("etcd is masked on {host}"));
+            reason.push(format!("etcd is masked on {host}"));
             hint.push(format!("{host}: {how}"));
         }
         let saw = format!(
             "{}: they would be neither stopped nor fenced, and could keep serving their own clients next to the restored cluster",
-            why.join(", and ")
+            reason.join(", and ")
         );
         Some((saw, hint.join("; ")))
     }

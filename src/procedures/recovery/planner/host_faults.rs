@@ -86,40 +86,41 @@ impl Planner<'_> {
         if !service.exists || row.is_some_and(|row| row.standing == Standing::Healthy) {
             return None;
         }
-        let why = explain(&ServiceState { fenced: false, ..service.clone() }, false);
+        let reason = explain(&ServiceState { fenced: false, ..service.clone() }, false);
         // The loss of one host makes steps on the others fail.
         let is_lost = |host: &String| self.goal.dead.contains(host) || !self.found.services.contains_key(host);
         let attempts = || self.found.failed_attempts.iter().filter(|attempt| !attempt.hosts.iter().any(is_lost));
-        if let Some(why) = why.as_ref().filter(|why| self.blames_host(host, service, why)) {
+        if let Some(reason) = reason.as_ref().filter(|reason| self.blames_host(host, service, reason)) {
             let basis = if attempts().next().is_some() { Basis::FailedRun } else { Basis::Log };
             let is_start = |command: &Command| matches!(command.name(), "start" | "restart");
             // `start` refuses a host that is fenced or has lost its data.
             let can_start = self.has_intact_data(host) && !service.fenced;
             let next =
                 |command: &Command| if is_start(command) && !can_start { etcdops("recover") } else { command.clone() };
-            let hint = if why.reason == Reason::Stopped { then_start("Fix the cause") } else { why.hint.clone() };
+            let hint = if reason.reason == Reason::Stopped { then_start("Fix the cause") } else { reason.hint.clone() };
             let cure = join_lines(&for_member(&hint, host, host).map(str::to_owned, next));
-            return Some(HostFault::new(host, basis, &why.text, cure));
+            return Some(HostFault::new(host, basis, &reason.text, cure));
         }
         let (attempt, error) = attempts().find_map(|attempt| Some((attempt, attempt.errors.get(host)?)))?;
         // If etcd rejects data that the run has just written, new data would fare no better.
         let is_old = |data_dir: &DataDirState| data_dir.has_served() || data_dir.restored && !attempt.restores;
         let has_old_data = self.found.data_dir_on(host).is_some_and(is_old);
-        let is_of_data = has_old_data && why.is_some_and(|why| why.reason.is_lost() && why.evidence.is_some());
+        let is_of_data =
+            has_old_data && reason.is_some_and(|reason| reason.reason.is_lost() && reason.evidence.is_some());
         let cause = format!("a step has failed there ({})", error.lines().next().unwrap_or_default());
         let cure = format!("For details: etcdops runs show {}", attempt.run);
         (!is_of_data).then(|| HostFault::new(host, Basis::FailedRun, cause, cure))
     }
 
     /// Whether etcd has exited for a reason that other data would not remove.
-    fn blames_host(self, host: &str, service: &ServiceState, why: &Explanation) -> bool {
-        let is_ignored = why.evidence.is_some() && logs_recoverable_fault(service);
+    fn blames_host(self, host: &str, service: &ServiceState, reason: &Explanation) -> bool {
+        let is_ignored = reason.evidence.is_some() && logs_recoverable_fault(service);
         let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
         // Data that was restored on one host conflicts with the log of the members that serve.
         let conflicts = self.found.evidence.observed.quorum_verified
             && self.found.data_dir_on(host).is_some_and(DataDirState::is_restored_by_hand);
         let has_usable_data = self.has_intact_data(host) && !conflicts;
-        match why.reason {
+        match reason.reason {
             Reason::CannotStart => has_exited && !is_ignored,
             Reason::CrashLoop => service.restarts > 1 && service.is_in_restart_loop() && has_usable_data,
             // An unexplained exit counts only once a run has failed too.

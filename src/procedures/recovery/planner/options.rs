@@ -232,7 +232,7 @@ fn list_absent_hosts(assessment: &Assessment<'_>, data_dir: &DataDirState) -> Ve
 
 /// A restore that is better than any rebuild, with the reason.
 fn offer_database(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> Choice {
-    let why = match assessment.reason_to_restore(data_dir) {
+    let reason = match assessment.reason_to_restore(data_dir) {
         Some(RestoreReason::PeerUrlsGone(urls)) => {
             Some(format!("A restore is needed because {}.", peer_urls_gone(&urls).saw))
         }
@@ -240,7 +240,7 @@ fn offer_database(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> 
             (!data_dir.intact()).then(|| format!("etcd cannot start from the data on {host}, but etcdops can read it."))
         }
     };
-    Choice { can_complete: true, ..offer_restore(assessment, (host, data_dir)).with_detail(why) }
+    Choice { can_complete: true, ..offer_restore(assessment, (host, data_dir)).with_detail(reason) }
 }
 
 fn offer_restore(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> Choice {

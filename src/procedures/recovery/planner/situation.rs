@@ -205,7 +205,7 @@ impl Reading<'_> {
         let Some(data_dir) = self.data_dirs.on(host).filter(|data_dir| data_dir.there) else { return Data::Absent };
         let service = self.found.services.get(host);
         let is_rejected = service.is_some_and(|service| {
-            let reason = explain(service, false).map(|why| why.reason);
+            let reason = explain(service, false).map(|reason| reason.reason);
             service.lost_files().is_some() || matches!(reason, Some(Reason::DataLost | Reason::DatabaseCorrupt))
         });
         match data_dir {

@@ -218,10 +218,10 @@ fn fences_of_an_abandoned_recovery_do_not_block_the_next_one() {
     assert_contains(&choices.better.unwrap(), "Start etcd-1 if you can, so that the data");
     // It responds, and would not be taken for dead.
     let mut masked = mute;
-    let why = "its unit is masked: systemctl unmask etcd.service";
-    masked.data_dirs[0].1 = Err(CallError::new(Fault::Masked, "read", "etcd-1", why));
+    let reason = "its unit is masked: systemctl unmask etcd.service";
+    masked.data_dirs[0].1 = Err(CallError::new(Fault::Masked, "read", "etcd-1", reason));
     let refused = masked.choices(&cluster(), &[], None).all[0].refusal().unwrap();
-    assert!(refused.contains(why) && !refused.contains("--dead"), "{refused}");
+    assert!(refused.contains(reason) && !refused.contains("--dead"), "{refused}");
     // It can be read: the others are none of its members any more, and stay fenced.
     let alone = DataDirState { voters: vec![Id(1)], ..member_data(1, 40, 40) };
     let forced = found(&[Some(alone), Some(fenced(2)), Some(fenced(3))]);

@@ -44,7 +44,7 @@ fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) 
         // A member that is still behind the others reports no hash. An earlier step has already waited for equal content.
         let each = stores.iter().map(|(host, store)| match store {
             Ok(store) => format!("{host}: hash {:08x}, revision {}, {} keys", store.hash, store.revision, store.keys),
-            Err(why) => format!("{host}: {why}"),
+            Err(reason) => format!("{host}: {reason}"),
         });
         each.collect::<Vec<_>>().join("\n")
     };

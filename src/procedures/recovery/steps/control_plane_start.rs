@@ -59,12 +59,12 @@ impl Action for ControlPlaneStart {
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
         let plane = self.inspect(context, observations)?;
-        if let Some(why) = self.why_start(context, plane, before.is_some()) {
-            return not_yet(why);
+        if let Some(reason) = self.why_start(context, plane, before.is_some()) {
+            return not_yet(reason);
         }
         let message = match plane.readiness.as_ref().filter(|_| self.ready) {
-            Some(Readiness::NotReady(why)) => return not_yet(why.clone()),
-            Some(Readiness::Unverified(why)) => Some(format!("/readyz was not checked, because {why}")),
+            Some(Readiness::NotReady(reason)) => return not_yet(reason.clone()),
+            Some(Readiness::Unverified(reason)) => Some(format!("/readyz was not checked, because {reason}")),
             Some(Readiness::Ready) => (!plane.missing.is_empty()).then(|| not_running(plane)),
             None => None,
         };

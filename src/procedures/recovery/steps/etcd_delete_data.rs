@@ -112,7 +112,7 @@ impl Action for EtcdDeleteData {
         let stat = kept.ok_or_else(|| "it is not known where the archive is".to_owned())??;
         let used = in_use(service, &self.data_dir, self.wal_dir.as_deref());
         match used.or_else(|| self.archive_fault(stat)) {
-            Some(why) => conflict(format!("{why}: nothing is deleted")),
+            Some(reason) => conflict(format!("{reason}: nothing is deleted")),
             None => not_yet("the old data is still there"),
         }
     }
@@ -190,10 +190,10 @@ mod tests {
                 (&stopped, with(|stat| stat.sha256 = Some("cd".to_owned())), "not what was sent"),
                 (&stopped, with(|stat| stat.kind = Some("link".to_owned())), "does not exist"),
             ] {
-                let Err(Undone::Conflict(why)) = probe(true, service, &stat) else {
+                let Err(Undone::Conflict(reason)) = probe(true, service, &stat) else {
                     panic!("{fragment}: it would be deleted");
                 };
-                assert!(why.contains(fragment) && why.contains("nothing is deleted"), "{why}");
+                assert!(reason.contains(fragment) && reason.contains("nothing is deleted"), "{reason}");
             }
             let late =
                 EtcdDeleteData { sha256: Deferred::Slot("${{ send@etcd-1#sha256 }}".to_owned()), ..action.clone() };

@@ -29,8 +29,8 @@ impl Action for EtcdRaiseRevision {
     /// The call reads the revision before and after its change, so the probe need not read the whole database.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observation::unit(context, observations)?;
-        match service.why_not_stopped() {
-            Some(why) => conflict(format!("etcd must be stopped first ({why})")),
+        match service.not_stopped_reason() {
+            Some(reason) => conflict(format!("etcd must be stopped first ({reason})")),
             None if !service.fenced => conflict("etcd must be fenced first"),
             None => not_yet("not raised yet"),
         }

@@ -290,14 +290,14 @@ mod tests {
         let read = parse_initial_cluster("a=http://a:2380,a=http://a2:2380,b=http://b:2380").unwrap();
         assert_eq!(read.len(), 2);
         assert_eq!(read[0].1, ["http://a:2380", "http://a2:2380"]);
-        for (text, why) in [
+        for (text, reason) in [
             ("", "no members"),
             ("a", "is not a member"),
             ("=http://a:2380", "is not a member"),
             ("a=http://a:2380,b=http://b:2380,a=http://c:2380", "two members have the name a"),
             ("a=http://a:2380,b=http://a:2380", "two members have the peer URL"),
         ] {
-            assert!(parse_initial_cluster(text).unwrap_err().contains(why), "{text}");
+            assert!(parse_initial_cluster(text).unwrap_err().contains(reason), "{text}");
         }
     }
 }

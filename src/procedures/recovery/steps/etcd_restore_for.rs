@@ -181,7 +181,7 @@ mod tests {
             let foreign = action.probed(context, None, &foreign);
             assert!(matches!(foreign, Err(Undone::Conflict(_))), "{foreign:?}");
             let old = action.probed(context, None, &host_observations(file, PathState::default(), stamp_file));
-            assert!(matches!(&old, Err(Undone::NotYet(why)) if why.contains("restored again")), "{old:?}");
+            assert!(matches!(&old, Err(Undone::NotYet(reason)) if reason.contains("restored again")), "{old:?}");
         });
     }
 
@@ -189,8 +189,8 @@ mod tests {
     fn a_name_that_the_new_cluster_lacks_is_refused_before_anything_changes() {
         with_context(|context| {
             let action = EtcdRestoreFor { name: "three".to_owned(), ..for_two() };
-            let why = action.effect(context, &mut Model::default()).unwrap_err();
-            assert!(why.contains("three of etcd-2 is not among"), "{why}");
+            let reason = action.effect(context, &mut Model::default()).unwrap_err();
+            assert!(reason.contains("three of etcd-2 is not among"), "{reason}");
         });
     }
 }

@@ -95,8 +95,8 @@ impl Action for EtcdRevokeLeases {
             return conflict("etcd is running, so its WAL cannot be changed");
         }
         if !on_disk.intact() {
-            let why = on_disk.damage.first().map_or("it is empty", String::as_str);
-            return conflict(format!("the data directory is not intact: {why}"));
+            let reason = on_disk.damage.first().map_or("it is empty", String::as_str);
+            return conflict(format!("the data directory is not intact: {reason}"));
         }
         let recovered = self.recovered(on_disk, observations)?;
         if self

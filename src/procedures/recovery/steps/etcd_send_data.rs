@@ -44,8 +44,8 @@ pub(super) fn in_use(service: &ServiceState, data_dir: &str, wal_dir: Option<&st
     if !service.fenced {
         return Some("etcd is not fenced there".to_owned());
     }
-    if let Some(why) = service.why_not_stopped() {
-        return Some(format!("etcd may still be running there: {why}"));
+    if let Some(reason) = service.not_stopped_reason() {
+        return Some(format!("etcd may still be running there: {reason}"));
     }
     let same = |used: Option<&str>, given: Option<&str>| {
         used.map(|path| path.trim_end_matches('/')) == given.map(|path| path.trim_end_matches('/'))
@@ -109,7 +109,7 @@ impl Action for EtcdSendData {
             None => {}
         }
         match in_use(service?, &self.data_dir, self.wal_dir.as_deref()) {
-            Some(why) => conflict(format!("{why}: nothing is sent")),
+            Some(reason) => conflict(format!("{reason}: nothing is sent")),
             None => not_yet("not sent yet"),
         }
     }
@@ -167,10 +167,10 @@ mod tests {
                 (ServiceState { data_dir: Some("/srv/etcd".to_owned()), ..stopped.clone() }, "another directory"),
                 (ServiceState { wal_dir: Some("/srv/wal".to_owned()), ..stopped.clone() }, "another directory"),
             ] {
-                let Err(Undone::Conflict(why)) = probe(PathState::default(), &service) else {
+                let Err(Undone::Conflict(reason)) = probe(PathState::default(), &service) else {
                     panic!("{fragment}: it would be sent");
                 };
-                assert!(why.contains(fragment), "{why}");
+                assert!(reason.contains(fragment), "{reason}");
             }
             let there = PathState {
                 kind: Some("file".to_owned()),

@@ -80,8 +80,8 @@ impl Action for EtcdSurvey {
     /// A host that does not respond is reported as an unusable data directory: the others must still be seen.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         Ok(match observations.ask(context.host_name(), op::ReadDataDir) {
-            Ok(data_dir) => output(context, (data_dir, self.old_data(data_dir)), true, &why(data_dir)),
-            Err(why) => output(context, (&DataDirState::default(), None), false, &why.to_string()),
+            Ok(data_dir) => output(context, (data_dir, self.old_data(data_dir)), true, &describe_damage(data_dir)),
+            Err(reason) => output(context, (&DataDirState::default(), None), false, &reason.to_string()),
         })
     }
 }
@@ -91,7 +91,7 @@ fn output(
     context: &StepContext<'_>,
     (data_dir, old): (&DataDirState, Option<&SetAsideData>),
     read: bool,
-    why: &str,
+    reason: &str,
 ) -> Value {
     let hosts = data_dir.members.iter().filter_map(|member| context.cluster.host_of_member(member));
     let member_hosts: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
@@ -107,7 +107,7 @@ fn output(
         "intact": data_dir.intact(),
         "empty": data_dir.is_empty(),
         "blank": data_dir.is_blank(),
-        "why": why,
+        "why": reason,
         "running": data_dir.running,
         "fenced": data_dir.fenced,
         "cluster_id": data_dir.cluster.map(|id| id.to_string()).unwrap_or_default(),
@@ -134,12 +134,12 @@ fn output(
         "beside": old.map(|old| old.path.as_str()).unwrap_or_default(),
         "beside_place": place,
         "beside_log": old.and_then(|old| old.log.as_deref()).unwrap_or_default(),
-        SUMMARY_KEY: describe_data_dir(data_dir, why),
+        SUMMARY_KEY: describe_data_dir(data_dir, reason),
     })
 }
 
 /// The reason why the data directory is not intact; empty if it is.
-fn why(data_dir: &DataDirState) -> String {
+fn describe_damage(data_dir: &DataDirState) -> String {
     if data_dir.there {
         data_dir.damage.join("; ")
     } else {
@@ -147,9 +147,9 @@ fn why(data_dir: &DataDirState) -> String {
     }
 }
 
-fn describe_data_dir(data_dir: &DataDirState, why: &str) -> String {
+fn describe_data_dir(data_dir: &DataDirState, reason: &str) -> String {
     if !data_dir.intact() {
-        return why.to_owned();
+        return reason.to_owned();
     }
     let mut text = data_dir.position();
     if data_dir.revision > 0 {

@@ -39,7 +39,7 @@ impl SideFence {
         }
         let stop = etcdops("stop").args(&self.hosts);
         Err(DataRisk {
-            why: format!("cannot fence {}: no other side of the cluster is serving", and_list(&self.hosts)),
+            reason: format!("cannot fence {}: no other side of the cluster is serving", and_list(&self.hosts)),
             hint: format!("check the cluster: etcdops health\nto stop members without a fence: {stop}"),
             confirmed: true,
         })
@@ -53,7 +53,7 @@ impl SideFence {
             return Ok(());
         }
         Err(DataRisk {
-            why: format!("cannot fence a part of a side: it also has {}", and_list(&missing)),
+            reason: format!("cannot fence a part of a side: it also has {}", and_list(&missing)),
             hint: etcdops("stop").arg("--fence").args(&self.hosts).args(&missing).to_string(),
             confirmed: true,
         })

@@ -31,7 +31,7 @@ pub const KIND: ConditionKind = ConditionKind::of::<SettingsValid>("settings_val
 
 impl From<Rejection> for Unmet {
     fn from(rejection: Rejection) -> Self {
-        Self::No { saw: rejection.why, hint: rejection.hint }
+        Self::No { saw: rejection.reason, hint: rejection.hint }
     }
 }
 

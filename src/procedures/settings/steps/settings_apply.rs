@@ -59,7 +59,7 @@ enum Next {
 
 impl From<Rejection> for Undone {
     fn from(rejection: Rejection) -> Self {
-        Self::Conflict(rejection.why)
+        Self::Conflict(rejection.reason)
     }
 }
 
@@ -84,7 +84,7 @@ impl SettingsApply {
         }
         Ok(match self.failure(&member) {
             None => Next::Wait,
-            Some(why) if is_restarted => Next::Restore(why),
+            Some(reason) if is_restarted => Next::Restore(reason),
             Some(_) => Next::Apply(Vec::new()),
         })
     }
@@ -102,8 +102,8 @@ impl SettingsApply {
 }
 
 /// The call that restores the configuration from before this step and restarts etcd. Its error reports the outcome.
-pub fn rollback(context: &StepContext<'_>, why: &str) -> Call {
-    reconfigure(context, Reconfiguration::Restore { why: why.to_owned() })
+pub fn rollback(context: &StepContext<'_>, reason: &str) -> Call {
+    reconfigure(context, Reconfiguration::Restore { reason: reason.to_owned() })
 }
 
 fn reconfigure(context: &StepContext<'_>, what: Reconfiguration) -> Call {
@@ -140,7 +140,7 @@ impl Action for SettingsApply {
             Next::Nothing => Ok(json!({})),
             Next::Apply(_) => not_yet("etcd does not run with the new settings"),
             Next::Wait => not_yet("etcd is not healthy yet"),
-            Next::Restore(why) => not_yet(why),
+            Next::Restore(reason) => not_yet(reason),
         }
     }
 
@@ -148,7 +148,7 @@ impl Action for SettingsApply {
         let what = match self.next(context, observations).ok()? {
             Next::Nothing | Next::Wait => return None,
             Next::Apply(edits) => Reconfiguration::Apply(edits),
-            Next::Restore(why) => Reconfiguration::Restore { why },
+            Next::Restore(reason) => Reconfiguration::Restore { reason },
         };
         Some(reconfigure(context, what))
     }

@@ -63,7 +63,7 @@ impl EtcdUpgrade {
         }
         let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
         let edits = writer::edits(unit, config, &wanted).map_err(|refused| {
-            Undone::Conflict(format!("{}. Change by hand on {host}: {}", refused.why, refused.lines.join("  ")))
+            Undone::Conflict(format!("{}. Change by hand on {host}: {}", refused.reason, refused.lines.join("  ")))
         })?;
         let required = RequiredFlags::of(&renamed::after(config, &wanted, &edits));
         let installed = observations.ask(host, op::CheckFlags::installed(config))?;

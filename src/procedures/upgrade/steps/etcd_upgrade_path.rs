@@ -290,12 +290,18 @@ mod tests {
             (learner.host, learner.version) = (Some("etcd-4".to_owned()), None);
             member_versions(&observed(vec![learner])).unwrap_err()
         };
-        let why = with("");
-        assert!(why.contains("d4 on etcd-4 is a member that has never started"), "{why}");
-        assert!(why.contains("etcdops add-member etcd-4") && why.contains("etcdops remove-member d4"), "{why}");
-        let why = with("etcd-4");
-        assert!(why.starts_with("etcd-4 does not report its version") && why.contains("etcdops health"), "{why}");
-        assert!(why.ends_with("if etcd-4 is permanently lost: etcdops replace-member etcd-4"), "{why}");
+        let reason = with("");
+        assert!(reason.contains("d4 on etcd-4 is a member that has never started"), "{reason}");
+        assert!(
+            reason.contains("etcdops add-member etcd-4") && reason.contains("etcdops remove-member d4"),
+            "{reason}"
+        );
+        let reason = with("etcd-4");
+        assert!(
+            reason.starts_with("etcd-4 does not report its version") && reason.contains("etcdops health"),
+            "{reason}"
+        );
+        assert!(reason.ends_with("if etcd-4 is permanently lost: etcdops replace-member etcd-4"), "{reason}");
     }
 
     #[test]

@@ -89,10 +89,10 @@ fn unreadable_process_has_an_unknown_log_level() {
     assert!(level(&service, None).starts_with("not known"));
     let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
     with_context(|context| {
-        let Err(Undone::Unknown(why)) = inspect(true).probed(context, None, &observations) else {
+        let Err(Undone::Unknown(reason)) = inspect(true).probed(context, None, &observations) else {
             panic!("what is decided by it must wait");
         };
-        assert_eq!(why, "cannot be read");
+        assert_eq!(reason, "cannot be read");
         assert!(inspect(false).probed(context, None, &observations).is_ok());
     });
 }
@@ -111,10 +111,10 @@ fn what_runs_beside_its_unit_could_not_be_stopped() {
     for good in [judged(true, "active", &[2379, 2380]), judged(true, "inactive", &[]), judged(false, "inactive", &[])] {
         assert!(good.is_ok(), "{good:?}");
     }
-    let Err(Undone::Conflict(why)) = judged(false, "inactive", &[2379, 2380]) else {
+    let Err(Undone::Conflict(reason)) = judged(false, "inactive", &[2379, 2380]) else {
         panic!("it runs, and not by the unit");
     };
-    assert!(why.contains("port 2379 and 2380") && why.contains("no unit `etcd`"), "{why}");
+    assert!(reason.contains("port 2379 and 2380") && reason.contains("no unit `etcd`"), "{reason}");
     assert!(matches!(judged(true, "inactive", &[2380]), Err(Undone::Conflict(_))));
 }
 
@@ -132,10 +132,10 @@ fn masked_unit_conflicts_only_while_running() {
             let observations = [Observation::Host(HostResponse::Service(Box::new(service.clone())))];
             inspect.probed(context, None, &observations)
         };
-        let Err(Undone::Conflict(why)) = probe(&service) else {
+        let Err(Undone::Conflict(reason)) = probe(&service) else {
             panic!("it could be neither stopped nor fenced");
         };
-        assert!(why.contains("systemctl unmask etcd.service"), "{why}");
+        assert!(reason.contains("systemctl unmask etcd.service"), "{reason}");
         (service.active, service.main_pid) = ("inactive".to_owned(), None);
         assert!(probe(&service).is_ok());
     });

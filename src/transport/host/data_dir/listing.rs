@@ -26,7 +26,7 @@ pub(in crate::transport::host) struct Listing {
     /// When etcd last ended.
     pub(super) ended: Option<u64>,
     /// The line in its log that says why.
-    pub(super) why_ended: Option<String>,
+    pub(super) exit_message: Option<String>,
     /// A second log in the data directory, besides the one that the unit names.
     pub(super) other_log: Option<String>,
 }
@@ -39,7 +39,7 @@ impl Listing {
             log_state: frame.text("log_state").unwrap_or_default(),
             changed: frame.number("changed"),
             ended: frame.number("ended"),
-            why_ended: frame.filled("why_ended"),
+            exit_message: frame.filled("why_ended"),
             other_log: frame.filled("other_log"),
             newest_snap: frame.every("newest_snap").first().cloned(),
             ..Self::default()

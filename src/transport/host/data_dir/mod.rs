@@ -51,8 +51,8 @@ impl HostCall<'_> {
     /// Reads the data directory. Damage is reported in the result. Fails if the directory cannot be determined or the
     /// host does not respond.
     pub(super) async fn read_data_dir(&self, service: ServiceState) -> Result<DataDirState, CallError> {
-        if let Some((fault, why)) = service.why_data_unknown() {
-            return Err(self.error(fault, why));
+        if let Some((fault, reason)) = service.unknown_data_reason() {
+            return Err(self.error(fault, reason));
         }
         let mut data_dir = beginning(&service);
         let Some(data) = service.data_dir.clone() else {
@@ -72,7 +72,7 @@ impl HostCall<'_> {
             }
             if !data_dir.running {
                 match verdict::refused_by_etcd(&dir.listing) {
-                    Some(why) => data_dir.damage.push(why),
+                    Some(reason) => data_dir.damage.push(reason),
                     None => data_dir.notes.extend(verdict::describe_exit(&dir.listing)),
                 }
             }
@@ -105,8 +105,8 @@ impl HostCall<'_> {
         data_dir.notes.extend(notes);
         let dir = MemberDir { member, log, live: data_dir.running, listing, snap };
         let mut names: Vec<_> = dir.listing.segments.keys().copied().collect();
-        if let Err(why) = wal::needed(&mut names, dir.covered()) {
-            data_dir.damage.push(why);
+        if let Err(reason) = wal::needed(&mut names, dir.covered()) {
+            data_dir.damage.push(reason);
             names.sort_unstable();
             names.drain(..names.len().saturating_sub(1));
         }
@@ -189,7 +189,7 @@ impl HostCall<'_> {
             };
             match wal::read_snap(&bytes) {
                 Ok(snap) => return Ok((Some(snap), torn)),
-                Err(why) => torn.push(format!("raft snapshot {name}, which etcd puts aside at its start: {why}")),
+                Err(reason) => torn.push(format!("raft snapshot {name}, which etcd puts aside at its start: {reason}")),
             }
         }
         Ok((None, torn))

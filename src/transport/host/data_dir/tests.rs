@@ -90,8 +90,8 @@ fn a_database_behind_the_raft_snapshot_and_one_with_a_bad_page_are_damage() {
 
 #[test]
 fn data_that_etcd_has_refused_is_not_intact() {
-    let listing = |why: &str, changed| Listing {
-        why_ended: Some(why.to_owned()),
+    let listing = |reason: &str, changed| Listing {
+        exit_message: Some(reason.to_owned()),
         changed: Some(changed),
         ended: Some(100),
         ..Listing::default()

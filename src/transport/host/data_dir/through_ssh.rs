@@ -35,7 +35,7 @@ impl HostCall<'_> {
         if let Some(size) = dir.listing.database {
             match self.database(&format!("{}/snap/db", dir.member), size, dir.live).await? {
                 Ok(summary) => found.database = Some(summary),
-                Err(why) => found.database_damage = Some(why),
+                Err(reason) => found.database_damage = Some(reason),
             }
         }
         let applied = found.database.as_ref().map_or(0, |summary| summary.applied_index);

@@ -15,7 +15,7 @@ use crate::op::data_dir::{DataDirState, MemberRole, WalEnd};
 /// Adds everything that was read to `data_dir`.
 pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Judged) {
     let log = &judged.log;
-    data_dir.damage.extend(judged.log_damage.as_ref().map(|why| format!("log: {why}")));
+    data_dir.damage.extend(judged.log_damage.as_ref().map(|reason| format!("log: {reason}")));
     if let Some((member, cluster)) = log.identity {
         data_dir.member = Some(Id(member));
         data_dir.cluster = Some(Id(cluster));
@@ -46,9 +46,11 @@ pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Ju
     data_dir.db_size = dir.listing.database.unwrap_or_default();
     match (&judged.database, &judged.database_damage) {
         (Some(summary), _) => database(data_dir, dir, log, summary),
-        (None, why) => {
+        (None, reason) => {
             data_dir.damage.push(
-                why.as_ref().map_or_else(|| "the database is missing".to_owned(), |why| format!("database: {why}")),
+                reason
+                    .as_ref()
+                    .map_or_else(|| "the database is missing".to_owned(), |reason| format!("database: {reason}")),
             );
             parts(data_dir, dir, log, AppliedMembers::default(), &[]);
         }
@@ -84,8 +86,9 @@ fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog,
     data_dir.leased.add_unapplied(&log.leased);
     data_dir.sound_database = summary.whole;
     if !summary.whole {
-        let why = "only part of the database was read, because the reader could not run on the host or ran out of time";
-        data_dir.unread = Some(why.to_owned());
+        let reason =
+            "only part of the database was read, because the reader could not run on the host or ran out of time";
+        data_dir.unread = Some(reason.to_owned());
     }
     let mut members: Vec<Member> = Vec::new();
     for text in &summary.members {
@@ -204,7 +207,7 @@ const OF_THE_DATA: &[&str] = &[
 /// The message with which etcd refused this data, if nothing here has changed since.
 pub(super) fn refused_by_etcd(listing: &Listing) -> Option<String> {
     let (changed, ended) = (listing.changed?, listing.ended?);
-    let text = listing.why_ended.as_deref()?.trim();
+    let text = listing.exit_message.as_deref()?.trim();
     let holds = |words: &[&str]| words.iter().any(|word| text.contains(word));
     let panics = text.starts_with("panic: ") || text.contains("\"level\":\"panic\"");
     if changed > ended || holds(NOT_OF_THE_DATA) || !panics && !holds(OF_THE_DATA) {
@@ -215,7 +218,7 @@ pub(super) fn refused_by_etcd(listing: &Listing) -> Option<String> {
 
 /// The message with which etcd ended, whatever the reason.
 pub(super) fn describe_exit(listing: &Listing) -> Option<String> {
-    let text = listing.why_ended.as_deref()?.trim();
+    let text = listing.exit_message.as_deref()?.trim();
     Some(format!("etcd ended with: {}", message(text)))
 }
 

@@ -25,8 +25,8 @@ pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
         needs.open_elsewhere = files.as_ref().ok().and_then(|files| Some(files.displaced()?.path.clone()));
     }
     let private = || frame.yes("private_paths").then(|| "etcd sees other paths than the host".to_owned());
-    if let Some(why) = service.config.unmapped_data.as_ref().map(|why| why.message.clone()).or_else(private) {
-        let gap = Gap::Unavailable(why);
+    if let Some(cause) = service.config.unmapped_data.as_ref().map(|reason| reason.message.clone()).or_else(private) {
+        let gap = Gap::Unavailable(cause);
         needs.unchecked = [Check::DataFiles, Check::Certificates].map(|check| (check, gap.clone())).into();
         return needs;
     }

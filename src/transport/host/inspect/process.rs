@@ -60,8 +60,8 @@ mod tests {
         for records in ["", "cmdline:5\netcd\0\n", "environ:21\nETCD_LOG_LEVEL=debug\0\n", "environ:0\n\ncmdline:0\n\n"]
         {
             let unread = service_state(records);
-            let why = unread.process_unread.clone().unwrap();
-            assert!(why.contains("(process 41)") && why.contains("become: sudo"), "{why}");
+            let reason = unread.process_unread.clone().unwrap();
+            assert!(reason.contains("(process 41)") && reason.contains("become: sudo"), "{reason}");
             assert_eq!(unread.outdated("log-level"), None, "{records}");
         }
     }

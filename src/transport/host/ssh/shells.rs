@@ -72,9 +72,9 @@ impl Connection {
     /// Fails just before the caller's time limit, so that the error names the limit of sshd and not a timeout.
     async fn pause_for_a_session(&self, what: &str, left: Duration) -> Result<Option<Pipes>, CallError> {
         if left < GLANCE * 3 {
-            let why =
+            let reason =
                 "ssh: the host responds, but its sshd refuses another session. Raise MaxSessions in its sshd_config";
-            return Err(not_sent_error(Fault::Connect, what, &self.place, why).with_symptom(Symptom::SshRestricted));
+            return Err(not_sent_error(Fault::Connect, what, &self.place, reason).with_symptom(Symptom::SshRestricted));
         }
         tokio::time::sleep(GLANCE / 2).await;
         Ok(None)

@@ -79,8 +79,8 @@ async fn a_link_to_the_data_is_followed_and_leads_to_a_dir_when_the_data_is_move
     assert_eq!(fs::read_dir(&link).unwrap().count(), 0, "etcd begins in what the link leads to");
 
     fs::remove_dir(&data).unwrap();
-    let why = inspect_service(&world, &flags).await.cannot_begin.unwrap();
-    assert!(why.contains("which does not exist"), "{why}");
+    let reason = inspect_service(&world, &flags).await.cannot_begin.unwrap();
+    assert!(reason.contains("which does not exist"), "{reason}");
 }
 
 /// A unit with this working directory, or with write access only there, does not start without it.
@@ -142,14 +142,14 @@ fn a_masked_unit_is_neither_missing_nor_without_data() {
     let frame = Frame::parse(records.as_bytes(), "x").unwrap();
     let service = inspect::read(&Host::named("h"), &frame);
     assert!(!service.exists);
-    let (fault, hidden) = service.why_data_unknown().unwrap();
+    let (fault, hidden) = service.unknown_data_reason().unwrap();
     assert_eq!(fault, Fault::Masked);
-    for why in [service.lacks_unit().unwrap(), hidden] {
-        assert!(why.ends_with("systemctl unmask etcd.service"), "{why}");
+    for reason in [service.lacks_unit().unwrap(), hidden] {
+        assert!(reason.ends_with("systemctl unmask etcd.service"), "{reason}");
     }
     // The inventory names its data directory, which does not exist.
     let host = Host { data_dir: Some("/srv/etcd".to_owned()), ..Host::named("h") };
-    assert_eq!(inspect::read(&host, &frame).why_data_unknown(), None);
+    assert_eq!(inspect::read(&host, &frame).unknown_data_reason(), None);
 }
 
 #[tokio::test]

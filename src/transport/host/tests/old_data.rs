@@ -242,7 +242,7 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
         let HostResponse::OldData(state) = world.ask(query.into()).await.unwrap() else {
             panic!("another answer");
         };
-        assert!(state.refused.as_ref().is_some_and(|why| why.contains(expected)), "{expected}: {state:?}");
+        assert!(state.refused.as_ref().is_some_and(|reason| reason.contains(expected)), "{expected}: {state:?}");
         let kept = world.path("archive");
         write(&kept, "");
         let delete =
@@ -258,7 +258,7 @@ async fn data_with_a_link_or_a_setuid_file_is_not_sent() {
     old.fence();
     let (link, setuid) = (old.world.path("data/member/snap/link"), format!("{}/shell", old.log));
     symlink("/nowhere", &link).unwrap();
-    assert!(old.query_old_data().await.refused.is_some_and(|why| why.contains(&link)));
+    assert!(old.query_old_data().await.refused.is_some_and(|reason| reason.contains(&link)));
     refused(old.send("link").await, "cannot be archived");
     fs::remove_file(&link).unwrap();
     write(&setuid, "");

@@ -12,8 +12,8 @@ pub(super) struct Left {
 impl Left {
     /// All hosts were reachable: there is no reason.
     pub(super) fn nothing() -> Self {
-        let why = "no host was out of reach".to_owned();
-        Self { reason: Err(why) }
+        let reason = "no host was out of reach".to_owned();
+        Self { reason: Err(reason) }
     }
 
     /// The hosts with its marker were unreachable when the run gave up, and it reported each of them.

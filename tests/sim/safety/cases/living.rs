@@ -50,7 +50,7 @@ impl Sweep<'_> {
 /// The started calls: a call is recorded before the hosts confirm their owner.
 fn calls(record: &Record) -> usize {
     let started = |kind: &EventKind| matches!(kind, EventKind::CallStarted { .. });
-    let given_up = |kind: &EventKind| matches!(kind, EventKind::CallEnded { end: CallEnd::Failed { why, .. }, .. } if why.starts_with("a safety check failed"));
+    let given_up = |kind: &EventKind| matches!(kind, EventKind::CallEnded { end: CallEnd::Failed { why: reason, .. }, .. } if reason.starts_with("a safety check failed"));
     let events = record.events();
     let count = |which: &dyn Fn(&EventKind) -> bool| events.iter().filter(|event| which(&event.kind)).count();
     count(&started) - count(&given_up)

@@ -63,11 +63,11 @@ fn a_change_of_settings_is_refused_with_the_lines_and_the_compose_file() {
     assert_eq!(edits("etcd", &config, &wanted(&[("name", "etcd-1")])), Ok(Vec::new()));
     let refused =
         edits("etcd", &config, &wanted(&[("name", "new"), ("initial-cluster-state", "existing")])).unwrap_err();
-    assert!(refused.why.contains("etcd in /srv/apps/compose.yaml"), "{refused:?}");
+    assert!(refused.reason.contains("etcd in /srv/apps/compose.yaml"), "{refused:?}");
     assert_eq!(refused.lines, ["ETCD_INITIAL_CLUSTER_STATE=existing", "--name=new"]);
     let to = OverridePath { unit: "etcd", name: "debug-log", process: false };
-    let why = draft(&config, to, &wanted(&[("log-level", "debug")]).set).unwrap_err();
-    assert!(why.contains("/srv/apps/compose.yaml") && why.ends_with("ETCD_LOG_LEVEL=debug"), "{why}");
+    let reason = draft(&config, to, &wanted(&[("log-level", "debug")]).set).unwrap_err();
+    assert!(reason.contains("/srv/apps/compose.yaml") && reason.ends_with("ETCD_LOG_LEVEL=debug"), "{reason}");
     let steps = config.how_to_apply("etcd-1").unwrap();
     assert!(steps.contains("docker compose -p apps -f /srv/apps/compose.yaml up --no-start --no-deps etcd"), "{steps}");
 }

@@ -123,9 +123,9 @@ fn settings_are_written_where_they_reach_etcd() {
 fn a_setting_that_cannot_reach_etcd_is_refused_with_its_line() {
     let mut files = Files::new("ExecStart=/usr/local/bin/etcd", "docker run -e ETCD_NAME=old etcd:3.5.1");
     let refused = files.configure(&[("name", "new")]).unwrap_err();
-    assert!(refused.why.starts_with("/usr/local/bin/etcd line 2 sets name"), "{refused:?}");
+    assert!(refused.reason.starts_with("/usr/local/bin/etcd line 2 sets name"), "{refused:?}");
     assert_eq!(refused.lines, ["ETCD_NAME=new"]);
-    assert!(files.configure(&[("snapshot-count", "5")]).unwrap_err().why.contains("passes neither"));
+    assert!(files.configure(&[("snapshot-count", "5")]).unwrap_err().reason.contains("passes neither"));
 }
 
 #[test]

@@ -54,8 +54,8 @@ pub(super) async fn v2_keys(dir: &Path) -> Option<u64> {
 /// etcd's hash at this revision. `None`: versions before 3.4 have none, and entries that only the log has may have compacted the
 /// revision.
 pub(super) async fn hashed(dir: &Path, revision: u64) -> Result<Option<Hashed>, String> {
-    let why = match hashed_at(dir, revision).await {
-        Err(why) => why,
+    let reason = match hashed_at(dir, revision).await {
+        Err(reason) => reason,
         response => return response,
     };
     // 3.4 does not say that a revision is compacted, but its hash of the latest revision shows it.
@@ -63,7 +63,7 @@ pub(super) async fn hashed(dir: &Path, revision: u64) -> Result<Option<Hashed>, 
         Ok(Some(latest)) if latest.compacted >= Some(revision) => {
             Ok(Some(latest).filter(|latest| latest.revision == revision))
         }
-        _ => Err(why),
+        _ => Err(reason),
     }
 }
 

@@ -72,7 +72,7 @@ impl ObjectBucket {
             listing.owned.extend(owned.map(|owned| (name.clone(), owned)));
             match copy {
                 Some(Ok(copy)) => listing.backup_list.backups.push(copy),
-                Some(Err(why)) => listing.backup_list.broken.push((name, why)),
+                Some(Err(reason)) => listing.backup_list.broken.push((name, reason)),
                 None => {}
             }
         }

@@ -122,8 +122,8 @@ impl ObjectBucket {
         match trial.await {
             Ok(true) => Ok(()),
             Ok(false) => {
-                let why = "what comes back is not what was written";
-                Err(CallError::new(Fault::Garbage, what, &self.shown, why))
+                let reason = "what comes back is not what was written";
+                Err(CallError::new(Fault::Garbage, what, &self.shown, reason))
             }
             Err(error) => Err(self.failed(what, &error)),
         }

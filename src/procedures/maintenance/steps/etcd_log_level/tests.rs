@@ -77,10 +77,10 @@ fn a_level_that_may_have_been_set_before_the_log_begins_is_not_known() {
     let service = ServiceState { started_at: Some(1_763_640_000), ..ServiceState::default() };
     let level = |from: &str| current(&service, &searched(from, &[]));
     assert_eq!(level("2025-11-20T12:00:02Z"), Level::Known("INFO".to_owned()));
-    let Level::Doubtful(why) = level("2025-11-20T12:17:00Z") else {
+    let Level::Doubtful(reason) = level("2025-11-20T12:17:00Z") else {
         panic!("it was started 17 minutes before");
     };
-    assert!(why.contains("started before 2025-11-20T12:17:00Z"), "{why}");
+    assert!(reason.contains("started before 2025-11-20T12:17:00Z"), "{reason}");
     assert!(matches!(level("never"), Level::Doubtful(_)), "the log is empty");
 }
 

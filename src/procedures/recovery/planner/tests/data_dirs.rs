@@ -25,9 +25,9 @@ fn old(number: u64, revision: u64) -> SetAsideData {
 /// After a power cut: a page here, the log there, and one whose database is old.
 #[test]
 fn damaged_data_dir_with_intact_database_is_restored() {
-    let broken = |number, why: &str, sound_database| {
+    let broken = |number, reason: &str, sound_database| {
         Some(DataDirState {
-            damage: vec![why.to_owned()],
+            damage: vec![reason.to_owned()],
             sound_database,
             consistent_index: 1000,
             ..member_data(number, 1000, 1000)

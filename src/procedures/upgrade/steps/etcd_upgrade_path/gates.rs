@@ -126,7 +126,7 @@ impl VersionPath<'_> {
                 } else if running.is_some_and(|running| step.is(*running)) {
                     match planned.adapt(next, enable_v2.filter(|_| next < V3_6), &mut edits) {
                         Ok(changed) => edits.outdated.extend(changed.then_some(planned.host)),
-                        Err(why) => faults.push(why),
+                        Err(reason) => faults.push(reason),
                     }
                     faults.extend(planned.faults(next));
                 }
@@ -234,7 +234,7 @@ impl<'a> PlannedHost<'a> {
             step.v2_hosts.push(self.host);
             step.add_diff(self.host, &edits);
         }
-        let wanted = renamed::for_version(&self.config, next).map_err(|why| format!("{}: {why}", self.host))?;
+        let wanted = renamed::for_version(&self.config, next).map_err(|reason| format!("{}: {reason}", self.host))?;
         let edits = self.apply(&wanted, next)?;
         step.add_diff(self.host, &edits);
         step.replaced.extend(wanted.without);
@@ -246,7 +246,7 @@ impl<'a> PlannedHost<'a> {
             format!(
                 "{}: etcd {next} needs other settings, and {}. Change by hand: {}",
                 self.host,
-                refused.why,
+                refused.reason,
                 refused.lines.join("  ")
             )
         })?;
