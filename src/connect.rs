@@ -27,7 +27,7 @@ use crate::transport::{FutureLogin, FutureReply, Transport, process, scrub};
 const BACKSTOP: Duration = Duration::from_secs(2);
 
 /// The most connections that are made before they are needed.
-const MOST_EXPECTED: usize = 16;
+const MAX_EXPECTED: usize = 16;
 
 /// The transport of every command outside tests.
 pub struct RealTransport {
@@ -212,7 +212,7 @@ impl Transport for RealTransport {
         if self.simulation.is_some() {
             return;
         }
-        for name in names.iter().take(MOST_EXPECTED) {
+        for name in names.iter().take(MAX_EXPECTED) {
             if let Some(hosts) = self.hosts.clone() {
                 let name = (*name).to_owned();
                 tokio::spawn(async move { hosts.connect(&name).await });

@@ -12,7 +12,7 @@ use super::files::{FileError, private_bytes};
 use super::secret::Secret;
 
 /// In bytes.
-const LONGEST: u64 = 1 << 20;
+const MAX_RECIPIENTS_FILE_SIZE: u64 = 1 << 20;
 
 /// Prompts for a passphrase. Returns `None` if the operator enters none.
 pub type AskPassphrase = dyn Fn(&str) -> Option<Secret<String>> + Send + Sync;
@@ -58,7 +58,7 @@ impl Recipients {
 
 fn listed(path: &Path) -> io::Result<String> {
     let mut text = String::new();
-    std::fs::File::open(path)?.take(LONGEST).read_to_string(&mut text)?;
+    std::fs::File::open(path)?.take(MAX_RECIPIENTS_FILE_SIZE).read_to_string(&mut text)?;
     Ok(text)
 }
 

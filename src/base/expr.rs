@@ -21,7 +21,7 @@ mod names;
 /// The instruction budget for one evaluation.
 const FUEL: u64 = 100_000;
 /// In bytes. The limit is needed because minijinja's parser recurses on long chains.
-const LONGEST: usize = 2000;
+const MAX_EXPRESSION_LEN: usize = 2000;
 const OPEN: &str = "${{";
 const CLOSE: &str = "}}";
 
@@ -92,8 +92,8 @@ impl Expr {
         if text.trim().is_empty() {
             return Err(ExprError::new("the expression is empty", 0..text.len()));
         }
-        if text.len() > LONGEST {
-            let message = format!("the expression is longer than {LONGEST} bytes");
+        if text.len() > MAX_EXPRESSION_LEN {
+            let message = format!("the expression is longer than {MAX_EXPRESSION_LEN} bytes");
             return Err(ExprError::new(message, 0..text.len()));
         }
         let compiled = engine().compile_expression_owned(text.to_owned()).map_err(|error| explain(&error, text))?;

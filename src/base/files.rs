@@ -15,10 +15,10 @@ use crate::base::size::bytes;
 use crate::base::text::plain;
 
 /// The size limit of an inventory, a runbook or a certificate file, in bytes.
-pub const LONGEST_TEXT: u64 = 4 << 20;
+pub const MAX_TEXT_FILE_SIZE: u64 = 4 << 20;
 
 /// The longest secret that is read from a file, in bytes.
-const LONGEST_SECRET: u64 = 64 * 1024;
+const MAX_SECRET_SIZE: u64 = 64 * 1024;
 
 /// A failed file operation.
 #[derive(Debug, thiserror::Error)]
@@ -229,8 +229,8 @@ pub fn private_bytes(path: &Path) -> Result<Secret<Vec<u8>>, FileError> {
         return Err(FileError::TooOpen { path: path.to_owned(), mode });
     }
     let mut bytes = Vec::new();
-    file.take(LONGEST_SECRET + 1).read_to_end(&mut bytes).map_err(failed("read", path))?;
-    if bytes.len() as u64 > LONGEST_SECRET {
+    file.take(MAX_SECRET_SIZE + 1).read_to_end(&mut bytes).map_err(failed("read", path))?;
+    if bytes.len() as u64 > MAX_SECRET_SIZE {
         return Err(FileError::NoSecret { path: path.to_owned(), reason: "it is longer than 64 KiB" });
     }
     Ok(Secret::new(bytes))

@@ -12,7 +12,7 @@ mod lookalike;
 mod positions;
 mod typed;
 
-pub use diagnostic::{Diagnostic, MOST_MISTAKES, SourceFile, render};
+pub use diagnostic::{Diagnostic, MAX_DIAGNOSTICS, SourceFile, render};
 pub use positions::Positions;
 pub use typed::parse;
 

@@ -12,7 +12,7 @@ use rustls::sign::SigningKey;
 use super::certificate::Certificate;
 use super::certificate::key::{KeyError, signing_key};
 use super::host::TlsFiles;
-use crate::base::files::{LONGEST_TEXT, read_limited};
+use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::quote::quote;
 use crate::base::text::plain;
 
@@ -123,7 +123,7 @@ fn warn_if_world_readable(path: &Path) -> Option<String> {
 
 /// The file's content. Lines of text lose surrounding spaces, which copying and pasting adds.
 fn contents(what: &str, path: &Path) -> Result<Vec<u8>, PemError> {
-    let bytes = read_limited(path, LONGEST_TEXT)
+    let bytes = read_limited(path, MAX_TEXT_FILE_SIZE)
         .map_err(|error| PemError(format!("cannot read the {what} {}: {error}", path.display())))?;
     let bytes = plain(&bytes);
     let Ok(text) = std::str::from_utf8(&bytes) else {

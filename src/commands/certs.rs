@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::logs::select_hosts;
 use crate::base::duration::Span;
-use crate::base::files::{LONGEST_TEXT, read_limited};
+use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::quote::quote;
 use crate::cluster::certificate::{Certificate, CertificateAuthority, all};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
@@ -126,8 +126,8 @@ pub(super) fn key_location(given: &str) -> Result<String, Failure> {
 
 /// The text of a file that the operator has named.
 pub(super) fn read(path: &Path) -> Result<String, Failure> {
-    let text =
-        read_limited(path, LONGEST_TEXT).and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other));
+    let text = read_limited(path, MAX_TEXT_FILE_SIZE)
+        .and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other));
     text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
 }
 
@@ -183,7 +183,7 @@ fn client_certificates(tls: &TlsFiles) -> CertificatesState {
     let files = [("cert", &tls.cert), ("ca", &tls.ca)];
     let files = files.into_iter().filter_map(|(setting, path)| {
         let path = path.as_ref()?;
-        let text = read_limited(path, LONGEST_TEXT).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+        let text = read_limited(path, MAX_TEXT_FILE_SIZE).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
         Some(CertificateState {
             setting: setting.to_owned(),
             path: path.display().to_string(),
@@ -221,7 +221,7 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     if !key.starts_with('/') {
         return Ok(());
     }
-    let read = read_limited(Path::new(key), LONGEST_TEXT)
+    let read = read_limited(Path::new(key), MAX_TEXT_FILE_SIZE)
         .map_err(|error| Failure::usage(format!("cannot read the CA key {key}: {error}")))?;
     let found = CertificateAuthority::of(&read, &all(new));
     found.map(drop).map_err(|reason| {

@@ -75,7 +75,7 @@ fn argument(argument: &'static CommandArgument, declared: &std::collections::BTr
         return arg.action(ArgAction::SetTrue);
     }
     if parameter.kind == ParameterType::Number {
-        arg = arg.value_parser(clap::value_parser!(i64).range(0..=argument.most.unwrap_or(i64::MAX)));
+        arg = arg.value_parser(clap::value_parser!(i64).range(0..=argument.max.unwrap_or(i64::MAX)));
     }
     if parameter.many {
         return arg.action(ArgAction::Append).num_args(1..).value_delimiter(',');

@@ -173,12 +173,12 @@ pub async fn compare_healthy(
 
 /// Compares the majority again at its latest revision.
 async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Transport, timeout: Span) -> Comparison {
-    let Some((most, others)) = found.majority() else {
+    let Some((majority, others)) = found.majority() else {
         return found;
     };
     // A lagging member lowers the revision of the comparison, which then says nothing about later writes.
     let mut agreeing = observed.clone();
-    agreeing.members.retain(|state| most.places.contains(&place_of(state)));
+    agreeing.members.retain(|state| majority.places.contains(&place_of(state)));
     let Some(latest) = agreeing.highest_revision().filter(|latest| *latest > found.revision) else {
         return found;
     };
@@ -261,8 +261,8 @@ mod tests {
     fn the_odd_one_out_is_named_by_majority() {
         let (good, bad) = (store(1, 5, 0), store(2, 5, 0));
         let found = compared(&[bad, good, good]);
-        let (most, others) = found.majority().unwrap();
-        assert_eq!(most.places, ["etcd-2", "etcd-3"]);
+        let (majority, others) = found.majority().unwrap();
+        assert_eq!(majority.places, ["etcd-2", "etcd-3"]);
         assert_eq!(others[0].places, ["etcd-1"]);
         assert_eq!(found.with_more(), Vec::<&String>::new());
         assert!(compared(&[bad, good]).majority().is_none());
@@ -310,8 +310,8 @@ mod tests {
         };
         let stores = (1..=3).map(|number| (format!("http://e{number}"), Ok(store(7, 100, 0))));
         let found = by_revision(Comparison::of(101, stores.collect()), &evidence);
-        let (most, others) = found.majority().unwrap();
-        assert_eq!((most.store.revision, most.places.len()), (201, 2));
+        let (majority, others) = found.majority().unwrap();
+        assert_eq!((majority.store.revision, majority.places.len()), (201, 2));
         assert_eq!((others[0].store.revision, others[0].places.as_slice()), (101, &["http://e1".to_owned()][..]));
     }
 }

@@ -15,9 +15,9 @@ use crate::op::host::{HostOp, HostResponse, PeerState, PeerVerification};
 use crate::op::{self, Observation, Query};
 
 /// The maximum number of 5 s listening rounds in one test.
-const MOST_LISTENERS: u32 = 12;
+const MAX_LISTEN_ROUNDS: u32 = 12;
 /// The maximum number of 11 s attempts to reach a late listener.
-const MOST_ATTEMPTS: u32 = 4;
+const MAX_ATTEMPTS: u32 = 4;
 /// A counting listener waits 14 s, and a client tries for 11 s. If they finish further apart than this, they may have
 /// missed each other.
 const FURTHEST_APART: SignedDuration = SignedDuration::from_secs(7);
@@ -52,7 +52,7 @@ where
         listeners.iter().map(|query| (*query, Cell::new(ListenerState::Rounds(0)))).collect();
     let listen = async |query: &'a Query, state: &Cell<ListenerState>| {
         let mut response = one(query).await;
-        for round in 1..MOST_LISTENERS {
+        for round in 1..MAX_LISTEN_ROUNDS {
             if clients_done.get() || !has_listened(&response) {
                 break;
             }
@@ -69,7 +69,7 @@ where
         loop {
             let (before, response) = (state(), one(query).await);
             let is_late = before != ListenerState::Ended && before == state();
-            if !is_late || !was_refused(&response) || attempts == MOST_ATTEMPTS {
+            if !is_late || !was_refused(&response) || attempts == MAX_ATTEMPTS {
                 return response;
             }
             attempts += 1;
@@ -81,7 +81,7 @@ where
         let mut attempts = 1;
         loop {
             let ended = join_all(others.iter().map(|query| timed(query))).await;
-            if attempts == MOST_ATTEMPTS || !may_have_missed(&ended) {
+            if attempts == MAX_ATTEMPTS || !may_have_missed(&ended) {
                 clients_done.set(true);
                 return ended.into_iter().map(|ended| ended.response).collect::<Vec<_>>();
             }
@@ -301,7 +301,7 @@ mod tests {
     #[tokio::test]
     async fn a_host_tries_again_only_while_the_listener_is_late() {
         assert_eq!(reached(15, false).await, (peer(PeerVerification::Tcp, None), 2));
-        for (listens_from, is_blocked, expected) in [(0, true, 1), (500, false, MOST_ATTEMPTS)] {
+        for (listens_from, is_blocked, expected) in [(0, true, 1), (500, false, MAX_ATTEMPTS)] {
             let (response, attempts) = reached(listens_from, is_blocked).await;
             assert_eq!((was_refused(&response), attempts), (true, expected));
         }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::alarms::Alarm;
 use super::responses::EndpointResponses;
 use super::separate::SeparateCluster;
-use super::views::{compare_lists, most_reported};
+use super::views::{compare_lists, most_reported_list};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, MemberState, OwnList, Role, Standing};
@@ -54,7 +54,7 @@ struct Reports<'a> {
 impl Reports<'_> {
     /// A row for each member, then one for each endpoint that belongs to none.
     fn rows(&self, members: &[Member]) -> Vec<MemberState> {
-        let common = most_reported(self.endpoints, self.cluster_id).unwrap_or(members);
+        let common = most_reported_list(self.endpoints, self.cluster_id).unwrap_or(members);
         let mut rows = Vec::new();
         let mut used = vec![false; self.endpoints.len()];
         for member in members {

@@ -186,8 +186,8 @@ impl<'a> Survey<'a> {
         };
         let shortest = self.outstanding.iter().map(silent_for).min().unwrap_or_default();
         let were_silent = shortest >= SUSPICIOUS + elapsed;
-        let least = if were_silent { STILL_SILENT_WAIT } else { SILENT_WAIT };
-        let enough = least.max(self.slowest * SLOWER);
+        let min_wait = if were_silent { STILL_SILENT_WAIT } else { SILENT_WAIT };
+        let enough = min_wait.max(self.slowest * SLOWER);
         let left = enough.saturating_sub(elapsed);
         if !left.is_zero()
             && let Either::Left((response, _)) = select(self.pending.next(), self.transport.pause(left)).await

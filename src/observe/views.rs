@@ -84,7 +84,7 @@ fn agree(one: &[Member], other: &[Member]) -> bool {
 }
 
 /// The list that most endpoints report. The leader's list breaks ties.
-pub(super) fn most_reported(endpoints: &[EndpointResponses], cluster_id: Option<Id>) -> Option<&[Member]> {
+pub(super) fn most_reported_list(endpoints: &[EndpointResponses], cluster_id: Option<Id>) -> Option<&[Member]> {
     let mut lists: Vec<(&[Member], usize, bool)> = Vec::new();
     for endpoint in endpoints {
         let Some(Ok((id, members))) = &endpoint.members else {

@@ -106,10 +106,10 @@ impl Comparison {
 
     /// The members that have more keys than the majority.
     pub fn with_more(&self) -> Vec<&String> {
-        let Some((most, others)) = self.majority() else {
+        let Some((majority, others)) = self.majority() else {
             return Vec::new();
         };
-        let more = others.iter().filter(|group| group.store.keys > most.store.keys);
+        let more = others.iter().filter(|group| group.store.keys > majority.store.keys);
         more.flat_map(|group| &group.places).collect()
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
-pub use self::relation::{LEAST_BUMP, Relation};
+pub use self::relation::{MIN_BUMP, Relation};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 use crate::etcd_files::leased::Leased;

@@ -73,7 +73,7 @@ pub(crate) async fn find_run(
             None => Ok(None),
         };
     };
-    let Some((best, others)) = journal_copies::longest(host, &found) else {
+    let Some((best, others)) = journal_copies::find_longest_copy(host, &found) else {
         return Err(Failure::bug("the copy that was just read is gone"));
     };
     if !others.is_empty() {

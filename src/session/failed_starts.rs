@@ -29,9 +29,9 @@ pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Heal
 }
 
 /// The cluster's recent runs, newest first. Reads at most `limit` records.
-pub(crate) fn recent_runs(context: &Context, cluster: &str, most: usize) -> impl Iterator<Item = Stored> {
+pub(crate) fn recent_runs(context: &Context, cluster: &str, limit: usize) -> impl Iterator<Item = Stored> {
     let store = context.runs();
-    let runs = store.list().unwrap_or_default().into_iter().take(most);
+    let runs = store.list().unwrap_or_default().into_iter().take(limit);
     runs.filter_map(move |run| store.load(&run).ok()).filter(move |run| {
         let last = run.events.last().map(|event| event.at);
         run.plan.cluster.name == cluster && last.is_some_and(|last| context.now().duration_since(last) < RECENT)

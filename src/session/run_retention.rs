@@ -14,14 +14,14 @@ fn may_go(row: &RunRow) -> bool {
 /// Removes the oldest runs of a cluster, as its inventory says. Never fails: the next run tries again.
 pub(crate) fn prune(context: &Context, settings: &Settings) {
     let store = context.runs();
-    let most = settings.keep_runs as usize;
-    if store.list().is_ok_and(|runs| runs.len() <= most) {
+    let max_runs = settings.keep_runs as usize;
+    if store.list().is_ok_and(|runs| runs.len() <= max_runs) {
         return;
     }
     let Ok(rows) = runs_view::rows(&store) else { return };
     let name = &settings.cluster.name;
     let own = rows.iter().filter(|row| row.cluster.as_ref() == Some(name));
-    let old = own.skip(most).filter(|row| may_go(row));
+    let old = own.skip(max_runs).filter(|row| may_go(row));
     let gone = old.filter(|row| row.id.parse().is_ok_and(|run| store.forget(&run))).count();
     if gone > 0 {
         context.ui.info(&format!(

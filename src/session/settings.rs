@@ -141,7 +141,7 @@ impl GlobalOptions {
 /// The default time limit of read-only commands.
 pub const DEFAULT_QUERY_TIMEOUT: Span = Span::seconds(10);
 /// The time limit for the DNS search for endpoints.
-const LONGEST_DISCOVERY: Duration = Duration::from_secs(5);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 mod choose;
 pub mod control_plane;
@@ -257,7 +257,7 @@ async fn discover_endpoints(
         return Ok(());
     };
     let resolver = surroundings.resolver()?;
-    let dns_timeout = timeout.map_or(LONGEST_DISCOVERY, |span| span.0.min(LONGEST_DISCOVERY));
+    let dns_timeout = timeout.map_or(DISCOVERY_TIMEOUT, |span| span.0.min(DISCOVERY_TIMEOUT));
     let found = discover::endpoints(&discovery, resolver, dns_timeout).await.map_err(|error| {
         let hint = "check /etc/resolv.conf, or use --endpoints https://HOST:2379";
         Failure::refused("failed to discover endpoints").cause(error).hint(hint)

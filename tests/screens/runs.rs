@@ -22,8 +22,8 @@ use crate::sim::safety::harness::{Fate, Record, agreed, is_done, live as run};
 use crate::sim::safety::scenarios::{self, Clusters, Scenario};
 
 const COLUMNS: usize = 80;
-const MOST_LINES: usize = 40;
-const MOST_PHASES: usize = 7;
+const MAX_LINES: usize = 40;
+const MAX_PHASES: usize = 7;
 
 /// Runbooks whose command prints a table instead of a run.
 const WITHOUT_SCREEN: [&str; 1] = ["debug-log-status"];
@@ -116,10 +116,10 @@ fn faults_of(plan: &Plan, screen: &str) -> Vec<String> {
         faults.push(format!("{questions} questions"));
     }
     let phases = plan.summary.phases.len();
-    if plan.changes_anything() && !(1..=MOST_PHASES).contains(&phases) {
+    if plan.changes_anything() && !(1..=MAX_PHASES).contains(&phases) {
         faults.push(format!("{phases} phases"));
     }
-    if screen.lines().count() > MOST_LINES {
+    if screen.lines().count() > MAX_LINES {
         faults.push(format!("{} lines", screen.lines().count()));
     }
     // A command stays on one line, so that it can be pasted.

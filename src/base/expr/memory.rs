@@ -6,7 +6,7 @@ use std::sync::{PoisonError, RwLock};
 use super::ExprError;
 
 /// The cache is cleared at this size, which is more than all runbooks need together.
-const MOST: usize = 10_000;
+const MAX_ENTRIES: usize = 10_000;
 
 /// Clones of `T` must be cheap.
 pub(super) struct Memory<T>(RwLock<BTreeMap<String, T>>);
@@ -23,7 +23,7 @@ impl<T: Clone> Memory<T> {
         }
         let new = make()?;
         let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
-        if known.len() >= MOST {
+        if known.len() >= MAX_ENTRIES {
             known.clear();
         }
         known.insert(text.to_owned(), new.clone());

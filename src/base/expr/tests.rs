@@ -138,7 +138,7 @@ fn references_are_dotted_paths() {
 #[test]
 fn an_expression_without_end_is_stopped() {
     for (open, close) in [("(", ")"), ("[", "]"), ("not ", ""), ("-", ""), ("1+", ""), ("x.a if ", "")] {
-        for times in [LONGEST / open.len() / 2 - 2, 100_000] {
+        for times in [MAX_EXPRESSION_LEN / open.len() / 2 - 2, 100_000] {
             let text = format!("{}1{}", open.repeat(times), close.repeat(times));
             // Only the returned result matters.
             let _ = Expr::parse(&text).and_then(|expr| expr.eval_with(&context()));

@@ -6,12 +6,12 @@ use std::ops::Range;
 use annotate_snippets::renderer::DEFAULT_TERM_WIDTH;
 use annotate_snippets::{AnnotationKind, Level, Renderer, Snippet};
 
-use crate::base::files::{LONGEST_TEXT, read_start};
+use crate::base::files::{MAX_TEXT_FILE_SIZE, read_start};
 use crate::base::printable::{harmless, one_line, own_colours};
 use crate::base::text::plain;
 
 /// The maximum number of errors shown per file.
-pub const MOST_MISTAKES: usize = 20;
+pub const MAX_DIAGNOSTICS: usize = 20;
 
 /// A file's text and the name to show for it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -32,12 +32,12 @@ impl SourceFile {
 
     /// Reads as much of a file as [`Self::from_bytes`] needs to accept or refuse it.
     pub fn read_bytes(path: &std::path::Path) -> std::io::Result<Vec<u8>> {
-        read_start(path, LONGEST_TEXT + 1)
+        read_start(path, MAX_TEXT_FILE_SIZE + 1)
     }
 
     /// Decodes a file as UTF-8, or as UTF-16 if it has that byte-order mark.
     pub fn from_bytes(name: &str, bytes: &[u8]) -> Result<Self, Box<Diagnostic>> {
-        if bytes.len() as u64 > LONGEST_TEXT {
+        if bytes.len() as u64 > MAX_TEXT_FILE_SIZE {
             let empty = Self::new(name, "");
             return Err(Box::new(Diagnostic::at(&empty, 0..0, "the file is larger than 4 MiB")));
         }
@@ -157,8 +157,9 @@ pub fn render(found: &[Diagnostic], source: &SourceFile, colour: bool, columns: 
     let renderer = renderer.term_width(columns.unwrap_or(DEFAULT_TERM_WIDTH));
     let shown = SourceFile::new(&source.name, without_secrets(&source.text));
     let mut texts: Vec<String> =
-        found.iter().take(MOST_MISTAKES).map(|one| render_one(one, &shown, &renderer)).collect();
-    texts.extend((found.len() > MOST_MISTAKES).then(|| format!("Only the first {MOST_MISTAKES} errors are shown.")));
+        found.iter().take(MAX_DIAGNOSTICS).map(|one| render_one(one, &shown, &renderer)).collect();
+    texts
+        .extend((found.len() > MAX_DIAGNOSTICS).then(|| format!("Only the first {MAX_DIAGNOSTICS} errors are shown.")));
     // The renderer has replaced all control characters of the file.
     own_colours(&texts.join("\n\n"))
 }

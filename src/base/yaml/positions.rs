@@ -9,7 +9,7 @@ use super::diagnostic::{Diagnostic, SourceFile};
 use super::lookalike;
 
 /// The maximum nesting of values.
-const DEEPEST: usize = 64;
+const MAX_DEPTH: usize = 64;
 /// The maximum size of a document with its aliases expanded, in bytes.
 const LARGEST: usize = 32 << 20;
 /// The estimated bytes per key or value, in addition to its text and path.
@@ -244,8 +244,8 @@ impl<'a> EventWalk<'a> {
     }
 
     fn begin(&mut self, range: Range<usize>, index: Option<usize>, anchor: usize) -> Result<(), Box<Diagnostic>> {
-        if self.open.len() >= DEEPEST {
-            return Err(self.at(range, format!("values are nested deeper than {DEEPEST} levels")).into());
+        if self.open.len() >= MAX_DEPTH {
+            return Err(self.at(range, format!("values are nested deeper than {MAX_DEPTH} levels")).into());
         }
         if self.open.last().is_some_and(OpenCollection::expects_key) {
             return Err(self

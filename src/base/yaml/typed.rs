@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 
-use super::diagnostic::{Diagnostic, MOST_MISTAKES, SourceFile};
+use super::diagnostic::{Diagnostic, MAX_DIAGNOSTICS, SourceFile};
 use super::positions::{Positions, syntax_error};
 use crate::base::nearest::nearest;
 
@@ -17,7 +17,7 @@ pub fn parse<T: DeserializeOwned>(source: &SourceFile) -> Result<T, Vec<Diagnost
     // Serde stops at the first error. To find more, overwrite an unknown field with spaces, which preserves all
     // offsets, and parse again.
     let mut text = source.text.clone();
-    while found.len() < MOST_MISTAKES {
+    while found.len() < MAX_DIAGNOSTICS {
         let error = match serde_yaml::from_str::<T>(&text) {
             Ok(value) if found.is_empty() => return Ok(value),
             Ok(_) => break,

@@ -133,9 +133,9 @@ pub fn find_limiting_ca(
     trusted: &[CertificateDer<'static>],
 ) -> Option<Certificate> {
     /// Limits the number of signatures that a server can make etcdops verify.
-    const LONGEST_CHAIN: usize = 10;
+    const MAX_CHAIN_LENGTH: usize = 10;
     let leaf = presented.first().filter(|leaf| !trusted.contains(leaf))?;
-    let mut cas = chain(leaf, &[&presented[..presented.len().min(LONGEST_CHAIN)], trusted].concat()).split_off(1);
+    let mut cas = chain(leaf, &[&presented[..presented.len().min(MAX_CHAIN_LENGTH)], trusted].concat()).split_off(1);
     let top = Certificate::read(cas.last()?)?;
     let has_trusted = cas.iter().any(|ca| trusted.contains(ca));
     let ends_path = |ca: &CertificateDer<'static>| {

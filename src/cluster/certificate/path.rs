@@ -22,7 +22,7 @@ use super::Certificate;
 use super::der::elements;
 
 /// The most signatures that are verified for one server. It limits the search among cross-signed CAs.
-const MOST_SIGNATURES: u32 = 100;
+const MAX_SIGNATURES: u32 = 100;
 
 /// The encoding of an RSA public key of 2048 bits is longer than this.
 const SHORTEST_RSA_KEY: usize = 264;
@@ -103,7 +103,7 @@ pub fn verify_server(
     issuers.sort_by_key(|(root, _)| Reverse(root.validity().not_after.timestamp()));
     issuers.extend(intermediates.iter().filter_map(|der| Some((parse(der)?, false))));
     let search = |checks_root_dates| {
-        Search { leaf: &parsed, issuers: &issuers, now, checks_root_dates, budget: Cell::new(MOST_SIGNATURES) }
+        Search { leaf: &parsed, issuers: &issuers, now, checks_root_dates, budget: Cell::new(MAX_SIGNATURES) }
             .extend(&[])
     };
     search(true).or_else(|_| search(false)).map(Some)

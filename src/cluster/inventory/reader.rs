@@ -12,7 +12,7 @@ use super::example::mapping_example;
 use super::keys::Key;
 use super::origin::{Origin, Origins};
 use crate::base::nearest::nearest;
-use crate::base::yaml::{Diagnostic, MOST_MISTAKES, Positions, SourceFile, edit};
+use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, Positions, SourceFile, edit};
 
 /// The content of the file, and what was found so far.
 pub(super) struct InventoryReader<'a> {
@@ -90,7 +90,7 @@ impl<'a> InventoryReader<'a> {
 
     /// Whether there are more problems than are shown.
     pub(super) fn has_enough(&self) -> bool {
-        self.problems.borrow().len() > MOST_MISTAKES
+        self.problems.borrow().len() > MAX_DIAGNOSTICS
     }
 
     fn key_or_value(&self, node: &Node) -> Range<usize> {

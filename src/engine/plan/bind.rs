@@ -216,7 +216,7 @@ impl<'a> Scope<'a> {
         if known.is_some() {
             return Ok(known);
         }
-        if depth >= MOST_NAMES {
+        if depth >= MAX_LET_DEPTH {
             return Err(format!("`let` names form a cycle: {name}"));
         }
         let value = EngineValue::from(self.template(text, depth + 1)?);
@@ -281,7 +281,7 @@ fn facts_of(facts: &Value, host: &str) -> Value {
     facts
 }
 
-const MOST_NAMES: u8 = 16;
+const MAX_LET_DEPTH: u8 = 16;
 
 /// Accepts a single name or a list of names.
 pub fn names(value: Value) -> Result<Vec<String>, String> {

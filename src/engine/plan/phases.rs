@@ -4,10 +4,10 @@ use std::ops::Range;
 
 use super::summary::Phase;
 use super::types::{HoldRole, PlannedStep};
-use crate::engine::runbook::types::MOST_PHASES;
+use crate::engine::runbook::types::MAX_PHASES;
 
 /// The maximum number of names in a merged title.
-const MOST_NAMES: usize = 4;
+const MAX_NAMES: usize = 4;
 
 /// A `phase` marker of a step that yielded at least one planned step.
 #[derive(Clone, Debug)]
@@ -26,10 +26,10 @@ pub(super) struct Marker {
 pub(super) fn phases(mut markers: Vec<Marker>, steps: &[PlannedStep]) -> Vec<Phase> {
     // A marker that repeats the current phase continues it.
     markers.dedup_by(|next, current| next.texts == current.texts);
-    while markers.len() > MOST_PHASES {
-        let (range, suffix) = match longest_loop(&markers) {
+    while markers.len() > MAX_PHASES {
+        let (range, suffix) = match find_longest_loop(&markers) {
             Some(range) => (range, ", one at a time"),
-            None => (MOST_PHASES - 1..markers.len(), ""),
+            None => (MAX_PHASES - 1..markers.len(), ""),
         };
         let mut folded = fold(&markers[range.clone()]);
         folded.texts[0].push_str(suffix);
@@ -54,7 +54,7 @@ pub(super) fn phases(mut markers: Vec<Marker>, steps: &[PlannedStep]) -> Vec<Pha
 }
 
 /// The marker range of the loop with the most markers. Loops with a single marker are ignored.
-fn longest_loop(markers: &[Marker]) -> Option<Range<usize>> {
+fn find_longest_loop(markers: &[Marker]) -> Option<Range<usize>> {
     let mut start = 0;
     let loops = markers.chunk_by(|one, next| one.in_loop.is_some() && one.in_loop == next.in_loop).map(|chunk| {
         start += chunk.len();
@@ -93,8 +93,8 @@ fn merged(texts: &[&str]) -> String {
     let same_from_end = |at: &usize| all.iter().all(|words| words.iter().nth_back(*at) == first.iter().nth_back(*at));
     let tail = (0..shared - head).take_while(same_from_end).count();
     let mut names: Vec<String> = all.iter().map(|words| words[head..words.len() - tail].join(" ")).collect();
-    let last = if names.len() > MOST_NAMES {
-        format!("{} more", names.split_off(MOST_NAMES - 1).len())
+    let last = if names.len() > MAX_NAMES {
+        format!("{} more", names.split_off(MAX_NAMES - 1).len())
     } else {
         names.pop().unwrap_or_default()
     };

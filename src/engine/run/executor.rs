@@ -35,7 +35,7 @@ use super::state::CallState;
 use super::watchdog::{DeadEnd, Needs, Watchdog};
 
 const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct CallExecutor<'d, 'a, 'r> {
     driver: &'d Driver<'a, 'r>,
@@ -359,7 +359,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         }
         let pause = self.pause;
         // Back off slowly, so that polling adds at most about a fifth to the wait.
-        self.pause = (pause * 5 / 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+        self.pause = (pause * 5 / 4).clamp(SHORTEST_PAUSE, MAX_POLL_INTERVAL);
         self.driver.transport.pause(pause).await;
         Ok(())
     }

@@ -60,7 +60,7 @@ pub enum JournalError {
     Damaged { path: PathBuf, line: usize, reason: String },
     #[error("{path}: {reason}")]
     Newer { path: PathBuf, reason: String },
-    #[error("{path} is too large for a journal: {mebibytes} MiB, the limit is {} MiB", LONGEST >> 20)]
+    #[error("{path} is too large for a journal: {mebibytes} MiB, the limit is {} MiB", MAX_JOURNAL_BYTES >> 20)]
     TooLong { path: PathBuf, mebibytes: u64 },
     #[error("{0}")]
     Other(String),
@@ -110,12 +110,12 @@ fn drop_torn_line(path: &Path) -> Result<(), JournalError> {
 }
 
 /// Larger journals are not read. For scale, a hundred steps on nine hosts take about 1 MiB.
-pub const LONGEST: u64 = 256 << 20;
+pub const MAX_JOURNAL_BYTES: u64 = 256 << 20;
 
 pub fn read(path: &Path) -> Result<Vec<u8>, JournalError> {
     let failed = |source| JournalError::Read { path: path.to_owned(), source };
     let bytes = fs::metadata(path).map_err(failed)?.len();
-    if bytes > LONGEST {
+    if bytes > MAX_JOURNAL_BYTES {
         return Err(JournalError::TooLong { path: path.to_owned(), mebibytes: bytes >> 20 });
     }
     fs::read(path).map_err(failed)

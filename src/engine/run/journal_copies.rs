@@ -30,7 +30,7 @@ pub fn whole(text: &str) -> &str {
 }
 
 /// Returns the longest copy that extends the copy on `host`, and the hosts whose copies diverge from it.
-pub fn longest<'t>(host: &str, copies: &'t [(String, String)]) -> Option<(&'t str, Vec<&'t str>)> {
+pub fn find_longest_copy<'t>(host: &str, copies: &'t [(String, String)]) -> Option<(&'t str, Vec<&'t str>)> {
     let named = copies.iter().find(|(name, _)| name == host)?;
     let mut best: &str = &named.1;
     for (_, copy) in copies {
@@ -65,9 +65,9 @@ mod tests {
             named.map(|(host, text)| (host.to_owned(), text.to_owned())).collect()
         };
         let lagging = copies(["a\n", "a\nb\n", "a\nb\nc\n"]);
-        assert_eq!(longest("x", &lagging), Some(("a\nb\nc\n", Vec::new())));
+        assert_eq!(find_longest_copy("x", &lagging), Some(("a\nb\nc\n", Vec::new())));
         let forked = copies(["a\nb\n", "a\nx\ny\n", "a\n"]);
-        assert_eq!(longest("x", &forked), Some(("a\nb\n", vec!["y"])), "the named host counts");
-        assert_eq!(longest("w", &forked), None);
+        assert_eq!(find_longest_copy("x", &forked), Some(("a\nb\n", vec!["y"])), "the named host counts");
+        assert_eq!(find_longest_copy("w", &forked), None);
     }
 }

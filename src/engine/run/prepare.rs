@@ -23,7 +23,7 @@ use crate::op::{ALLOW_FORWARDING, CallError, Fault, Observation, Observations, Q
 use crate::transport::Transport;
 
 /// The maximum number of rounds: facts may depend on other facts, and each slow host may need a round of its own.
-const MOST_ROUNDS: usize = 200;
+const MAX_ROUNDS: usize = 200;
 /// How long a round waits for more responses after the first. This keeps slow hosts from delaying unrelated queries.
 const BATCH_WINDOW: Duration = Duration::from_millis(250);
 
@@ -31,7 +31,7 @@ const BATCH_WINDOW: Duration = Duration::from_millis(250);
 const GUESS: Span = Span(Duration::from_millis(300));
 
 /// An election takes one or two election timeouts (1 s by default). If there is no leader for longer, it is not an election.
-const LONGEST_ELECTION: jiff::SignedDuration = jiff::SignedDuration::from_secs(6);
+const MAX_ELECTION_TIME: jiff::SignedDuration = jiff::SignedDuration::from_secs(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub type Prepared = Result<Box<Plan>, Vec<Refusal>>;
@@ -49,7 +49,7 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
             gathering.ask(named_hosts(request));
             gathering.ask(list_prefetch_queries(request));
         }
-        for _ in 0..MOST_ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             if let Some(refusal) = known.peek(&Query::Cluster).and_then(|observed| hidden_cluster(request, observed)) {
                 return Err(vec![refusal]);
             }
@@ -236,7 +236,7 @@ fn is_peer_test(query: &Query) -> bool {
 /// Repeats the query during an election or while voters are slow, so that a transient state does not lead to a
 /// recovery.
 async fn see(query: &Query, cluster: &ClusterConfig, transport: &dyn Transport, time_limit: Span) -> Observation {
-    let until = transport.now().checked_add(LONGEST_ELECTION);
+    let until = transport.now().checked_add(MAX_ELECTION_TIME);
     loop {
         let observation = super::queries::see(query, cluster, transport, time_limit_of(query, time_limit)).await;
         let unsettled =

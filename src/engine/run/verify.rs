@@ -27,7 +27,7 @@ use crate::engine::plan::types::PlannedStep;
 use crate::observe::{Depth, observe};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// The overall limit of a verification, in case new issues keep appearing.
 const TIME_LIMIT: Duration = Duration::from_mins(15);
 /// The interval at which the quorum is checked while a member changes.
@@ -177,7 +177,7 @@ impl Driver<'_, '_> {
                 return Ok(issues);
             }
             self.transport.pause(pause).await;
-            pause = (pause * 3 / 2).min(LONGEST_PAUSE);
+            pause = (pause * 3 / 2).min(MAX_PAUSE);
         }
     }
 

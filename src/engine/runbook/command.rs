@@ -44,8 +44,8 @@ pub struct CommandArgument {
     pub value: Option<String>,
     pub help: String,
     /// The largest value of a `number`.
-    #[serde(default)]
-    pub most: Option<i64>,
+    #[serde(rename = "most", default)]
+    pub max: Option<i64>,
 }
 
 /// A CLI command with the parameters of its runbook.

@@ -110,11 +110,11 @@ impl<'a> Shape<'a> {
             }
             Value::String(text) => self.text(text, schema, pointer),
             Value::Number(number) => {
-                let least = schema.get("minimum").and_then(Value::as_f64);
-                if let (Some(least), Some(number)) = (least, number.as_f64())
-                    && number < least
+                let minimum = schema.get("minimum").and_then(Value::as_f64);
+                if let (Some(minimum), Some(number)) = (minimum, number.as_f64())
+                    && number < minimum
                 {
-                    let message = format!("`{number}` is below the minimum of {least}");
+                    let message = format!("`{number}` is below the minimum of {minimum}");
                     self.found.push(self.place.at_value(pointer, message));
                 }
             }

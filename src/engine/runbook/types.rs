@@ -39,7 +39,7 @@ pub struct Runbook {
 }
 
 /// The maximum number of steps after expanding includes and loops.
-pub const MOST_STEPS: usize = 10_000;
+pub const MAX_STEPS: usize = 10_000;
 
 impl Runbook {
     /// Whether the runbook may query or change hosts. Any include is assumed to do so.
@@ -234,7 +234,7 @@ impl Step {
 }
 
 /// The maximum number of phases in a plan, and of `phase` markers in a file.
-pub const MOST_PHASES: usize = 7;
+pub const MAX_PHASES: usize = 7;
 
 /// The name of a phase: one text, or one for each state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

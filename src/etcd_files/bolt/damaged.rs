@@ -3,7 +3,7 @@
 use super::super::source::ReadAt;
 use super::page::{LeafElement, Page, PageKind};
 use super::walk::{Bounds, Visited, bucket, page_count};
-use super::{Bucket, DEEPEST, Database, Meta, meta};
+use super::{Bucket, Database, MAX_DEPTH, Meta, meta};
 
 /// A range of keys that could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,7 +170,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
     ) {
         let mut buffer = Vec::new();
         let page = match self.page(id, &mut buffer) {
-            Ok(page) if depth < DEEPEST => page,
+            Ok(page) if depth < MAX_DEPTH => page,
             Ok(_) => return reading.add_gap((id, depth), bounds, "the tree is deeper than any".to_owned()),
             Err(damage) => return reading.add_gap((id, depth), bounds, damage.reason),
         };

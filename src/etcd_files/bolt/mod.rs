@@ -33,7 +33,7 @@ pub use writer::{Edit, Entries, Writer};
 pub const LARGEST_RUN: u64 = 128 << 20;
 
 /// A deeper tree would not fit on any disk, even with only two keys per page.
-const DEEPEST: usize = 40;
+const MAX_DEPTH: usize = 40;
 
 /// A database, opened at the valid meta page with the highest transaction ID.
 pub struct Database<'a, S: ?Sized> {
@@ -84,7 +84,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         }
         let mut id = bucket.root;
         let mut buffer = Vec::new();
-        for _ in 0..DEEPEST {
+        for _ in 0..MAX_DEPTH {
             let page = self.page(id, &mut buffer)?;
             if page.kind == PageKind::Leaf {
                 return find(&page, key);
@@ -110,7 +110,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         }
         let mut id = bucket.root;
         let mut buffer = Vec::new();
-        for _ in 0..DEEPEST {
+        for _ in 0..MAX_DEPTH {
             if let Some(key) = self.last_key_of_run(id)? {
                 return Ok(Some(key));
             }

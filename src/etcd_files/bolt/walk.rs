@@ -5,7 +5,7 @@ use std::mem;
 use super::super::damage::Damage;
 use super::super::source::ReadAt;
 use super::page::{LeafElement, Page, PageKind};
-use super::{Bucket, DEEPEST, Database, u64_at};
+use super::{Bucket, Database, MAX_DEPTH, u64_at};
 
 /// The pages that were visited, one bit each.
 pub struct Visited(Vec<u64>);
@@ -99,7 +99,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
     }
 
     fn tree(&self, root: u64, visited: &mut Visited, visit: Visit<'_>) -> Result<(), Damage> {
-        let mut walk = Walk { visited, buffers: vec![Vec::new(); DEEPEST], before: None, visit };
+        let mut walk = Walk { visited, buffers: vec![Vec::new(); MAX_DEPTH], before: None, visit };
         self.descend(&mut walk, root, 0, Bounds::ALL)
     }
 

@@ -7,7 +7,7 @@ use super::{DataDirState, MemberRole};
 use crate::etcd_files::summary::WriteDigest;
 
 /// The minimum revision bump of a recovery, unless the operator specifies one.
-pub const LEAST_BUMP: u64 = 1_000_000_000;
+pub const MIN_BUMP: u64 = 1_000_000_000;
 
 /// How a data directory relates to the data that is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl DataDirState {
     fn ends_within(&self, other: &Self) -> bool {
         self.recent_writes.last().is_some_and(|last| {
             // A compaction may have dropped later deletions.
-            let is_last = !(1..LEAST_BUMP).contains(&self.revision.saturating_sub(last.0));
+            let is_last = !(1..MIN_BUMP).contains(&self.revision.saturating_sub(last.0));
             is_last && other.same_revision(last) == Some(last)
         })
     }

@@ -9,7 +9,7 @@ use crate::cluster::host::Host;
 pub struct Freeze {
     /// After this time, a timer on the host reports the freeze. It never thaws the host, because a fenced etcd could
     /// then start.
-    pub at_most: Option<Span>,
+    pub warn_after: Option<Span>,
 }
 
 impl Op for Freeze {
@@ -20,7 +20,7 @@ impl Op for Freeze {
     fn script(&self, host: &Host) -> Result<Script, String> {
         let freeze = commands(host)?;
         Ok(Script::new(&[COMMAND, include_str!("freeze.sh")], "op_freeze")
-            .maybe("after", self.at_most.map(|span| span.0.as_secs().max(1)))
+            .maybe("after", self.warn_after.map(|span| span.0.as_secs().max(1)))
             .with("command", &freeze.on)
             .maybe("check", freeze.check.as_ref()))
     }

@@ -6,7 +6,7 @@ use crate::base::printable::one_line;
 use crate::host::service::{LinkFault, PeerReply};
 
 /// The most characters of unrecognized output that are reported.
-const LONGEST_EVIDENCE: usize = 160;
+const MAX_OUTPUT_CHARS: usize = 160;
 
 /// The messages of the tools, in lower case. The first match decides.
 const FAULTS: &[(&[&str], LinkFault)] = &[
@@ -95,7 +95,7 @@ impl<'a> Probe<'a> {
             (true, false) if tls && self.tool == "bash" => return PeerReply::Connected,
             (true, false) if closed && tls => LinkFault::SourceAddress(self.address("local=")),
             (true, false) if closed => LinkFault::Scheme,
-            _ => return PeerReply::Unknown(one_line(self.output).chars().take(LONGEST_EVIDENCE).collect()),
+            _ => return PeerReply::Unknown(one_line(self.output).chars().take(MAX_OUTPUT_CHARS).collect()),
         })
     }
 }

@@ -8,7 +8,7 @@ use super::inventory_trust::Trusted;
 use super::overrides::GivenEndpoints;
 use super::{ClusterEntry, GlobalOptions, Inventory, Surroundings, control_plane};
 use crate::base::text::plain;
-use crate::base::yaml::{Diagnostic, MOST_MISTAKES, SourceFile, render};
+use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, SourceFile, render};
 use crate::cluster::inventory::address;
 use crate::host::systemd::write::unescape_name_part;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
@@ -98,8 +98,8 @@ fn parse(path: &Path, bytes: &[u8], surroundings: &Surroundings) -> Result<Loade
     let name = path.to_string_lossy();
     let name = name.strip_prefix("./").unwrap_or(&name);
     let wrong = |source: &SourceFile, problems: &[Diagnostic]| {
-        let more = if problems.len() > MOST_MISTAKES { "more than " } else { "" };
-        let count = count(problems.len().min(MOST_MISTAKES), "error");
+        let more = if problems.len() > MAX_DIAGNOSTICS { "more than " } else { "" };
+        let count = count(problems.len().min(MAX_DIAGNOSTICS), "error");
         Failure::usage(format!("the inventory {name} has {more}{count}")).exhibit(render(
             problems,
             source,

@@ -10,7 +10,7 @@ const HOUR: u64 = 3600;
 const DAY: u64 = 24 * HOUR;
 const WEEK: u64 = 7 * DAY;
 /// The longest random delay, in seconds: many clusters must not start at the same moment.
-const LONGEST_DELAY: u64 = 900;
+const MAX_DELAY_SECONDS: u64 = 900;
 
 /// The action and its interval.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +55,7 @@ impl Job {
             "# Written by `etcdops {command} --install-timer`.\n[Unit]\nDescription={about} every {}\n\n[Timer]\n{}\nRandomizedDelaySec={}s\n\n[Install]\nWantedBy=timers.target\n",
             self.every,
             self.when()?,
-            (self.every.0.as_secs() / 12).min(LONGEST_DELAY)
+            (self.every.0.as_secs() / 12).min(MAX_DELAY_SECONDS)
         );
         Ok([service, timer])
     }

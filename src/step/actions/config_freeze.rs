@@ -121,11 +121,11 @@ impl Action for ConfigFreeze {
         // If the host is frozen already, the step only waits for the end of the agent's run.
         let now = read(context, observations, true);
         let frozen = now.frozen.unwrap_or(now.succeeded);
-        (!frozen).then(|| observation::on_host(context, op::Freeze { at_most: self.at_most }))
+        (!frozen).then(|| observation::on_host(context, op::Freeze { warn_after: self.at_most }))
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        vec![observation::on_host(context, op::Freeze { at_most: self.at_most })]
+        vec![observation::on_host(context, op::Freeze { warn_after: self.at_most })]
     }
 
     fn release(&self) -> Option<(ReleaseWhen, Named)> {

@@ -13,7 +13,7 @@ use crate::step::explain::{for_member, how_it_ended, specific_cause};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, conflict, not_yet, observation};
 
 /// The step fails after this many restarts, even if the cause is unknown.
-const MOST_RESTARTS: u32 = 3;
+const MAX_RESTARTS: u32 = 3;
 
 /// Starts etcd without waiting for quorum. Use `expect` to wait for a healthy member. Missing directories that the unit
 /// needs are created first.
@@ -115,7 +115,7 @@ fn is_hopeless_loop(service: &ServiceState) -> bool {
     by_systemd
         && service.is_restarting()
         && !service.start_timed_out()
-        && (service.restarts >= MOST_RESTARTS || is_permanent())
+        && (service.restarts >= MAX_RESTARTS || is_permanent())
 }
 
 /// Refuses to continue if this step has requested a start, but systemd has dropped it or etcd has exited again.
@@ -190,7 +190,7 @@ mod tests {
     fn a_restart_loop_fails_the_start_with_its_reason() {
         let before = json!({ "invocation": "old" });
         for (line, restarts, fails, expected) in
-            [(CHDIR, 0, true, "200/CHDIR"), ("odd", 1, false, "odd"), ("odd", MOST_RESTARTS, true, "odd")]
+            [(CHDIR, 0, true, "200/CHDIR"), ("odd", 1, false, "odd"), ("odd", MAX_RESTARTS, true, "odd")]
         {
             match probed(&looping(line, restarts), &before, 1) {
                 Err(Undone::Conflict(reason)) if fails => assert!(reason.contains(expected), "{reason}"),

@@ -4,7 +4,7 @@ use crate::base::printable::one_line;
 use crate::host::service::signs::{SIGNS, Side, Sign, When, contains_all};
 
 /// The longest quote from a log, in characters.
-const LONGEST: usize = 400;
+const MAX_QUOTE_CHARS: usize = 400;
 
 /// Identifies log lines about client requests. They contain arbitrary keys, which could match any error pattern.
 const ABOUT_REQUESTS: [&str; 7] = [
@@ -56,7 +56,7 @@ pub(super) fn is_warning(line: &str) -> bool {
 /// The message of a line, safe to print.
 pub(super) fn plain(line: &str) -> String {
     let message = one_line(&message_in_json(line).unwrap_or_else(|| line.replace('\t', " ")));
-    match message.char_indices().nth(LONGEST) {
+    match message.char_indices().nth(MAX_QUOTE_CHARS) {
         Some((end, _)) => format!("{}…", &message[..end]),
         None => message,
     }

@@ -7,16 +7,16 @@ use etcd_client::{Client, Error, WatchOptions};
 use crate::op::EtcdResponse;
 
 /// The watch ends early after this many bytes or writes, because it costs etcd a copy of every write.
-const MOST_BYTES: usize = 32 << 20;
-const MOST_WRITES: usize = 10_000;
+const MAX_BYTES: usize = 32 << 20;
+const MAX_WRITES: usize = 10_000;
 
 /// Values are dropped as they arrive.
 pub(super) async fn sample(client: &Client, length: Duration) -> Result<EtcdResponse, Error> {
-    let mut watcher = client.watch_client().max_decoding_message_size(4 * MOST_BYTES);
+    let mut watcher = client.watch_client().max_decoding_message_size(4 * MAX_BYTES);
     let mut stream = watcher.watch("", Some(WatchOptions::new().with_all_keys())).await?;
     let end = tokio::time::Instant::now() + length;
     let (mut writes, mut bytes) = (Vec::new(), 0);
-    while bytes < MOST_BYTES && writes.len() < MOST_WRITES {
+    while bytes < MAX_BYTES && writes.len() < MAX_WRITES {
         let Ok(message) = tokio::time::timeout_at(end, stream.message()).await else { break };
         // etcd cancels the watch of a user who may not read all keys.
         let Some(response) = message?.filter(|response| !response.canceled()) else { break };

@@ -4,7 +4,7 @@ use super::View;
 use super::brief::{brief, continues, is_minor, place};
 use crate::engine::plan::impact::OpenStep;
 use crate::engine::plan::types::Plan;
-use crate::engine::runbook::types::MOST_PHASES;
+use crate::engine::runbook::types::MAX_PHASES;
 use crate::step::Risk;
 use crate::ui::step_description::in_one_line;
 use crate::ui::text::{self, one_line};
@@ -58,7 +58,7 @@ fn digest(plan: &Plan, open: &[OpenStep<'_>]) -> Vec<Item> {
         });
         groups = checks.collect();
     }
-    let rest = groups.split_off(if groups.len() > MOST_PHASES { MOST_PHASES - 1 } else { groups.len() });
+    let rest = groups.split_off(if groups.len() > MAX_PHASES { MAX_PHASES - 1 } else { groups.len() });
     let item = |text: String, start: usize| Item { text, start, is_done: false };
     let mut items: Vec<Item> = groups.iter().map(|group| item(group.text(), group.start)).collect();
     if let Some(first) = rest.first() {

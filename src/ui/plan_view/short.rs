@@ -9,7 +9,7 @@ use crate::ui::paint::{Paint, Tone};
 use crate::ui::text;
 
 /// Voters are drawn one by one up to this number.
-const MOST_DOTS: usize = 9;
+const MAX_DOTS: usize = 9;
 
 /// The short plan, without a line feed at its end. `asked`: the questions of `confirm` steps follow, with their whole text.
 pub fn render(plan: &Plan, view: &View<'_>, asked: bool) -> String {
@@ -65,7 +65,7 @@ pub fn is_worth_showing(note: &str) -> bool {
 pub(super) fn voters(model: &Model) -> String {
     let (voters, up) = (model.voter_count(), model.with_waiting_up().healthy_voters());
     let dots =
-        if voters <= MOST_DOTS { format!("{}{} ", "●".repeat(up), "○".repeat(voters - up)) } else { String::new() };
+        if voters <= MAX_DOTS { format!("{}{} ", "●".repeat(up), "○".repeat(voters - up)) } else { String::new() };
     format!("{dots}{up} of {voters}")
 }
 

@@ -9,7 +9,7 @@ use etcdops::ui::plan_view::{View, short};
 use super::scenarios::{self, Clusters, Outline};
 
 /// Lines of a plan for three members, at 80 columns.
-const MOST_LINES: usize = 26;
+const MAX_LINES: usize = 26;
 
 /// Words without the places where lines were broken.
 fn joined(text: &str) -> String {
@@ -46,7 +46,7 @@ fn the_short_plan_has_every_loss_and_fits_on_a_screen() {
         let from_file = joined(&short::render(&plan.redescribed().unwrap(), &View::new(80, Paint::PLAIN), true));
         let lacks = lost(&plan).into_iter().filter(|loss| !from_file.contains(&joined(loss)));
         wrong.extend(lacks.map(|loss| format!("{scenario}: `{loss}` is not in\n{from_file}")));
-        if text.lines().count() > MOST_LINES || text.lines().any(|line| line.chars().count() > 80) {
+        if text.lines().count() > MAX_LINES || text.lines().any(|line| line.chars().count() > 80) {
             wrong.push(format!("{scenario}: too long or too wide:\n{text}"));
         }
         (shown, lines) = (shown + 1, lines + text.lines().count());

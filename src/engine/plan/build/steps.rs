@@ -7,25 +7,25 @@ use crate::engine::plan::bind::{self, Scope};
 use crate::engine::plan::types::HoldRole;
 use crate::engine::registry;
 use crate::engine::runbook::scope::plain;
-use crate::engine::runbook::types::{Allow, Keyed, MOST_STEPS, Runbook, Step, Unreachable};
+use crate::engine::runbook::types::{Allow, Keyed, MAX_STEPS, Runbook, Step, Unreachable};
 use crate::step::{Action, Named};
 
 use super::Builder;
 use crate::engine::plan::request::Refusal;
 
 /// The maximum nesting of groups and includes.
-const DEEPEST: usize = 32;
+const MAX_DEPTH: usize = 32;
 
 impl<'a> Builder<'a> {
     pub(super) fn walk(&mut self, steps: &[Step], parent: &str, hosts: &[String], scope: &mut Scope<'a>) {
         for step in steps {
             let path = if parent.is_empty() { step.id.clone() } else { format!("{parent}/{}", step.id) };
-            if path.matches('/').count() > DEEPEST {
+            if path.matches('/').count() > MAX_DEPTH {
                 self.refusals.push(Refusal::in_runbook(&path, "steps are nested too deep"));
                 return;
             }
             // The limit is reported once.
-            if self.expanded > MOST_STEPS {
+            if self.expanded > MAX_STEPS {
                 return;
             }
             let around = self.stuck.clone();
@@ -38,8 +38,8 @@ impl<'a> Builder<'a> {
 
     fn step(&mut self, step: &Step, path: &str, inherited: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
         self.expanded += 1;
-        if self.expanded > MOST_STEPS {
-            return Err(format!("the runbook expands to more than {} steps", grouped(MOST_STEPS as u64)));
+        if self.expanded > MAX_STEPS {
+            return Err(format!("the runbook expands to more than {} steps", grouped(MAX_STEPS as u64)));
         }
         scope.follow(self.expression_cache());
         if let Some(list) = &step.for_each {
@@ -97,7 +97,7 @@ impl<'a> Builder<'a> {
             let mut inner = scope.clone();
             inner.set(name, item.into());
             self.step(&once, &format!("{path}[{key}]"), hosts, &mut inner)?;
-            if self.expanded > MOST_STEPS {
+            if self.expanded > MAX_STEPS {
                 break;
             }
         }

@@ -56,8 +56,8 @@ impl Builder<'_> {
             if let Some(host) = &call.host
                 && let Some(Ok(service)) = self.service(host)
             {
-                let most = touched.entry(host.clone()).or_insert(Touch::Nothing);
-                *most = Target::of(service).touch(call).max(*most);
+                let highest = touched.entry(host.clone()).or_insert(Touch::Nothing);
+                *highest = Target::of(service).touch(call).max(*highest);
             }
         }
         touched.retain(|_, touch| *touch > Touch::Nothing);

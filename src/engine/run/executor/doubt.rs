@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{CallExecutor, LONGEST_PAUSE, SHORTEST_PAUSE, Turn, later};
+use super::{CallExecutor, MAX_POLL_INTERVAL, SHORTEST_PAUSE, Turn, later};
 use crate::engine::event::CallEnd;
 use crate::engine::run::driver::Halt;
 use crate::op::host::{DetachedState, HostResponse};
@@ -37,11 +37,11 @@ impl CallExecutor<'_, '_, '_> {
     fn next_try(&self, error: &CallError) -> Duration {
         let passes = self.action.passes_after_start(error).zip(self.last_start());
         let Some(due) = passes.map(|(after, started)| later(started, after.0)) else {
-            return LONGEST_PAUSE;
+            return MAX_POLL_INTERVAL;
         };
         let now = self.driver.transport.now();
         let between = now.duration_since(due).unsigned_abs();
-        if now < due { between } else { (between / 4).clamp(SHORTEST_PAUSE, LONGEST_PAUSE) }
+        if now < due { between } else { (between / 4).clamp(SHORTEST_PAUSE, MAX_POLL_INTERVAL) }
     }
 
     /// The time of this run's last call that starts a member.

@@ -1,6 +1,6 @@
 //! Probes calls and releases holds outside the executor's loop, without writing to the journal.
 
-use super::{CallExecutor, LONGEST_PAUSE};
+use super::{CallExecutor, MAX_POLL_INTERVAL};
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::driver::Driver;
 use crate::step::{Probe, Undone};
@@ -45,7 +45,7 @@ pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &Pl
         if let Some(next) = executor.action.call(&context, &observations) {
             let _replied = driver.transport.perform(&next, &executor).await;
         }
-        driver.transport.pause(LONGEST_PAUSE).await;
+        driver.transport.pause(MAX_POLL_INTERVAL).await;
     }
     false
 }

@@ -1,6 +1,6 @@
 //! Starts a member again if its stop has cost the quorum although the plan promised no outage.
 
-use super::{CallExecutor, LONGEST_PAUSE};
+use super::{CallExecutor, MAX_POLL_INTERVAL};
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::model::Model;
@@ -93,7 +93,7 @@ impl CallExecutor<'_, '_, '_> {
                 return false;
             }
             self.waiting("waiting for quorum");
-            self.driver.transport.pause(LONGEST_PAUSE).await;
+            self.driver.transport.pause(MAX_POLL_INTERVAL).await;
         }
     }
 
@@ -126,7 +126,7 @@ impl CallExecutor<'_, '_, '_> {
                 }
             }
             self.waiting(&reason);
-            self.driver.transport.pause(LONGEST_PAUSE).await;
+            self.driver.transport.pause(MAX_POLL_INTERVAL).await;
         }
     }
 
@@ -138,7 +138,7 @@ impl CallExecutor<'_, '_, '_> {
                 if result.is_ok() {
                     break;
                 }
-                self.driver.transport.pause(LONGEST_PAUSE).await;
+                self.driver.transport.pause(MAX_POLL_INTERVAL).await;
             }
         }
         Ok(result)

@@ -25,7 +25,7 @@ const STUCK: Duration = Duration::from_secs(20);
 /// The longest time without progress, or without a response from a host.
 pub(super) const SILENCE: Span = Span::seconds(120);
 /// With steady progress a wait ends after this multiple of its time limit.
-const MOST: u32 = 12;
+const MAX_TIMEOUT_FACTOR: u32 = 12;
 const WATCH_EVERY: Duration = Duration::from_secs(5);
 
 /// Tracks the progress and the deadlines of one wait.
@@ -62,7 +62,7 @@ impl End {
             Self::NoProgress(silence) => format!("no progress for {silence} while waiting"),
             Self::Timeout(within) => format!("timed out after {within} while waiting"),
             Self::TooSlow(within) => {
-                format!("still not finished after {MOST} times the timeout of {within} while waiting")
+                format!("still not finished after {MAX_TIMEOUT_FACTOR} times the timeout of {within} while waiting")
             }
         };
         let reason = match obstacle {
@@ -116,7 +116,7 @@ impl WaitTracker {
         } else if no_growth_for(silence.unwrap_or(SILENCE).min(within)) {
             Some(End::Timeout(within))
         } else {
-            (now >= later(self.began, within.0.saturating_mul(MOST))).then_some(End::TooSlow(within))
+            (now >= later(self.began, within.0.saturating_mul(MAX_TIMEOUT_FACTOR))).then_some(End::TooSlow(within))
         }
     }
 

@@ -12,7 +12,7 @@ use crate::base::counted::grouped;
 use crate::engine::runbook::catalogue::{Catalogue, CatalogueError};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::place::child;
-use crate::engine::runbook::types::{Keyed, MOST_STEPS, Runbook};
+use crate::engine::runbook::types::{Keyed, MAX_STEPS, Runbook};
 
 impl<'a> Checker<'a> {
     /// `at` and `with_at` are the JSON pointers of the name and the parameters.
@@ -39,8 +39,8 @@ impl<'a> Checker<'a> {
             Ok(steps) => self.included.total = before.saturating_add(steps),
             Err(chain) => return self.wrong_value(at, "includes form a cycle", chain),
         }
-        if before <= MOST_STEPS && self.included.total > MOST_STEPS {
-            let message = format!("the includes expand to more than {} steps", grouped(MOST_STEPS as u64));
+        if before <= MAX_STEPS && self.included.total > MAX_STEPS {
+            let message = format!("the includes expand to more than {} steps", grouped(MAX_STEPS as u64));
             self.wrong_value(at, message, "split the work into several runbooks");
         }
         self.given(with, included, with_at, scope);

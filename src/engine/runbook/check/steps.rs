@@ -8,7 +8,7 @@ use super::{Checker, gives, identifier, is_identifier};
 use crate::engine::registry::ACTIONS;
 use crate::engine::runbook::place::child;
 use crate::engine::runbook::scope::{RESERVED, Type};
-use crate::engine::runbook::types::{MOST_PHASES, PhaseMarker, Step};
+use crate::engine::runbook::types::{MAX_PHASES, PhaseMarker, Step};
 
 /// Keys that only some kinds of step have.
 const ACTION_ONLY: [&str; 8] = ["guard", "done_when", "expect", "within", "timeout", "at_once", "risk", "allow"];
@@ -158,8 +158,8 @@ impl<'a> Checker<'a> {
             scope.template(&below, text, Timing::Early, &mut self.found);
         }
         let mut marked = self.runbook.all_steps().into_iter().filter(|other| other.phase.is_some());
-        if marked.nth(MOST_PHASES).is_some_and(|extra| std::ptr::eq(extra, step)) {
-            let message = format!("a runbook can have at most {MOST_PHASES} `phase` markers");
+        if marked.nth(MAX_PHASES).is_some_and(|extra| std::ptr::eq(extra, step)) {
+            let message = format!("a runbook can have at most {MAX_PHASES} `phase` markers");
             self.wrong_key(&at, message, "remove a marker: its steps then belong to the phase before it");
         }
     }

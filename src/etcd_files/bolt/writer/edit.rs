@@ -5,7 +5,7 @@ use std::io;
 
 use super::super::freelist::NO_FREELIST;
 use super::super::page::{IS_BUCKET, Page, PageKind};
-use super::super::{Bucket, DEEPEST, Database, Patch, meta};
+use super::super::{Bucket, Database, MAX_DEPTH, Patch, meta};
 use super::{Children, META, Writer, bucket_header, head};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::source::ReadAt;
@@ -72,7 +72,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
     ) -> Result<Vec<Children>, Damage> {
         let is_kept = |key: &[u8]| end.is_none_or(|end| key < end);
         let (mut path, mut id, mut buffer) = (Vec::new(), bucket.root, Vec::new());
-        for _ in 0..DEEPEST {
+        for _ in 0..MAX_DEPTH {
             let is_inline = bucket.root == 0;
             let page = if is_inline { Page::inline(bucket.page, &bucket.inline)? } else { self.page(id, &mut buffer)? };
             if page.kind == PageKind::Leaf {

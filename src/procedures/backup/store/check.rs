@@ -190,7 +190,7 @@ async fn changed(path: &Path, encrypted: &Encrypted) -> Result<Option<String>, C
 }
 
 /// The number of restores that a manifest records.
-const MOST_RESTORES: usize = 32;
+const MAX_RESTORES: usize = 32;
 
 /// Records in a backup's manifest that its restore created this cluster, so that every machine with the backup store knows the lineage.
 pub fn note_restore(dir: &Path, name: &str, cluster: Id) -> Result<Option<Manifest>, CallError> {
@@ -198,7 +198,7 @@ pub fn note_restore(dir: &Path, name: &str, cluster: Id) -> Result<Option<Manife
         // A rehearsal links the backup into a store of its own, and must not change it.
         if !manifest.restored_as.contains(&cluster) && !dir.join(name).is_symlink() {
             manifest.restored_as.push(cluster);
-            manifest.restored_as.drain(..manifest.restored_as.len().saturating_sub(MOST_RESTORES));
+            manifest.restored_as.drain(..manifest.restored_as.len().saturating_sub(MAX_RESTORES));
         }
     })
 }

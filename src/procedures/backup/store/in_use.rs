@@ -15,7 +15,7 @@ use crate::transport::lock;
 static USED: Mutex<Vec<(PathBuf, File)>> = Mutex::new(Vec::new());
 
 /// Each lock is an open file, and a command may go through all backups.
-const MOST_USED: usize = 16;
+const MAX_USED: usize = 16;
 
 /// Another process holds an exclusive lock only for a moment, to test it or to rename the directory.
 const TRIES: usize = 20;
@@ -49,7 +49,7 @@ pub(super) fn hold(directory: &Path) {
     if let Ok(Some(file)) = try_lock(directory, File::try_lock_shared, TRIES) {
         let mut used = lock(&USED);
         used.retain(|(known, _)| known != directory);
-        if used.len() == MOST_USED {
+        if used.len() == MAX_USED {
             used.remove(0);
         }
         used.push((directory.to_owned(), file));

@@ -12,7 +12,7 @@ use super::take::digest;
 use super::{BackupStore, disk_error, on_disk, publish, stored_sha256, unreadable};
 use crate::base::directory::{self, Entry};
 use crate::base::draft::DirDraft;
-use crate::base::files::{LONGEST_TEXT, read_limited, write_private};
+use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, write_private};
 use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
 use crate::etcd_files::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo};
@@ -281,7 +281,7 @@ impl BackupStore {
 
 /// The last known state of the copies. A record that cannot be read counts as empty: the places themselves have the facts.
 pub fn sent(dir: &Path) -> Sent {
-    let text = read_limited(&dir.join(RECORD), LONGEST_TEXT).unwrap_or_default();
+    let text = read_limited(&dir.join(RECORD), MAX_TEXT_FILE_SIZE).unwrap_or_default();
     let found: Sent = serde_json::from_slice(&text).unwrap_or_default();
     match format::known(Some(&found.schema), SENT_FORMAT, None) {
         Ok(_) => found,

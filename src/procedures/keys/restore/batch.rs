@@ -2,7 +2,7 @@
 
 use super::handling::Handling;
 use super::list::{Difference, KeyChangeList};
-use super::{MOST_AT_ONCE, refused};
+use super::{MAX_TXN_OPS, refused};
 use crate::base::secret::Secret;
 use crate::etcd_files::keys::{DatabasePart, KeyValues};
 use crate::etcd_files::kubernetes::without_owners;
@@ -57,7 +57,7 @@ pub(super) fn next(
         let next = ListedWrite::read(difference, place, values)?;
         bytes += next.bytes();
         comparisons += next.write.comparisons();
-        let is_full = bytes > BYTES_AT_ONCE || comparisons > MOST_AT_ONCE;
+        let is_full = bytes > BYTES_AT_ONCE || comparisons > MAX_TXN_OPS;
         if writes.is_empty() || !(is_full || next.object.wait.is_some()) {
             writes.push(next);
             continue;

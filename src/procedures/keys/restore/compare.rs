@@ -11,7 +11,7 @@ use super::leased::LeasedKeys;
 use super::list::{Difference, ListDraft};
 use super::live::LiveKeys;
 use super::tally::Tally;
-use super::{AskedMember, KeyRestorer, MOST_AT_ONCE, objects, refused, revert, undo};
+use super::{AskedMember, KeyRestorer, MAX_TXN_OPS, objects, refused, revert, undo};
 use crate::etcd_files::StoredBackup;
 use crate::etcd_files::keys::{DatabasePart, Keys, Mark};
 use crate::op::etcd::COMPACTED;
@@ -25,7 +25,7 @@ const WHAT: &str = "compare the cluster with the backup";
 /// Bytes of values that are requested at a time. They are counted in the backup; the values in the cluster may be longer.
 const VALUES_AT_ONCE: u64 = 4 << 20;
 /// The most differences that are held in memory.
-const MOST_WAITING: usize = 10_000;
+const MAX_WAITING: usize = 10_000;
 /// The number of attempts: the cluster may compact the revision that a comparison reads.
 const TRIES: usize = 3;
 
@@ -177,7 +177,7 @@ impl KeyComparison<'_> {
             self.open.1 += mark.bytes;
         }
         self.waiting.push((difference, mark));
-        if self.open.0 == MOST_AT_ONCE || self.open.1 > VALUES_AT_ONCE || self.waiting.len() > MOST_WAITING {
+        if self.open.0 == MAX_TXN_OPS || self.open.1 > VALUES_AT_ONCE || self.waiting.len() > MAX_WAITING {
             self.settle().await?;
         }
         Ok(())

@@ -34,7 +34,7 @@ use crate::transport::etcd::Etcd;
 
 const READ: &str = "read keys";
 /// The default of etcd's `--max-txn-ops`.
-const MOST_AT_ONCE: usize = 128;
+const MAX_TXN_OPS: usize = 128;
 const NAMES: usize = 20;
 
 /// Restores keys from the backups of one cluster.
@@ -146,7 +146,7 @@ impl AskedMember<'_> {
         values: bool,
         mut each: impl FnMut(KeyState) -> Result<(), CallError> + Send,
     ) -> Result<(), CallError> {
-        let mut parts: Vec<Vec<Vec<u8>>> = keys.chunks(MOST_AT_ONCE).map(<[_]>::to_vec).collect();
+        let mut parts: Vec<Vec<Vec<u8>>> = keys.chunks(MAX_TXN_OPS).map(<[_]>::to_vec).collect();
         while let Some(mut keys) = parts.pop() {
             match self.ask(&EtcdOp::ReadKeys { keys: keys.clone(), revision, values }).await {
                 Ok(EtcdResponse::Keys { keys, .. }) => keys.into_iter().try_for_each(&mut each)?,

@@ -8,7 +8,7 @@ use super::handling::Handling;
 use super::leased::LeasedKeys;
 use super::list::{Difference, ListDraft};
 use super::tally::{Names, Tally};
-use super::{AskedMember, MOST_AT_ONCE, NAMES, refused};
+use super::{AskedMember, MAX_TXN_OPS, NAMES, refused};
 use crate::base::counted::counted;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, KeyValues};
@@ -82,7 +82,7 @@ pub(super) async fn compare(
         written_since: Names::at_most(NAMES),
     };
     loop {
-        let batch = std::iter::from_fn(|| members.next_change().transpose()).take(MOST_AT_ONCE);
+        let batch = std::iter::from_fn(|| members.next_change().transpose()).take(MAX_TXN_OPS);
         let batch: Vec<Change> = block_in_place(|| batch.collect::<Result<_, _>>()).map_err(damaged)?;
         if batch.is_empty() {
             break;

@@ -12,7 +12,7 @@ use tokio::task::block_in_place;
 use super::handling::{Handling, uid_of};
 use super::list::{Difference, KeyChangeList, ListDraft};
 use super::tally::{Names, Tally};
-use super::{AskedMember, BackupStore, MOST_AT_ONCE, refused};
+use super::{AskedMember, BackupStore, MAX_TXN_OPS, refused};
 use crate::base::counted::counted;
 use crate::base::format;
 use crate::base::id::RunId;
@@ -115,7 +115,7 @@ impl Record {
 /// The next differences. A key that is written twice appears once.
 fn next_batch(list: &mut KeyChangeList) -> Result<Vec<Difference>, CallError> {
     let mut batch = Vec::new();
-    while batch.len() < MOST_AT_ONCE
+    while batch.len() < MAX_TXN_OPS
         && let Some(difference) = list.next_difference()?
     {
         batch.extend(Some(difference).filter(Difference::is_final));
@@ -169,7 +169,7 @@ pub(super) async fn compare(
     loop {
         let mut batch = Vec::new();
         let mut names = Vec::new();
-        while batch.len() < MOST_AT_ONCE
+        while batch.len() < MAX_TXN_OPS
             && let Some((key, mark)) = keys.next_present().map_err(damaged)?
         {
             names.push(key.clone());

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::handling::uid_of;
 use super::list::{Difference, KeyChangeList, WrittenKeys};
-use super::{AskedMember, MOST_AT_ONCE, NAMES, refused};
+use super::{AskedMember, MAX_TXN_OPS, NAMES, refused};
 use crate::base::printable::key_text;
 use crate::etcd_files::keys::{DatabasePart, KeyValues};
 use crate::etcd_files::kubernetes::Object;
@@ -62,7 +62,7 @@ fn next_expected(
     unwritten: &HashSet<u64>,
 ) -> Result<Expected, CallError> {
     let mut expected = Expected::new();
-    while expected.len() < MOST_AT_ONCE {
+    while expected.len() < MAX_TXN_OPS {
         let place = list.place();
         let Some(difference) = list.next_difference()? else { break };
         if let Some(revision) =

@@ -5,7 +5,7 @@ use std::fmt;
 use super::loss::{BackupGap, Loss, OtherLoss};
 use super::text::list;
 use crate::base::counted::counted;
-use crate::op::data_dir::LEAST_BUMP;
+use crate::op::data_dir::MIN_BUMP;
 
 impl Loss {
     /// The "Data loss" row of a plan. It is empty only if nothing is lost.
@@ -56,7 +56,7 @@ impl Loss {
 
     /// A count this large probably includes revisions that an earlier recovery skipped, so it is not shown.
     fn lost_revisions(&self) -> String {
-        if self.revisions >= LEAST_BUMP {
+        if self.revisions >= MIN_BUMP {
             return "all later writes".to_owned();
         }
         format!("at least {}", counted(self.revisions, "revision", "revisions"))
@@ -100,10 +100,10 @@ impl Loss {
                     format!("writes since the backup, {age} ago")
                 }
                 BackupGap::Counted if self.revisions == 0 => format!("writes since the backup, {age} ago (none known)"),
-                BackupGap::Counted if self.revisions >= LEAST_BUMP => format!("all writes since the backup, {age} ago"),
+                BackupGap::Counted if self.revisions >= MIN_BUMP => format!("all writes since the backup, {age} ago"),
                 BackupGap::Counted => format!("{} since the backup, {age} ago", self.lost_revisions()),
             },
-            OtherLoss::AfterRevision(revision) if (1..LEAST_BUMP).contains(&self.revisions) => {
+            OtherLoss::AfterRevision(revision) if (1..MIN_BUMP).contains(&self.revisions) => {
                 format!("all writes after revision {revision} ({})", self.lost_revisions())
             }
             OtherLoss::AfterRevision(revision) => format!("all writes after revision {revision}"),

@@ -34,7 +34,7 @@ pub use self::set_aside::OldData;
 pub use self::start::{Shortfall, Start, StartObstacle, StartedQuorum};
 pub use self::survivor::{SurvivorObstacle, SurvivorRequest};
 pub use self::unrelated::Footprint;
-pub use crate::op::data_dir::LEAST_BUMP;
+pub use crate::op::data_dir::MIN_BUMP;
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};

@@ -16,7 +16,7 @@ pub struct ControlPlaneStop {}
 pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStop>("control_plane.stop").held();
 
 /// How often the stop is repeated if a process appears again.
-const MOST_REPEATS: u32 = 3;
+const MAX_REPEATS: u32 = 3;
 
 impl Action for ControlPlaneStop {
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -35,7 +35,7 @@ impl Action for ControlPlaneStop {
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        let stop = op::StopControlPlane { earlier: context.attempts.min(MOST_REPEATS) };
+        let stop = op::StopControlPlane { earlier: context.attempts.min(MAX_REPEATS) };
         Some(observation::slow_on_host(context, stop, CALL_TIMEOUT))
     }
 

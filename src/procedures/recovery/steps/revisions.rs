@@ -3,14 +3,14 @@
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::StoredBackup;
 use crate::op::DataDirState;
-use crate::procedures::recovery::assess::LEAST_BUMP;
+use crate::procedures::recovery::assess::MIN_BUMP;
 use crate::step::StepContext;
 
 use super::recovery_from_backup::RecoveryFromBackup;
 use super::remains::Remains;
 
 /// The most by which a bump exceeds the highest known revision. Doubling alone would overflow after 20 recoveries.
-const MOST_HEADROOM: u64 = 1000 * LEAST_BUMP;
+const MAX_HEADROOM: u64 = 1000 * MIN_BUMP;
 
 /// The highest revision under any cluster ID. Each restore changes the ID, but clients have seen all of them.
 fn highest_ever(remains: &Remains<'_>, known: &Remembered, at_least: u64) -> u64 {
@@ -20,7 +20,7 @@ fn highest_ever(remains: &Remains<'_>, known: &Remembered, at_least: u64) -> u64
 
 /// The bump if the operator gives no number. `ever`: the highest known revision.
 fn default_bump(ever: u64) -> u64 {
-    LEAST_BUMP.max(ever.saturating_add(ever.min(MOST_HEADROOM)))
+    MIN_BUMP.max(ever.saturating_add(ever.min(MAX_HEADROOM)))
 }
 
 /// The revision to which a data directory at `revision` is raised. `highest`: the highest known one of its cluster.
@@ -92,7 +92,7 @@ mod tests {
         let (mut ever, mut count) = (3000, 0);
         while count < 1000 {
             let after = 3000 + default_bump(ever);
-            assert!(after >= ever + LEAST_BUMP && i64::try_from(after).is_ok(), "restore {count}: {after}");
+            assert!(after >= ever + MIN_BUMP && i64::try_from(after).is_ok(), "restore {count}: {after}");
             (ever, count) = (after, count + 1);
         }
     }

@@ -27,7 +27,7 @@ pub(super) use listing::Listing;
 pub(super) use on_host::Judgements;
 
 /// Larger raft snapshots are not read.
-const LONGEST_SNAP: u64 = 32 << 20;
+const MAX_SNAP_BYTES: u64 = 32 << 20;
 
 /// A `member` directory and its files.
 struct MemberDir<'a> {
@@ -178,7 +178,7 @@ impl HostCall<'_> {
     async fn newest_snap(&self, dir: &str, listing: &Listing) -> Result<(Option<Snap>, Vec<String>), CallError> {
         let mut torn = Vec::new();
         for (name, size) in listing.snaps.iter().rev() {
-            if *size > LONGEST_SNAP {
+            if *size > MAX_SNAP_BYTES {
                 let at = Position { term: name.term, index: name.index };
                 return Ok((Some(Snap { at, members: Voters::default(), v2_keys: true }), torn));
             }

@@ -10,7 +10,7 @@ use crate::host::settings::unit_paths::UnitPaths;
 use crate::host::systemd::specifier::Specifiers;
 
 /// A smaller file named etcd is a script, which may choose another directory.
-const LEAST_BINARY: u64 = 1 << 20;
+const MIN_BINARY: u64 = 1 << 20;
 
 /// The directories in which the mount points of volumes usually are.
 const FOR_VOLUMES: [&str; 2] = ["/mnt", "/media"];
@@ -33,7 +33,7 @@ pub(super) fn working_directory(host: &Host, service: &ServiceState, frame: &Fra
             .any(|word| matches!(word, "cd" | "pushd" | "-C") || word.starts_with("--chdir"))
     });
     let starts_etcd = config.arguments.first().is_some_and(|program| program.rsplit('/').next() == Some("etcd"));
-    let is_binary = service.installed.iter().any(|(path, size)| path.ends_with("/etcd") && *size >= LEAST_BINARY);
+    let is_binary = service.installed.iter().any(|(path, size)| path.ends_with("/etcd") && *size >= MIN_BINARY);
     let is_understood = config.container.is_none() && config.doubt_about_start().is_none() && config.lacks.is_empty();
     if changes_directory || !(starts_etcd && is_binary && is_understood) {
         return None;

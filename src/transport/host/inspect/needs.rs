@@ -14,7 +14,7 @@ use crate::host::settings::next_start::needs::{
 use crate::host::settings::next_start::tls_files;
 
 /// etcd cannot even open its database with fewer free bytes.
-const LEAST_FREE: u64 = 1 << 20;
+const MIN_FREE: u64 = 1 << 20;
 
 const NEEDS_ROOT: &str = "needs root on the host";
 
@@ -160,7 +160,7 @@ fn full(service: &ServiceState, frame: &Frame) -> Option<String> {
         let numbers: Vec<u64> = found.split_ascii_whitespace().filter_map(|word| word.parse().ok()).collect();
         let [available, total, block, free, inodes, free_inodes] = numbers[..] else { return false };
         let blocks = if service.user.as_deref().is_some_and(|user| user != "root") { available } else { free };
-        total > 0 && blocks.saturating_mul(block) < LEAST_FREE || inodes > 0 && free_inodes == 0
+        total > 0 && blocks.saturating_mul(block) < MIN_FREE || inodes > 0 && free_inodes == 0
     };
     let mut disks = titled(frame, "dir_disk").into_iter();
     disks.find(|(path, found)| own.contains(&Some(path)) && is_full(found)).map(|(path, _)| path)

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::SshTarget;
 use super::effective::SshSettings;
-use crate::base::files::{LONGEST_TEXT, read_limited};
+use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 
 /// OpenSSH has the same limit for nested includes.
 const DEEPEST: usize = 16;
@@ -55,7 +55,7 @@ impl SshAliases {
 
 /// Relative includes start at `base`.
 fn read_file(path: &Path, base: &Path, depth: usize, listed: &mut Vec<(String, String)>) {
-    let bytes = read_limited(path, LONGEST_TEXT).unwrap_or_default();
+    let bytes = read_limited(path, MAX_TEXT_FILE_SIZE).unwrap_or_default();
     let text = String::from_utf8_lossy(&bytes);
     let mut aliases: Vec<&str> = Vec::new();
     for line in text.lines() {

@@ -95,7 +95,7 @@ async fn the_copy_of_the_journal_has_each_record_once() {
 async fn freeze_disk_clock_and_leftovers_are_reported() {
     let world = World::new();
     // The commands in this inventory do not quote the directory's name, so they fail and report it.
-    assert!(world.change(op::Freeze { at_most: None }.into(), "f").await.is_err());
+    assert!(world.change(op::Freeze { warn_after: None }.into(), "f").await.is_err());
     assert_eq!(world.ask(op::FreezeCheck.into()).await.unwrap(), HostResponse::Frozen(false));
     let HostResponse::Disk(DiskState { free, total, device }) =
         world.ask(op::Disk { path: world.path("no/such") }.into()).await.unwrap()

@@ -146,7 +146,7 @@ async fn a_thaw_fails_while_the_check_still_reports_the_freeze() {
     let dir = tempfile::tempdir().unwrap();
     let (cluster, flag) = (of_cluster(dir.path(), "a"), dir.path().join("frozen"));
     let change = async |op: HostOp, key: &str| cluster.perform("h", &op, Some(&tag(key)), TIMEOUT, &Unwatched).await;
-    change(op::Freeze { at_most: None }.into(), "freeze").await.unwrap();
+    change(op::Freeze { warn_after: None }.into(), "freeze").await.unwrap();
     let stuck = dir.path().join("stuck");
     std::fs::create_dir(&stuck).unwrap();
     assert!(change(op::Thaw.into(), "without-effect").await.is_err() && flag.exists());
@@ -168,7 +168,7 @@ async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
     let counts = async |who: usize| {
         clusters[who].perform("h", &op::FreezeCheck.into(), None, TIMEOUT, &Unwatched).await.unwrap()
     };
-    let freeze = || op::Freeze { at_most: None };
+    let freeze = || op::Freeze { warn_after: None };
 
     change(0, freeze().into(), "a-1").await;
     assert_eq!(counts(0).await, HostResponse::Frozen(true));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::list::KeyChangeList;
 use super::super::live::LiveKeys;
-use super::super::{AskedMember, MOST_AT_ONCE};
+use super::super::{AskedMember, MAX_TXN_OPS};
 use super::survey::{Survey, addresses_of};
 use super::{EXAMPLES, some_of};
 use crate::etcd_files::keys::Selection;
@@ -53,7 +53,7 @@ async fn any_live(
     let mut live = LiveKeys::new(member, &selection);
     loop {
         let mut keys = Vec::new();
-        while keys.len() < MOST_AT_ONCE
+        while keys.len() < MAX_TXN_OPS
             && let Some(state) = live.next().await?
         {
             keys.push(state.key);
