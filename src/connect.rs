@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::base::clock;
-use crate::base::secret::{Secret, in_command, keep};
+use crate::base::secret::{Secret, find_in_command, register};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::observe::services;
@@ -52,8 +52,8 @@ impl RealTransport {
         sudo_password: Option<Secret<String>>,
     ) -> Result<Self, TlsError> {
         let in_commands = cluster.commands();
-        for secret in in_commands.into_iter().flat_map(in_command).chain(sudo_password.clone()) {
-            keep(None, &secret);
+        for secret in in_commands.into_iter().flat_map(find_in_command).chain(sudo_password.clone()) {
+            register(None, &secret);
         }
         let hosts = Hosts::new(Arc::new(cluster.clone()), sudo_password);
         Self::new(cluster, credentials, Some(Arc::new(hosts)))
@@ -70,7 +70,7 @@ impl RealTransport {
         let route = if cluster.route == Route::Ssh { Route::Auto } else { cluster.route };
         let world = Arc::new(Dialer::new(Tls::load(&TlsFiles::default())?, route, hosts.clone()));
         if let Some(credentials) = &credentials {
-            keep(None, &credentials.password);
+            register(None, &credentials.password);
         }
         let credentials = credentials.map(|credentials| Guarded::new(credentials, UrlPolicy::of(cluster)));
         Ok(Self {

@@ -14,13 +14,13 @@ pub fn rfc3339(moment: Timestamp) -> String {
 }
 
 /// `in 12 days`, `today`, or how long ago.
-pub fn days_left(end: Timestamp, now: Timestamp) -> String {
-    let days = days_until(end, now);
+pub fn format_days_left(end: Timestamp, now: Timestamp) -> String {
+    let days = format_days_until(end, now);
     if end.duration_since(now).as_hours() >= 24 { format!("in {days}") } else { days }
 }
 
 /// `12 days`, `today`, or how long ago.
-pub fn days_until(end: Timestamp, now: Timestamp) -> String {
+pub fn format_days_until(end: Timestamp, now: Timestamp) -> String {
     match end.duration_since(now).as_hours().div_euclid(24) {
         0 => "today".to_owned(),
         1 => "1 day".to_owned(),

@@ -1,7 +1,7 @@
 //! The differences between two texts, line by line.
 
 /// The removed (`-`) and added (`+`) lines, without context: the result is shown and recorded, and the lines around may be secrets.
-pub fn lines(before: &str, after: &str) -> Vec<String> {
+pub fn diff_lines(before: &str, after: &str) -> Vec<String> {
     let (old, new): (Vec<&str>, Vec<&str>) = (before.lines().collect(), after.lines().collect());
     // `common[i][j]` is the length of the longest common subsequence of `old[i..]` and `new[j..]`.
     let mut common = vec![vec![0_u32; new.len() + 1]; old.len() + 1];
@@ -29,12 +29,12 @@ pub fn lines(before: &str, after: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::lines;
+    use super::diff_lines;
 
     #[test]
-    fn what_goes_and_what_comes_without_what_stands_beside() {
-        assert_eq!(lines("a\nb\nc\nd\ne\n", "a\nb\nX\nd\n"), ["-c", "+X", "-e"]);
-        assert_eq!(lines("", "a\n"), ["+a"]);
-        assert!(lines("a\n", "a\n").is_empty());
+    fn diff_has_no_context_lines() {
+        assert_eq!(diff_lines("a\nb\nc\nd\ne\n", "a\nb\nX\nd\n"), ["-c", "+X", "-e"]);
+        assert_eq!(diff_lines("", "a\n"), ["+a"]);
+        assert!(diff_lines("a\n", "a\n").is_empty());
     }
 }

@@ -50,7 +50,7 @@ enum Zone {
 
 impl Zone {
     /// The zone of the entries of a directory that is in this zone.
-    fn inside(self, directory: &Metadata) -> Self {
+    fn for_children(self, directory: &Metadata) -> Self {
         // With a umask of 002, directories are writable by the personal group of their owner.
         let has_personal_group = directory.gid() == directory.uid() && directory.mode() & 0o2000 == 0;
         let others_write = if has_personal_group { 0o002 } else { 0o022 };
@@ -79,7 +79,7 @@ impl Entry {
         let Some((root, rest, has_group)) = find_store(path) else {
             return Ok(Self { parent: None, name: path.to_owned(), path: path.to_owned(), zone: Zone::Outside });
         };
-        let zone = if has_group { Zone::SharedStore } else { Zone::PrivateStore.inside(&root.metadata()?) };
+        let zone = if has_group { Zone::SharedStore } else { Zone::PrivateStore.for_children(&root.metadata()?) };
         let mut names = rest.iter();
         let first = root.join(names.next().unwrap_or_default());
         let mut entry = Self { parent: None, name: first.clone(), path: first, zone };
@@ -183,7 +183,7 @@ impl Entry {
 
     pub(super) fn open_directory_with(&self, flags: OFlags) -> io::Result<Directory> {
         let file = self.open(OFlags::RDONLY | OFlags::DIRECTORY | flags)?;
-        Ok(Directory { zone: self.zone.inside(&file.metadata()?), file: Arc::new(file), path: self.path.clone() })
+        Ok(Directory { zone: self.zone.for_children(&file.metadata()?), file: Arc::new(file), path: self.path.clone() })
     }
 
     pub(super) fn rename_to(&self, to: &Self) -> io::Result<()> {
@@ -254,7 +254,7 @@ pub fn create_new(path: &Path) -> io::Result<File> {
 }
 
 /// The UTF-8 names in a directory. An unreadable directory has none.
-pub fn names_in(path: &Path) -> Vec<String> {
+pub fn list_names(path: &Path) -> Vec<String> {
     let names = Directory::open(path).and_then(|directory| directory.names()).unwrap_or_default();
     names.into_iter().filter_map(|name| name.into_string().ok()).collect()
 }

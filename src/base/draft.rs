@@ -12,20 +12,20 @@ use rustix::fs::FileType;
 use super::clock;
 use super::directory::{self, Directory};
 use super::file_draft::FileDraft;
-use super::files::{FileError, create_private_dir, failed, read_start};
+use super::files::{FileError, create_private_dir, read_prefix, wrap_io_error};
 use super::group::Group;
 use super::machine::boot_id;
 use super::ownership::{self, Kind, MARKER_FILE, Owned};
 
 /// A draft directory is named `.NAME.part`.
-const PART: &str = ".part";
+const DRAFT_SUFFIX: &str = ".part";
 
 /// The suffix of a backup that is being deleted.
-pub const DELETED: &str = ".old.part";
+pub const DELETED_SUFFIX: &str = ".old.part";
 
 /// How long another machine's draft must be unmodified before it is deleted. Its lock may be invisible on a network
 /// file system. The value allows for clock skew.
-const QUIET: SignedDuration = SignedDuration::from_hours(3);
+const MIN_IDLE_TIME: SignedDuration = SignedDuration::from_hours(3);
 
 /// A directory under construction. Dropping it before `finish` deletes it with its contents.
 #[derive(Debug)]
@@ -43,14 +43,14 @@ impl DirDraft {
     /// Starts a draft of `parent/name`. Creates `parent` if needed, and deletes a draft left by a killed process.
     pub fn begin(parent: &Path, name: &str) -> Result<Self, FileError> {
         create_private_dir(parent)?;
-        let dir = parent.join(format!(".{name}{PART}"));
+        let dir = parent.join(format!(".{name}{DRAFT_SUFFIX}"));
         if dir.exists() {
-            let Some(_lock) = abandoned(&dir) else {
+            let Some(_lock) = lock_if_unused(&dir) else {
                 let busy = io::Error::new(io::ErrorKind::ResourceBusy, "another etcdops process is using it");
-                return Err(failed("create the directory", &dir)(busy));
+                return Err(wrap_io_error("create the directory", &dir)(busy));
             };
-            let remains = ownership::claim(&dir, Kind::Draft).map_err(failed("create the directory", &dir))?;
-            throw_away(&remains).map_err(failed("remove", &dir))?;
+            let remains = ownership::claim(&dir, Kind::Draft).map_err(wrap_io_error("create the directory", &dir))?;
+            mark_and_delete(&remains).map_err(wrap_io_error("remove", &dir))?;
         }
         create_private_dir(&dir)?;
         let begin = || -> io::Result<(File, Owned)> {
@@ -59,7 +59,7 @@ impl DirDraft {
             // Lock before marking, because other processes delete drafts that are marked but unlocked.
             Ok((lock, ownership::mark_new_directory(&dir, boot_id().as_bytes())?))
         };
-        let (lock, dir) = begin().map_err(failed("lock the directory", &dir))?;
+        let (lock, dir) = begin().map_err(wrap_io_error("lock the directory", &dir))?;
         Ok(Self { name: name.to_owned(), dir, _lock: lock, finished: false, group: None })
     }
 
@@ -76,19 +76,19 @@ impl DirDraft {
 
     /// Renames the draft to its final name. The caller must have synced the files in it.
     pub fn finish(mut self) -> Result<PathBuf, FileError> {
-        let (draft, goal) = (self.dir.entry(), self.dir.entry().sibling(&self.name));
+        let (draft, target) = (self.dir.entry(), self.dir.entry().sibling(&self.name));
         if let Some(group) = self.group {
-            group.share_entry(draft, 1).map_err(failed("change the group of", draft.path()))?;
+            group.share_entry(draft, 1).map_err(wrap_io_error("change the group of", draft.path()))?;
         }
         let finish = || -> io::Result<()> {
             self.dir.delete_marker()?;
             self.dir.open_directory()?.file().sync_all()?;
-            draft.rename_to(&goal)?;
-            goal.sync_parent()
+            draft.rename_to(&target)?;
+            target.sync_parent()
         };
-        finish().map_err(failed("rename the directory to", goal.path()))?;
+        finish().map_err(wrap_io_error("rename the directory to", target.path()))?;
         self.finished = true;
-        Ok(goal.path().to_owned())
+        Ok(target.path().to_owned())
     }
 }
 
@@ -96,32 +96,33 @@ impl Drop for DirDraft {
     fn drop(&mut self) {
         if !self.finished {
             // Best effort. The caller reports the original error, and the next draft deletes any leftovers.
-            let _ = throw_away(&self.dir);
+            let _ = mark_and_delete(&self.dir);
         }
     }
 }
 
 /// Deletes the drafts that killed processes left in `parent`. Drafts from another machine or boot must have been idle
 /// for `MIN_IDLE_TIME`.
-pub fn sweep(parent: &Path) {
-    for name in directory::names_in(parent) {
+pub fn remove_stale_drafts(parent: &Path) {
+    for name in directory::list_names(parent) {
         let path = parent.join(&name);
         if name.starts_with('.')
-            && name.ends_with(PART)
-            && let Ok(remains) = claim_remains(&path, &name)
-            && (is_of_this_machine(&path) || is_quiet(&path))
-            && let Some(_lock) = abandoned(&path)
+            && name.ends_with(DRAFT_SUFFIX)
+            && let Ok(remains) = claim_leftover(&path, &name)
+            && (is_from_this_boot(&path) || is_idle(&path))
+            && let Some(_lock) = lock_if_unused(&path)
         {
             // Best effort, because a leftover draft blocks nothing.
-            let _ = throw_away(&remains);
+            let _ = mark_and_delete(&remains);
         }
     }
 }
 
 /// A backup whose deletion was interrupted may belong to another account of the group.
-fn claim_remains(path: &Path, name: &str) -> io::Result<Owned> {
+fn claim_leftover(path: &Path, name: &str) -> io::Result<Owned> {
     let claimed = ownership::claim(path, Kind::Draft);
-    claimed.or_else(|error| if name.ends_with(DELETED) { ownership::claim(path, Kind::Backup) } else { Err(error) })
+    claimed
+        .or_else(|error| if name.ends_with(DELETED_SUFFIX) { ownership::claim(path, Kind::Backup) } else { Err(error) })
 }
 
 /// Whether a process works on this draft.
@@ -135,11 +136,11 @@ pub fn discard(dir: &Path) -> io::Result<()> {
     if !dir.exists() {
         return Ok(());
     }
-    throw_away(&ownership::claim(dir, Kind::Draft)?)
+    mark_and_delete(&ownership::claim(dir, Kind::Draft)?)
 }
 
-fn is_quiet(dir: &Path) -> bool {
-    let latest = clock::now() - QUIET;
+fn is_idle(dir: &Path) -> bool {
+    let latest = clock::now() - MIN_IDLE_TIME;
     let Ok(directory) = Directory::open(dir) else { return false };
     let is_old = |name: &OsStr| directory.entry(name).stat().is_ok_and(|found| found.st_mtime < latest.as_second());
     is_old(OsStr::new(".")) && directory.names().is_ok_and(|names| names.iter().all(|name| is_old(name)))
@@ -147,16 +148,16 @@ fn is_quiet(dir: &Path) -> bool {
 
 /// Locks a draft unless it is in use. Hold the lock while deleting, so that a new draft with the same name is not
 /// deleted too.
-fn abandoned(dir: &Path) -> Option<File> {
+fn lock_if_unused(dir: &Path) -> Option<File> {
     let lock = directory::open(dir).ok()?;
     lock.try_lock().ok()?;
     let now = dir.symlink_metadata().ok()?;
     (lock.metadata().ok()?.ino() == now.ino()).then_some(lock)
 }
 
-fn mark(directory: &Directory) -> io::Result<()> {
+fn write_marker(directory: &Directory) -> io::Result<()> {
     let marker = directory.entry(MARKER_FILE);
-    let mut draft = FileDraft::beside(&marker)?;
+    let mut draft = FileDraft::create_next_to(&marker)?;
     // Another account of the group may complete the deletion.
     draft.file().set_permissions(Permissions::from_mode(0o644))?;
     draft.write_all(boot_id().as_bytes())?;
@@ -164,13 +165,13 @@ fn mark(directory: &Directory) -> io::Result<()> {
 }
 
 /// Whether this machine created the draft since it booted, in which case the lock is reliable.
-fn is_of_this_machine(dir: &Path) -> bool {
-    read_start(&dir.join(MARKER_FILE), 1024).is_ok_and(|made| !made.is_empty() && made == boot_id().as_bytes())
+fn is_from_this_boot(dir: &Path) -> bool {
+    read_prefix(&dir.join(MARKER_FILE), 1024).is_ok_and(|made| !made.is_empty() && made == boot_id().as_bytes())
 }
 
 /// Deletes a hidden directory. It is marked as a draft first, so that [`remove_stale_drafts`] completes an interrupted
 /// deletion.
-pub fn throw_away(directory: &Owned) -> io::Result<()> {
+pub fn mark_and_delete(directory: &Owned) -> io::Result<()> {
     if directory.entry().has_type(FileType::Symlink) {
         return directory.delete();
     }
@@ -178,7 +179,7 @@ pub fn throw_away(directory: &Owned) -> io::Result<()> {
     let opened = directory.open_directory()?;
     let _held_already = opened.file().try_lock();
     // A full disk may have no space for the marker, which must not prevent the deletion.
-    let _ = mark(&opened);
+    let _ = write_marker(&opened);
     directory.delete()
 }
 
@@ -198,14 +199,14 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_visible_before_the_end_and_nothing_stays_after_a_failure() {
+    fn draft_is_hidden_until_finished_and_deleted_on_drop() {
         let root = tempfile::tempdir().unwrap();
         let parent = root.path().join("a/b");
         let draft = DirDraft::begin(&parent, "x").unwrap();
         write_private(&draft.dir().join("file"), b"1").unwrap();
         assert_eq!(names(&parent), [".x.part"]);
         assert!(DirDraft::begin(&parent, "x").unwrap_err().to_string().contains("another etcdops"));
-        sweep(&parent);
+        remove_stale_drafts(&parent);
         assert_eq!(names(draft.dir()), ["file"], "a draft in use is not swept");
         assert!(is_in_use(draft.dir()));
         drop(draft);
@@ -219,33 +220,33 @@ mod tests {
     }
 
     #[test]
-    fn what_a_killed_process_left_is_thrown_away() {
+    fn stale_drafts_are_removed() {
         let root = tempfile::tempdir().unwrap();
-        let long_ago = |path: &Path| File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        let backdate = |path: &Path| File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
         for name in [".x.part", ".y.part", ".z.part"] {
             let dir = root.path().join(name);
             std::fs::create_dir(&dir).unwrap();
             write_private(&dir.join("half"), b"1").unwrap();
             write_private(&dir.join(MARKER_FILE), b"another machine").unwrap();
-            long_ago(&dir.join(MARKER_FILE));
-            long_ago(&dir);
+            backdate(&dir.join(MARKER_FILE));
+            backdate(&dir);
         }
-        long_ago(&root.path().join(".y.part/half"));
+        backdate(&root.path().join(".y.part/half"));
         let draft = DirDraft::begin(root.path(), "x").unwrap();
         assert!(names(draft.dir()).is_empty());
-        sweep(root.path());
+        remove_stale_drafts(root.path());
         assert_eq!(names(root.path()), [".x.part", ".z.part"], "another machine may be writing in the last one");
         // A local draft is deleted immediately, because it may contain decrypted data.
         let own = root.path().join(".own.part");
         std::fs::create_dir(&own).unwrap();
-        mark(&Directory::open(&own).unwrap()).unwrap();
-        sweep(root.path());
+        write_marker(&Directory::open(&own).unwrap()).unwrap();
+        remove_stale_drafts(root.path());
         assert!(!own.exists());
         // A matching name without a marker does not establish ownership.
         let foreign = root.path().join(".mine.part");
         std::fs::create_dir(&foreign).unwrap();
-        long_ago(&foreign);
-        sweep(root.path());
+        backdate(&foreign);
+        remove_stale_drafts(root.path());
         let refused = DirDraft::begin(root.path(), "mine").unwrap_err().to_string();
         assert!(refused.contains("was not created by etcdops") && foreign.exists(), "{refused}");
     }

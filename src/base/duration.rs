@@ -45,7 +45,7 @@ impl Span {
 }
 
 /// Formats a duration to a tenth of a second: `8 s`, `0.3 s`.
-pub fn in_seconds(length: Duration) -> String {
+pub fn format_elapsed(length: Duration) -> String {
     let seconds = format!("{:.1}", length.as_secs_f64());
     format!("{} s", seconds.trim_end_matches(".0"))
 }
@@ -151,7 +151,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn reads_what_people_write() {
+    fn parses_valid_durations() {
         for (text, milliseconds) in [
             ("30s", 30_000),
             ("1.5s", 1_500),
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_the_rest_and_teaches() {
+    fn parse_errors_include_examples() {
         for text in [
             "",
             "30",
@@ -195,7 +195,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn prints_what_it_reads(nanoseconds in any::<u64>()) {
+        fn display_round_trips(nanoseconds in any::<u64>()) {
             let span = Span(Duration::from_nanos(nanoseconds));
             prop_assert_eq!(span.to_string().parse(), Ok(span));
         }

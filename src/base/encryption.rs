@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use age::secrecy::SecretString;
 
-use super::files::{FileError, private_bytes};
+use super::files::{FileError, read_private_bytes};
 use super::secret::Secret;
 
 /// In bytes.
@@ -32,7 +32,8 @@ impl Recipients {
                 found.add(text)?;
                 continue;
             }
-            let lines = listed(Path::new(text)).map_err(|error| format!("recipients in {text}: {error}"))?;
+            let lines =
+                read_recipients_file(Path::new(text)).map_err(|error| format!("recipients in {text}: {error}"))?;
             let own = lines.lines().enumerate().map(|(number, line)| (number + 1, line.trim()));
             for (number, line) in own.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
                 found.add(line).map_err(|reason| format!("{text}, line {number}: {reason}"))?;
@@ -45,7 +46,7 @@ impl Recipients {
     }
 
     fn add(&mut self, text: &str) -> Result<(), String> {
-        self.keys.push(recipient(text)?);
+        self.keys.push(parse_recipient(text)?);
         self.names.push(text.to_owned());
         Ok(())
     }
@@ -56,7 +57,7 @@ impl Recipients {
     }
 }
 
-fn listed(path: &Path) -> io::Result<String> {
+fn read_recipients_file(path: &Path) -> io::Result<String> {
     let mut text = String::new();
     std::fs::File::open(path)?.take(MAX_RECIPIENTS_FILE_SIZE).read_to_string(&mut text)?;
     Ok(text)
@@ -68,7 +69,7 @@ pub fn is_key(text: &str) -> bool {
 }
 
 #[expect(deprecated, reason = "X25519 and ssh keys are what operators have; post-quantum keys are accepted, too")]
-fn recipient(text: &str) -> Result<Box<dyn age::Recipient + Send + Sync>, String> {
+fn parse_recipient(text: &str) -> Result<Box<dyn age::Recipient + Send + Sync>, String> {
     if text.starts_with("age1pq1") {
         let key: Result<age::pq::Recipient, _> = text.parse();
         return key.map(|key| Box::new(key) as _).map_err(|reason| format!("not a public key of age: {reason}"));
@@ -84,7 +85,7 @@ fn recipient(text: &str) -> Result<Box<dyn age::Recipient + Send + Sync>, String
 
 /// Validates a public key.
 pub fn check_key(text: &str) -> Result<(), String> {
-    recipient(text).map(|_| ())
+    parse_recipient(text).map(|_| ())
 }
 
 /// Private keys.
@@ -102,16 +103,16 @@ impl fmt::Debug for PrivateKeys {
 }
 
 /// Private keys that the operator supplied at run time. They take precedence over the configured keys.
-static GIVEN: RwLock<Option<Arc<PrivateKeys>>> = RwLock::new(None);
+static KEY_OVERRIDE: RwLock<Option<Arc<PrivateKeys>>> = RwLock::new(None);
 
 /// Uses these keys from now on.
-pub fn give(keys: PrivateKeys) {
-    *GIVEN.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(keys));
+pub fn set_key_override(keys: PrivateKeys) {
+    *KEY_OVERRIDE.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(keys));
 }
 
 /// The keys passed to [`set_key_override`].
-pub fn given() -> Option<Arc<PrivateKeys>> {
-    GIVEN.read().unwrap_or_else(PoisonError::into_inner).clone()
+pub fn key_override() -> Option<Arc<PrivateKeys>> {
+    KEY_OVERRIDE.read().unwrap_or_else(PoisonError::into_inner).clone()
 }
 
 /// A failure to load a private key file.
@@ -129,10 +130,10 @@ impl PrivateKeys {
     /// A file of age keys or a private ssh key, either with or without a passphrase. Refused if other users can read it.
     #[expect(deprecated, reason = "ssh keys are what operators have")]
     pub fn read(path: &Path, ask: Option<&Arc<AskPassphrase>>) -> Result<Self, KeyError> {
-        let content = private_bytes(path)?;
+        let content = read_private_bytes(path)?;
         let shown = path.display().to_string();
         let other = |reason: String| KeyError::Other(shown.clone(), reason);
-        let asking = Asking { ask: ask.cloned(), passphrases: Arc::default() };
+        let prompt = PassphrasePrompt { ask: ask.cloned(), passphrases: Arc::default() };
         let bytes = content.expose().as_slice();
         if bytes.starts_with(b"-----BEGIN") && !bytes.starts_with(b"-----BEGIN AGE") {
             let key = age::ssh::Identity::from_buffer(bytes, Some(shown.clone()));
@@ -142,7 +143,7 @@ impl PrivateKeys {
             }
             let public = age::ssh::Recipient::try_from(key.clone())
                 .map_err(|_| other("of ssh keys only ed25519 and rsa can decrypt".to_owned()))?;
-            return Ok(Self { keys: vec![Box::new(key.with_callbacks(asking))], public: vec![public.to_string()] });
+            return Ok(Self { keys: vec![Box::new(key.with_callbacks(prompt))], public: vec![public.to_string()] });
         }
         if bytes.starts_with(b"age-encryption.org/") || bytes.starts_with(b"-----BEGIN AGE") {
             if ask.is_none() {
@@ -150,16 +151,16 @@ impl PrivateKeys {
             }
             let plain = age::armor::ArmoredReader::new(bytes);
             let opened = age::Decryptor::new(plain).map_err(|error| other(error.to_string()))?;
-            let locked = age::encrypted::EncryptedIdentity::new(opened, asking, None)
+            let locked = age::encrypted::EncryptedIdentity::new(opened, prompt, None)
                 .ok_or_else(|| other("it is encrypted to a key, not with a passphrase".to_owned()))?;
             let keys = locked.decrypt(Some(&shown)).map_err(|error| other(error.to_string()))?;
-            return Self::of(keys).map_err(other);
+            return Self::from_identity_file(keys).map_err(other);
         }
         let keys = age::IdentityFile::from_buffer(bytes).map_err(|error| other(error.to_string()))?;
-        Self::of(keys).map_err(other)
+        Self::from_identity_file(keys).map_err(other)
     }
 
-    fn of<C: age::Callbacks>(file: age::IdentityFile<C>) -> Result<Self, String> {
+    fn from_identity_file<C: age::Callbacks>(file: age::IdentityFile<C>) -> Result<Self, String> {
         let mut public = Vec::new();
         file.write_recipients_file(&mut public).map_err(|error| error.to_string())?;
         let public = String::from_utf8_lossy(&public).lines().map(str::to_owned).collect();
@@ -175,12 +176,12 @@ impl PrivateKeys {
 
 /// Asks once for each passphrase.
 #[derive(Clone)]
-struct Asking {
+struct PassphrasePrompt {
     ask: Option<Arc<AskPassphrase>>,
     passphrases: Arc<Mutex<HashMap<String, Secret<String>>>>,
 }
 
-impl age::Callbacks for Asking {
+impl age::Callbacks for PassphrasePrompt {
     fn display_message(&self, _message: &str) {}
 
     fn confirm(&self, _message: &str, _yes: &str, _no: Option<&str>) -> Option<bool> {
@@ -206,14 +207,14 @@ impl age::Callbacks for Asking {
 pub fn encrypt<W: Write>(from: &mut dyn Read, to: W, recipients: &Recipients) -> io::Result<W> {
     let keys = recipients.keys.iter().map(|key| key.as_ref() as &dyn age::Recipient);
     let encryptor = age::Encryptor::with_recipients(keys).map_err(io::Error::other)?;
-    let mut goal = encryptor.wrap_output(to)?;
-    io::copy(&mut BufReader::with_capacity(1 << 20, from), &mut goal)?;
-    goal.finish()
+    let mut writer = encryptor.wrap_output(to)?;
+    io::copy(&mut BufReader::with_capacity(1 << 20, from), &mut writer)?;
+    writer.finish()
 }
 
 /// Why a file could not be decrypted.
 #[derive(Debug, thiserror::Error)]
-pub enum NotDecrypted {
+pub enum DecryptionError {
     #[error("the private key does not open it")]
     NoKey,
     #[error("the passphrase of the private key is missing or wrong")]
@@ -225,26 +226,26 @@ pub enum NotDecrypted {
 }
 
 /// The content of an encrypted file.
-pub fn decrypt<'r, R: Read + 'r>(from: R, keys: &PrivateKeys) -> Result<Box<dyn Read + 'r>, NotDecrypted> {
+pub fn decrypt<'r, R: Read + 'r>(from: R, keys: &PrivateKeys) -> Result<Box<dyn Read + 'r>, DecryptionError> {
     use age::DecryptError;
-    let damaged = |error: &DecryptError| NotDecrypted::Damaged(error.to_string());
+    let damaged = |error: &DecryptError| DecryptionError::Damaged(error.to_string());
     let plain = age::armor::ArmoredReader::new(BufReader::with_capacity(1 << 20, from));
     let encrypted = age::Decryptor::new_buffered(plain).map_err(|error| damaged(&error))?;
     if encrypted.is_scrypt() {
-        return Err(NotDecrypted::ByPassphrase);
+        return Err(DecryptionError::ByPassphrase);
     }
     let keys = keys.keys.iter().map(|key| key.as_ref() as &dyn age::Identity);
     match encrypted.decrypt(keys) {
         Ok(opened) => Ok(Box::new(opened)),
-        Err(DecryptError::NoMatchingKeys) => Err(NotDecrypted::NoKey),
-        Err(DecryptError::KeyDecryptionFailed) => Err(NotDecrypted::Passphrase),
+        Err(DecryptError::NoMatchingKeys) => Err(DecryptionError::NoKey),
+        Err(DecryptError::KeyDecryptionFailed) => Err(DecryptionError::Passphrase),
         Err(error) => Err(damaged(&error)),
     }
 }
 
 /// Encrypts a few bytes to the recipients and decrypts them with the keys.
-pub fn try_out(recipients: &Recipients, keys: &PrivateKeys) -> Result<(), NotDecrypted> {
-    let damaged = |error: io::Error| NotDecrypted::Damaged(error.to_string());
+pub fn check_round_trip(recipients: &Recipients, keys: &PrivateKeys) -> Result<(), DecryptionError> {
+    let damaged = |error: io::Error| DecryptionError::Damaged(error.to_string());
     let encrypted = encrypt(&mut &b"etcdops"[..], Vec::new(), recipients).map_err(damaged)?;
     decrypt(encrypted.as_slice(), keys).map(|_| ())
 }
@@ -256,45 +257,45 @@ pub(crate) mod tests {
 
     /// Writes a new private key to `path` and returns its public key.
     #[expect(deprecated, reason = "the usual keys are X25519")]
-    pub(crate) fn pair(path: &Path) -> String {
+    pub(crate) fn generate_key_pair(path: &Path) -> String {
         use age::secrecy::ExposeSecret;
         let key = age::x25519::Identity::generate();
         write_private(path, key.to_string().expose_secret().as_bytes()).unwrap();
         key.to_public().to_string()
     }
 
-    fn opened(content: &[u8], keys: &PrivateKeys) -> Result<Vec<u8>, String> {
+    fn decrypt_to_vec(content: &[u8], keys: &PrivateKeys) -> Result<Vec<u8>, String> {
         let mut found = Vec::new();
-        let mut plain = decrypt(content, keys).map_err(|closed| closed.to_string())?;
+        let mut plain = decrypt(content, keys).map_err(|error| error.to_string())?;
         plain.read_to_end(&mut found).map_err(|error| error.to_string())?;
         Ok(found)
     }
 
     #[test]
-    fn only_the_key_of_a_recipient_opens_it_and_a_changed_byte_is_found() {
+    fn decryption_rejects_wrong_keys_and_corrupt_data() {
         let dir = tempfile::tempdir().unwrap();
         let (own, other) = (dir.path().join("own"), dir.path().join("other"));
         let listed = dir.path().join("recipients");
-        write_private(&listed, format!("# ours\n{}\n", pair(&own)).as_bytes()).unwrap();
-        let _ = pair(&other);
+        write_private(&listed, format!("# ours\n{}\n", generate_key_pair(&own)).as_bytes()).unwrap();
+        let _ = generate_key_pair(&other);
         let recipients = Recipients::read(&[listed.display().to_string()]).unwrap();
         let content: Vec<u8> = (0..200_000_u32).flat_map(u32::to_le_bytes).collect();
         let encrypted = encrypt(&mut content.as_slice(), Vec::new(), &recipients).unwrap();
         assert!(encrypted.starts_with(b"age-encryption.org/v1"));
         let keys = |path: &Path| PrivateKeys::read(path, None).unwrap();
-        assert_eq!(opened(&encrypted, &keys(&own)).unwrap(), content);
-        assert!(opened(&encrypted, &keys(&other)).unwrap_err().contains("does not open it"));
+        assert_eq!(decrypt_to_vec(&encrypted, &keys(&own)).unwrap(), content);
+        assert!(decrypt_to_vec(&encrypted, &keys(&other)).unwrap_err().contains("does not open it"));
         let mut changed = encrypted.clone();
         changed[500_000] ^= 1;
-        assert!(opened(&changed, &keys(&own)).is_err());
-        assert!(opened(&encrypted[..500_000], &keys(&own)).is_err(), "it is cut off");
+        assert!(decrypt_to_vec(&changed, &keys(&own)).is_err());
+        assert!(decrypt_to_vec(&encrypted[..500_000], &keys(&own)).is_err(), "it is cut off");
     }
 
     #[test]
-    fn a_public_file_and_a_wrong_file_are_refused_as_private_keys() {
+    fn world_readable_or_invalid_key_files_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("key");
-        let public = pair(&path);
+        let public = generate_key_pair(&path);
         std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
         assert!(PrivateKeys::read(&path, None).unwrap_err().to_string().contains("chmod 600"));
         write_private(&path, public.as_bytes()).unwrap();

@@ -10,12 +10,12 @@ use minijinja::value::{Serde, ValueKind};
 use minijinja::{Environment, Error, ErrorKind, Expression, UndefinedBehavior, Value as Computed};
 use serde_json::Value;
 
+use cache::ParseCache;
 pub use filters::FILTERS;
-use memory::Memory;
 pub use names::{FUNCTIONS, TESTS};
 
+mod cache;
 mod filters;
-mod memory;
 mod names;
 
 /// The instruction budget for one evaluation.
@@ -56,7 +56,7 @@ impl EngineValue {
         &self.0.0
     }
 
-    fn computed(&self) -> Computed {
+    fn to_minijinja(&self) -> Computed {
         let (value, computed) = &*self.0;
         computed.get_or_init(|| Computed::from(Serde(value))).clone()
     }
@@ -79,16 +79,16 @@ struct Parsed {
     references: Vec<String>,
 }
 
-static EXPRESSIONS: Memory<Expr> = Memory::new();
-static TEMPLATES: Memory<Template> = Memory::new();
+static EXPRESSIONS: ParseCache<Expr> = ParseCache::new();
+static TEMPLATES: ParseCache<Template> = ParseCache::new();
 
 impl Expr {
     /// Parses an expression such as `cluster.has_learners and not host.local`.
     pub fn parse(text: &str) -> Result<Self, ExprError> {
-        EXPRESSIONS.or_make(text, || Self::read(text))
+        EXPRESSIONS.get_or_parse(text, || Self::parse_uncached(text))
     }
 
-    fn read(text: &str) -> Result<Self, ExprError> {
+    fn parse_uncached(text: &str) -> Result<Self, ExprError> {
         if text.trim().is_empty() {
             return Err(ExprError::new("the expression is empty", 0..text.len()));
         }
@@ -96,10 +96,11 @@ impl Expr {
             let message = format!("the expression is longer than {MAX_EXPRESSION_LEN} bytes");
             return Err(ExprError::new(message, 0..text.len()));
         }
-        let compiled = engine().compile_expression_owned(text.to_owned()).map_err(|error| explain(&error, text))?;
-        names::check(text)?;
+        let compiled =
+            engine().compile_expression_owned(text.to_owned()).map_err(|error| convert_error(&error, text))?;
+        names::check_names(text)?;
         // minijinja does not report the variables in a slice expression.
-        let unsliced = names::without_slices(text).and_then(|text| engine().compile_expression_owned(text).ok());
+        let unsliced = names::replace_slices(text).and_then(|text| engine().compile_expression_owned(text).ok());
         let mut references: Vec<String> = unsliced
             .as_ref()
             .unwrap_or(&compiled)
@@ -125,9 +126,9 @@ impl Expr {
     /// Evaluates the expression with these variables. An undefined value is an error.
     pub fn eval_with(&self, names: &[(&str, EngineValue)]) -> Result<Value, ExprError> {
         let Parsed { text, compiled, .. } = &*self.0;
-        let names = names.iter().map(|(name, variable)| (*name, variable.computed()));
-        let computed = compiled.eval(Computed::from_pairs(names)).map_err(|error| explain(&error, text))?;
-        if holds_undefined(&computed, 0) {
+        let names = names.iter().map(|(name, variable)| (*name, variable.to_minijinja()));
+        let computed = compiled.eval(Computed::from_pairs(names)).map_err(|error| convert_error(&error, text))?;
+        if contains_undefined(&computed, 0) {
             let message = format!("`{}` has no value here", text.trim());
             return Err(ExprError::new(message, 0..text.len()));
         }
@@ -167,16 +168,16 @@ pub struct Template {
 impl Template {
     /// Parses a template. Everything outside `${{ … }}` is literal.
     pub fn parse(text: &str) -> Result<Self, ExprError> {
-        TEMPLATES.or_make(text, || Self::read(text))
+        TEMPLATES.get_or_parse(text, || Self::parse_uncached(text))
     }
 
-    fn read(text: &str) -> Result<Self, ExprError> {
+    fn parse_uncached(text: &str) -> Result<Self, ExprError> {
         let mut expressions = Vec::new();
         let mut done = 0;
         while let Some(found) = text[done..].find(OPEN) {
             let open = done + found;
             let inner = open + OPEN.len();
-            let length = names::closing(&text[inner..]).ok_or_else(|| ExprError {
+            let length = names::find_closing_braces(&text[inner..]).ok_or_else(|| ExprError {
                 message: "`${{` is never closed".into(),
                 range: open..inner,
                 hint: Some("end the expression with `}}`".into()),
@@ -208,11 +209,11 @@ impl Template {
 }
 
 /// The expression in a field where `${{ }}` is optional, and its position in the text.
-pub fn unwrapped(text: &str) -> (&str, usize) {
+pub fn strip_delimiters(text: &str) -> (&str, usize) {
     let Some(inner) = text.trim().strip_prefix(OPEN) else {
         return (text, 0);
     };
-    match names::closing(inner) {
+    match names::find_closing_braces(inner) {
         Some(length) if length + CLOSE.len() == inner.len() => {
             (inner[..length].trim(), text.trim_end().len() - inner.trim_start().len())
         }
@@ -220,14 +221,14 @@ pub fn unwrapped(text: &str) -> (&str, usize) {
     }
 }
 
-fn holds_undefined(value: &Computed, depth: usize) -> bool {
+fn contains_undefined(value: &Computed, depth: usize) -> bool {
     match value.kind() {
         ValueKind::Undefined => true,
         ValueKind::Seq | ValueKind::Iterable if depth < 8 => {
-            value.try_iter().is_ok_and(|mut items| items.any(|item| holds_undefined(&item, depth + 1)))
+            value.try_iter().is_ok_and(|mut items| items.any(|item| contains_undefined(&item, depth + 1)))
         }
         ValueKind::Map if depth < 8 => value.try_iter().is_ok_and(|mut keys| {
-            keys.any(|key| value.get_item(&key).is_ok_and(|item| holds_undefined(&item, depth + 1)))
+            keys.any(|key| value.get_item(&key).is_ok_and(|item| contains_undefined(&item, depth + 1)))
         }),
         _ => false,
     }
@@ -250,7 +251,7 @@ fn engine() -> &'static Environment<'static> {
 }
 
 /// Converts a minijinja error, keeping its span.
-fn explain(error: &Error, text: &str) -> ExprError {
+fn convert_error(error: &Error, text: &str) -> ExprError {
     let range = error
         .range()
         .filter(|range| range.start < range.end && text.get(range.clone()).is_some())

@@ -17,7 +17,7 @@ pub struct FileDraft {
 
 impl FileDraft {
     /// Creates the file in the directory of `entry`.
-    pub fn beside(entry: &Entry) -> io::Result<Self> {
+    pub fn create_next_to(entry: &Entry) -> io::Result<Self> {
         let name = format!(".etcdops-{:016x}", RandomState::new().hash_one(std::process::id()));
         let (file, owned) = ownership::create_file(entry.sibling(&name))?;
         Ok(Self { file, owned, is_renamed: false })

@@ -11,8 +11,8 @@ use crate::base::directory::{self, Entry};
 use crate::base::file_draft::FileDraft;
 use crate::base::quote::quote;
 use crate::base::secret::Secret;
-use crate::base::size::bytes;
-use crate::base::text::plain;
+use crate::base::size::format_bytes;
+use crate::base::text::decode_with_bom;
 
 /// The size limit of an inventory, a runbook or a certificate file, in bytes.
 pub const MAX_TEXT_FILE_SIZE: u64 = 4 << 20;
@@ -36,35 +36,35 @@ pub enum FileError {
         path.display(),
         quote(&path.to_string_lossy())
     )]
-    TooOpen {
+    InsecurePermissions {
         path: PathBuf,
         /// Its permission bits.
         mode: u32,
     },
     /// The file holds no usable secret.
     #[error("{} holds no usable secret: {reason}", path.display())]
-    NoSecret { path: PathBuf, reason: &'static str },
+    InvalidSecret { path: PathBuf, reason: &'static str },
 }
 
 impl FileError {
     /// Whether the disk is full or the user's quota is exceeded.
     pub fn is_disk_full(&self) -> bool {
-        matches!(self, Self::Io { source, .. } if is_full(source))
+        matches!(self, Self::Io { source, .. } if is_disk_full(source))
     }
 }
 
-pub(super) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FileError {
+pub(super) fn wrap_io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> FileError {
     let path = path.to_owned();
     move |source| FileError::Io { action, path, source }
 }
 
 /// Whether the disk is full or the user's quota is exceeded.
-pub fn is_full(error: &io::Error) -> bool {
+pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// Converts text to a file name that is neither hidden nor a path. Unsafe characters become `_`.
-pub fn safe_name(text: &str) -> String {
+pub fn sanitize_file_name(text: &str) -> String {
     let safe = |c: char| {
         if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' }
     };
@@ -80,15 +80,15 @@ pub fn create_private_dir(path: &Path) -> Result<(), FileError> {
     let make = || -> io::Result<()> {
         let root = directory::store_root(path);
         let outside_store = root.as_deref().unwrap_or(path);
-        let named_in = parents_of_missing_dirs(outside_store);
+        let dirs_to_sync = parents_of_missing_dirs(outside_store);
         DirBuilder::new().recursive(true).mode(0o700).create(outside_store)?;
-        named_in.iter().try_for_each(|dir| sync_dir(dir))?;
+        dirs_to_sync.iter().try_for_each(|dir| sync_dir(dir))?;
         if root.is_some() {
             Entry::walk(path, Entry::create_directory)?.open_directory()?;
         }
         Ok(())
     };
-    make().map_err(failed("create the directory", path))
+    make().map_err(wrap_io_error("create the directory", path))
 }
 
 /// The directories that gain an entry when `path` is created, and so must be synced.
@@ -102,14 +102,15 @@ pub fn replace(path: &Path, content: &[u8]) -> Result<(), FileError> {
     let write = || -> io::Result<()> {
         let entry = Entry::at(path)?;
         let real = if entry.is_shared() { entry } else { Entry::at(&path.canonicalize()?)? };
-        let was = real.open(OFlags::RDONLY)?.metadata()?;
-        let draft = drafted(&real, content, was.mode() & 0o777)?;
-        let give = |owner| std::os::unix::fs::fchown(draft.file(), owner, Some(was.gid()));
+        let original = real.open(OFlags::RDONLY)?.metadata()?;
+        let draft = write_draft(&real, content, original.mode() & 0o777)?;
+        let set_owner = |owner| std::os::unix::fs::fchown(draft.file(), owner, Some(original.gid()));
         // Only root can preserve another user's ownership. For a group-writable file, preserving the group is enough.
-        give(Some(was.uid())).or_else(|error| if was.mode() & 0o060 == 0o060 { give(None) } else { Err(error) })?;
+        set_owner(Some(original.uid()))
+            .or_else(|error| if original.mode() & 0o060 == 0o060 { set_owner(None) } else { Err(error) })?;
         draft.commit(&real)
     };
-    write().map_err(failed("write", path))
+    write().map_err(wrap_io_error("write", path))
 }
 
 /// Whether this account has the permissions that [`replace`] needs.
@@ -126,23 +127,27 @@ pub fn write_private(path: &Path, content: &[u8]) -> Result<(), FileError> {
 
 /// Writes a file with this mode atomically and durably.
 pub fn write_with_mode(path: &Path, content: &[u8], mode: u32) -> Result<(), FileError> {
-    Entry::at(path).and_then(|entry| drafted(&entry, content, mode)?.commit(&entry)).map_err(failed("write", path))
+    Entry::at(path)
+        .and_then(|entry| write_draft(&entry, content, mode)?.commit(&entry))
+        .map_err(wrap_io_error("write", path))
 }
 
 /// Writes a private file atomically, without waiting for the disk.
 pub fn write_cache(path: &Path, content: &[u8]) -> Result<(), FileError> {
-    Entry::at(path).and_then(|entry| drafted(&entry, content, 0o600)?.rename(&entry)).map_err(failed("write", path))
+    Entry::at(path)
+        .and_then(|entry| write_draft(&entry, content, 0o600)?.rename(&entry))
+        .map_err(wrap_io_error("write", path))
 }
 
 /// Writes a world-readable file atomically, creating missing parent directories.
 pub fn write_public(path: &Path, content: &[u8]) -> Result<(), FileError> {
-    std::fs::create_dir_all(parent_dir(path)).map_err(failed("write", path))?;
+    std::fs::create_dir_all(parent_dir(path)).map_err(wrap_io_error("write", path))?;
     write_with_mode(path, content, 0o644)
 }
 
 /// A temporary file next to `target`, with this content.
-fn drafted(target: &Entry, content: &[u8], mode: u32) -> io::Result<FileDraft> {
-    let mut draft = FileDraft::beside(target)?;
+fn write_draft(target: &Entry, content: &[u8], mode: u32) -> io::Result<FileDraft> {
+    let mut draft = FileDraft::create_next_to(target)?;
     draft.file().set_permissions(Permissions::from_mode(mode))?;
     draft.write_all(content)?;
     Ok(draft)
@@ -177,7 +182,7 @@ impl Appender {
             sync_dir(parent_dir(path))?;
             Ok(Self { path: path.to_owned(), file, end })
         };
-        open().map_err(failed("open", path))
+        open().map_err(wrap_io_error("open", path))
     }
 
     /// Appends a line. On failure, such as a full disk, the partial line is removed.
@@ -187,7 +192,7 @@ impl Appender {
             // Best effort: the error that matters is the first one.
             let _ = self.file.set_len(self.end);
         }
-        written.map_err(failed("append to", &self.path))
+        written.map_err(wrap_io_error("append to", &self.path))
     }
 
     fn try_append(&mut self, line: &str) -> io::Result<()> {
@@ -204,9 +209,9 @@ impl Appender {
 
 /// Reads a secret from a file that only its owner can read. Strips a byte-order mark and trailing newlines.
 pub fn read_private_secret(path: &Path) -> Result<Secret<String>, FileError> {
-    let no_secret = |reason| FileError::NoSecret { path: path.to_owned(), reason };
-    let bytes = private_bytes(path)?;
-    let bytes = plain(bytes.expose());
+    let no_secret = |reason| FileError::InvalidSecret { path: path.to_owned(), reason };
+    let bytes = read_private_bytes(path)?;
+    let bytes = decode_with_bom(bytes.expose());
     let text = std::str::from_utf8(&bytes).map_err(|_| no_secret("it is not UTF-8 text"))?;
     let secret = text.trim_end_matches(['\r', '\n']);
     if secret.is_empty() {
@@ -222,16 +227,16 @@ pub fn read_private_secret(path: &Path) -> Result<Secret<String>, FileError> {
 }
 
 /// The content of a file that only its owner can read.
-pub fn private_bytes(path: &Path) -> Result<Secret<Vec<u8>>, FileError> {
-    let file = File::open(path).map_err(failed("read", path))?;
-    let mode = file.metadata().map_err(failed("read", path))?.permissions().mode() & 0o777;
+pub fn read_private_bytes(path: &Path) -> Result<Secret<Vec<u8>>, FileError> {
+    let file = File::open(path).map_err(wrap_io_error("read", path))?;
+    let mode = file.metadata().map_err(wrap_io_error("read", path))?.permissions().mode() & 0o777;
     if mode & 0o077 != 0 {
-        return Err(FileError::TooOpen { path: path.to_owned(), mode });
+        return Err(FileError::InsecurePermissions { path: path.to_owned(), mode });
     }
     let mut bytes = Vec::new();
-    file.take(MAX_SECRET_SIZE + 1).read_to_end(&mut bytes).map_err(failed("read", path))?;
+    file.take(MAX_SECRET_SIZE + 1).read_to_end(&mut bytes).map_err(wrap_io_error("read", path))?;
     if bytes.len() as u64 > MAX_SECRET_SIZE {
-        return Err(FileError::NoSecret { path: path.to_owned(), reason: "it is longer than 64 KiB" });
+        return Err(FileError::InvalidSecret { path: path.to_owned(), reason: "it is longer than 64 KiB" });
     }
     Ok(Secret::new(bytes))
 }
@@ -243,8 +248,8 @@ fn parent_dir(path: &Path) -> &Path {
 /// Returns the directory or its nearest existing ancestor, which identifies the file system it will be on.
 pub fn nearest_existing_dir(dir: &Path) -> PathBuf {
     let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
-    let there = dir.ancestors().find(|dir| dir.is_dir());
-    there.unwrap_or(&dir).to_owned()
+    let existing = dir.ancestors().find(|dir| dir.is_dir());
+    existing.unwrap_or(&dir).to_owned()
 }
 
 /// The directory for large temporary files. The default is not /tmp, which is often in memory.
@@ -257,7 +262,7 @@ pub fn scratch_dir() -> PathBuf {
 }
 
 /// The first bytes of a file, at most `limit`.
-pub fn read_start(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
+pub fn read_prefix(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     directory::open(path)?.take(limit).read_to_end(&mut bytes)?;
     Ok(bytes)
@@ -265,9 +270,12 @@ pub fn read_start(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 
 /// Reads a file that the operator has named, unless it has more than `limit` bytes.
 pub fn read_limited(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
-    let content = super::memory_file::read(path).map_or_else(|| read_start(path, limit + 1), Ok)?;
+    let content = super::memory_file::read(path).map_or_else(|| read_prefix(path, limit + 1), Ok)?;
     if content.len() as u64 > limit {
-        return Err(io::Error::new(io::ErrorKind::FileTooLarge, format!("the file is larger than {}", bytes(limit))));
+        return Err(io::Error::new(
+            io::ErrorKind::FileTooLarge,
+            format!("the file is larger than {}", format_bytes(limit)),
+        ));
     }
     Ok(content)
 }
@@ -275,7 +283,7 @@ pub fn read_limited(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 /// The free bytes on the file system of a directory, which need not exist yet.
 pub fn free_space(dir: &Path) -> Result<u64, FileError> {
     let stats = rustix::fs::statvfs(nearest_existing_dir(dir));
-    let stats = stats.map_err(|error| failed("read the free space of", dir)(error.into()))?;
+    let stats = stats.map_err(|error| wrap_io_error("read the free space of", dir)(error.into()))?;
     Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
 }
 
@@ -325,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_added_and_a_torn_one_is_closed() {
+    fn appender_terminates_a_partial_line() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("journal");
         let mut appender = Appender::open(&path).unwrap();
@@ -339,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_disk_is_told() {
+    fn full_disk_is_reported() {
         let mut appender = Appender {
             path: "/dev/full".into(),
             file: OpenOptions::new().write(true).open("/dev/full").unwrap(),
@@ -364,7 +372,7 @@ mod tests {
 
     /// An invisible byte order mark would become part of the password, and etcd would refuse it.
     #[test]
-    fn a_secret_is_read_however_it_was_saved() {
+    fn secrets_ignore_bom_and_line_endings() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("p");
         for content in [
@@ -381,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_secret_is_told() {
+    fn invalid_secret_files_are_rejected() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("p");
         let long = vec![b'x'; 70_000];

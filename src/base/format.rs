@@ -6,7 +6,7 @@
 ///
 /// The name is malformed, or its version is above `newest`. In that case the error says which etcdops release to
 /// install.
-pub fn known(schema: Option<&str>, newest: u32, made_by: Option<&str>) -> Result<u32, String> {
+pub fn parse_format_version(schema: Option<&str>, newest: u32, made_by: Option<&str>) -> Result<u32, String> {
     let Some(schema) = schema else { return Ok(1) };
     let number = schema.rsplit_once("/v").and_then(|(_, number)| number.parse().ok());
     match number {
@@ -24,17 +24,17 @@ pub fn known(schema: Option<&str>, newest: u32, made_by: Option<&str>) -> Result
 
 #[cfg(test)]
 mod tests {
-    use super::known;
+    use super::parse_format_version;
 
     #[test]
-    fn older_formats_are_read_and_a_newer_one_names_its_version() {
-        assert_eq!(known(None, 2, None), Ok(1));
-        assert_eq!(known(Some("etcdops/journal/v1"), 2, None), Ok(1));
-        assert_eq!(known(Some("etcdops/journal/v2"), 2, Some("9.1.0")), Ok(2));
-        let refused = known(Some("etcdops/journal/v3"), 2, Some("9.1.0")).unwrap_err();
+    fn only_known_format_versions_are_accepted() {
+        assert_eq!(parse_format_version(None, 2, None), Ok(1));
+        assert_eq!(parse_format_version(Some("etcdops/journal/v1"), 2, None), Ok(1));
+        assert_eq!(parse_format_version(Some("etcdops/journal/v2"), 2, Some("9.1.0")), Ok(2));
+        let refused = parse_format_version(Some("etcdops/journal/v3"), 2, Some("9.1.0")).unwrap_err();
         assert!(refused.contains("format is 3") && refused.ends_with("install etcdops 9.1.0 or newer"), "{refused}");
         for wrong in ["etcdops/journal/v0", "etcdops/journal", "x", ""] {
-            assert!(known(Some(wrong), 2, None).is_err(), "{wrong}");
+            assert!(parse_format_version(Some(wrong), 2, None).is_err(), "{wrong}");
         }
     }
 }

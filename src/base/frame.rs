@@ -22,7 +22,7 @@ pub enum FrameError {
     Malformed(String),
     /// The output stops before the `end` line.
     #[error("the connection ended before the response was complete")]
-    Torn,
+    Truncated,
 }
 
 impl Frame {
@@ -32,7 +32,7 @@ impl Frame {
         let mut rest = output;
         let end = format!("end {nonce} ");
         loop {
-            let (line, after) = split_line(rest).ok_or(FrameError::Torn)?;
+            let (line, after) = split_line(rest).ok_or(FrameError::Truncated)?;
             let text = String::from_utf8_lossy(line);
             if let Some(status) = text.strip_prefix(&end) {
                 frame.status = status.trim().parse().map_err(|_| malformed(&text))?;
@@ -48,7 +48,7 @@ impl Frame {
                 let (key, length) = text.split_once(':').ok_or_else(|| malformed(&text))?;
                 let length: usize = length.parse().map_err(|_| malformed(&text))?;
                 if after.len() <= length {
-                    return Err(FrameError::Torn);
+                    return Err(FrameError::Truncated);
                 }
                 if after[length] != b'\n' {
                     return Err(malformed(&text));
@@ -76,24 +76,24 @@ impl Frame {
     }
 
     /// The text, if present and not empty.
-    pub fn filled(&self, key: &str) -> Option<String> {
+    pub fn non_empty_text(&self, key: &str) -> Option<String> {
         self.text(key).filter(|text| !text.is_empty())
     }
 
     /// Every record of this key, byte for byte.
-    pub fn every(&self, key: &str) -> &[Vec<u8>] {
+    pub fn all_bytes(&self, key: &str) -> &[Vec<u8>] {
         self.records.get(key).map_or(&[], Vec::as_slice)
     }
 
-    pub fn all(&self, key: &str) -> Vec<String> {
-        self.every(key).iter().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect()
+    pub fn all_texts(&self, key: &str) -> Vec<String> {
+        self.all_bytes(key).iter().map(|bytes| String::from_utf8_lossy(bytes).into_owned()).collect()
     }
 
     pub fn number<T: std::str::FromStr>(&self, key: &str) -> Option<T> {
         self.text(key)?.trim().parse().ok()
     }
 
-    pub fn yes(&self, key: &str) -> bool {
+    pub fn is_yes(&self, key: &str) -> bool {
         self.bytes(key) == Some(b"yes")
     }
 }
@@ -123,7 +123,7 @@ mod tests {
     #[test]
     fn records_are_read_to_the_end_line() {
         let frame = Frame::parse(b"a:3\nx\ny\nb!Zm9v\na:0\n\n\nend N1 4\nnoise", "N1").unwrap();
-        assert_eq!(frame.all("a"), ["x\ny", ""]);
+        assert_eq!(frame.all_texts("a"), ["x\ny", ""]);
         assert_eq!(frame.text("b").as_deref(), Some("foo"));
         assert_eq!(frame.status, 4);
     }
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn truncated_or_malformed_output_is_rejected() {
         for torn in ["", "a:3\nxy", "a:3\nxyz\n", "a!Zm9v"] {
-            assert_eq!(Frame::parse(torn.as_bytes(), "N"), Err(FrameError::Torn), "{torn}");
+            assert_eq!(Frame::parse(torn.as_bytes(), "N"), Err(FrameError::Truncated), "{torn}");
         }
         for wrong in ["hello\nend N 0\n", "a:x\nend N 0\n", "a:1\nxyz\nend N 0\n", "a-b:0\n\nend N 0\n"] {
             assert!(matches!(Frame::parse(wrong.as_bytes(), "N"), Err(FrameError::Malformed(_))), "{wrong}");

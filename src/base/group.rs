@@ -10,7 +10,7 @@ use rustix::fs::{Dir, FileType, Gid, Mode, OFlags, RawMode, fchmod, fchown, fsta
 use rustix::process::{getegid, geteuid, getgroups};
 
 use super::directory::Entry;
-use super::files::{FileError, create_private_dir, failed};
+use super::files::{FileError, create_private_dir, wrap_io_error};
 
 /// New entries of such a directory belong to its group.
 const DIRECTORY_MODE: RawMode = 0o2770;
@@ -44,7 +44,7 @@ impl Group {
     /// the files of other users are left alone, because every member of the group can write to the directory.
     pub fn share(self, path: &Path, levels: usize) -> Result<(), FileError> {
         let shared = Entry::at(path).and_then(|entry| self.share_entry(&entry, levels));
-        shared.map_err(failed("change the group of", path))
+        shared.map_err(wrap_io_error("change the group of", path))
     }
 
     /// Like [`Self::share`], for an entry of an open directory.
@@ -86,14 +86,14 @@ mod tests {
     use crate::base::files::write_private;
 
     #[test]
-    fn a_group_is_found_by_its_whole_name() {
+    fn group_lookup_needs_an_exact_name() {
         assert_eq!(Group::find("root"), Some(Group(0)));
         assert_eq!(Group::find("roo"), None);
         assert_eq!(Group::find("900"), Some(Group(900)));
     }
 
     #[test]
-    fn only_new_directories_and_what_is_really_inside_them_are_shared() {
+    fn sharing_skips_existing_parents_and_links() {
         let (root, group) = (tempfile::tempdir().unwrap(), Group(getegid().as_raw()));
         let mode = |name: &str| root.path().join(name).metadata().unwrap().mode() & 0o7777;
         let (before, store) = (mode(""), root.path().join("store/prod"));

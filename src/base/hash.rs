@@ -21,15 +21,15 @@ impl Sha256 {
     }
 
     pub fn finish(self) -> [u8; 32] {
-        array(self.0.finish().as_ref())
+        to_array(self.0.finish().as_ref())
     }
 
-    pub fn of(bytes: &[u8]) -> [u8; 32] {
-        array(digest(&SHA256, bytes).as_ref())
+    pub fn digest(bytes: &[u8]) -> [u8; 32] {
+        to_array(digest(&SHA256, bytes).as_ref())
     }
 }
 
-fn array(digest: &[u8]) -> [u8; 32] {
+fn to_array(digest: &[u8]) -> [u8; 32] {
     let mut array = [0; 32];
     array.copy_from_slice(digest);
     array
@@ -37,7 +37,7 @@ fn array(digest: &[u8]) -> [u8; 32] {
 
 /// The SHA-256 of the bytes, as 64 lower-case hex digits.
 pub fn sha256_hex(bytes: &[u8]) -> String {
-    hex(&Sha256::of(bytes))
+    hex(&Sha256::digest(bytes))
 }
 
 /// Reads to the end and returns the hex SHA-256 and the byte count.
@@ -50,7 +50,7 @@ pub fn sha256_reader(mut reader: impl Read) -> io::Result<(String, u64)> {
 /// An incremental hasher with a 32-byte output.
 pub trait Digest: Default {
     fn add(&mut self, bytes: &[u8]);
-    fn ended(self) -> [u8; 32];
+    fn into_bytes(self) -> [u8; 32];
 }
 
 impl Digest for Sha256 {
@@ -58,7 +58,7 @@ impl Digest for Sha256 {
         self.update(bytes);
     }
 
-    fn ended(self) -> [u8; 32] {
+    fn into_bytes(self) -> [u8; 32] {
         self.finish()
     }
 }
@@ -68,7 +68,7 @@ impl Digest for blake3::Hasher {
         self.update(bytes);
     }
 
-    fn ended(self) -> [u8; 32] {
+    fn into_bytes(self) -> [u8; 32] {
         self.finalize().into()
     }
 }
@@ -89,7 +89,7 @@ impl<W: Write, D: Digest> HashingWriter<W, D> {
 
     /// Returns the inner writer and the hex digest.
     pub fn finish(self) -> (W, String) {
-        (self.inner, hex(&self.digest.ended()))
+        (self.inner, hex(&self.digest.into_bytes()))
     }
 }
 
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn the_writer_hashes_what_was_taken() {
+    fn writer_hashes_the_written_bytes() {
         let mut writer = Sha256Writer::new(Vec::new());
         writer.write_all(b"a").unwrap();
         writer.write_all(b"bc").unwrap();

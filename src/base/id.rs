@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// Digits and letters that are not mistaken for one another.
 const ALPHABET: &[u8; 32] = b"0123456789abcdefghjkmnpqrstvwxyz";
-const SHAPE: &str = "2026-11-20-1304-k3f9";
+const EXAMPLE_ID: &str = "2026-11-20-1304-k3f9";
 
 /// A run ID such as `2026-11-20-1304-k3f9`: the UTC minute of planning and four random characters. IDs sort
 /// chronologically.
@@ -20,7 +20,7 @@ pub struct RunId(String);
 /// A failure to parse or resolve a run ID.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RunIdError {
-    #[error("`{0}` is not the name of a run, which looks like `{SHAPE}`")]
+    #[error("`{0}` is not the name of a run, which looks like `{EXAMPLE_ID}`")]
     Malformed(String),
     /// No run matches the prefix.
     #[error("no run is called `{0}`; `etcdops runs list` shows them")]
@@ -44,22 +44,22 @@ impl RunId {
     /// Builds an ID deterministically from a timestamp and the low 20 bits of `random`.
     pub fn from_parts(moment: Timestamp, random: u64) -> Self {
         let mut name = moment.strftime("%Y-%m-%d-%H%M-").to_string();
-        for place in 0..4 {
-            let index = usize::try_from((random >> (5 * place)) & 31).unwrap_or_default();
+        for position in 0..4 {
+            let index = usize::try_from((random >> (5 * position)) & 31).unwrap_or_default();
             name.push(char::from(ALPHABET[index]));
         }
         Self(name)
     }
 
     /// The last second of the minute in the ID.
-    pub fn begun_by(&self) -> Option<Timestamp> {
+    pub fn latest_start_time(&self) -> Option<Timestamp> {
         let minute = self.0.get(..15)?;
         Timestamp::strptime("%Y-%m-%d-%H%M:%S %z", format!("{minute}:59 +0000")).ok()
     }
 
     /// The time from which its plan counts ages, so that they do not change when the plan is built again.
     pub fn reference_time(&self) -> Timestamp {
-        self.begun_by().unwrap_or(Timestamp::MAX)
+        self.latest_start_time().unwrap_or(Timestamp::MAX)
     }
 
     pub fn as_str(&self) -> &str {
@@ -90,11 +90,13 @@ impl FromStr for RunId {
     type Err = RunIdError;
 
     fn from_str(text: &str) -> Result<Self, RunIdError> {
-        let fits = text.len() == SHAPE.len()
-            && text.bytes().zip(SHAPE.bytes()).enumerate().all(|(place, (byte, model))| match (place, model) {
-                (_, b'-') => byte == b'-',
-                (16.., _) => ALPHABET.contains(&byte),
-                _ => byte.is_ascii_digit(),
+        let fits = text.len() == EXAMPLE_ID.len()
+            && text.bytes().zip(EXAMPLE_ID.bytes()).enumerate().all(|(position, (byte, model))| {
+                match (position, model) {
+                    (_, b'-') => byte == b'-',
+                    (16.., _) => ALPHABET.contains(&byte),
+                    _ => byte.is_ascii_digit(),
+                }
             });
         if fits { Ok(Self(text.to_owned())) } else { Err(RunIdError::Malformed(text.to_owned())) }
     }
@@ -123,16 +125,16 @@ mod tests {
     }
 
     #[test]
-    fn a_new_name_reads_back() {
+    fn run_id_round_trips() {
         let run = RunId::new(moment());
         assert!(run.as_str().starts_with("2026-11-20-1304-"), "{run}");
-        assert_eq!(run.begun_by(), Some(moment()));
+        assert_eq!(run.latest_start_time(), Some(moment()));
         assert_eq!(run.as_str().parse(), Ok(run));
         assert_eq!(RunId::from_parts(moment(), 0).as_str(), "2026-11-20-1304-0000");
     }
 
     #[test]
-    fn other_shapes_are_refused() {
+    fn malformed_ids_are_rejected() {
         for text in [
             "",
             "x",

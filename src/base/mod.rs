@@ -1,7 +1,6 @@
 //! General utilities that do not depend on etcd.
 
 pub mod clock;
-pub mod counted;
 pub mod diff;
 pub mod directory;
 pub mod draft;
@@ -15,14 +14,15 @@ pub mod frame;
 pub mod group;
 pub mod hash;
 pub mod hint;
+pub mod humanize;
 pub mod id;
 pub mod machine;
 pub mod memory_file;
-pub mod nearest;
 pub mod ownership;
 pub mod printable;
 pub mod quote;
 pub mod secret;
 pub mod size;
+pub mod suggest;
 pub mod text;
 pub mod yaml;

@@ -17,7 +17,7 @@ pub const MARKER_FILE: &str = ".made-by-etcdops";
 /// The marker file of a directory with SSH control sockets.
 pub const CONTROL_MARKER_FILE: &str = "made-by-etcdops";
 /// The number of bytes at the start of a marker that must contain its signature.
-const HEAD: usize = 4096;
+const MARKER_HEAD_LEN: usize = 4096;
 /// Limits the recursion of a deletion.
 const MAX_DEPTH: usize = 128;
 
@@ -60,7 +60,7 @@ enum Location {
 impl Kind {
     /// Reports whether etcdops wrote `content` to mark data of this kind.
     pub fn is_marker(self, content: &[u8]) -> bool {
-        let head = &content[..content.len().min(HEAD)];
+        let head = &content[..content.len().min(MARKER_HEAD_LEN)];
         let contains = |signature: &str| memchr::memmem::find(head, signature.as_bytes()).is_some();
         match self {
             Self::Backup => contains("\"etcdops/backup/v"),
@@ -177,7 +177,7 @@ fn not_owned(path: &Path) -> io::Error {
 
 fn read_head(marker: &Entry) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
-    marker.open(OFlags::RDONLY | OFlags::NOFOLLOW)?.take(HEAD as u64).read_to_end(&mut head)?;
+    marker.open(OFlags::RDONLY | OFlags::NOFOLLOW)?.take(MARKER_HEAD_LEN as u64).read_to_end(&mut head)?;
     Ok(head)
 }
 

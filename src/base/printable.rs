@@ -6,50 +6,50 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::LazyLock;
 
 /// The ANSI control sequence introducer.
-const SEQUENCE: &str = "\x1b[";
+const CSI: &str = "\x1b[";
 
 /// Stands in for `CSI` in our own colour codes until they are printed. It contains a random number, so untrusted text
 /// cannot forge it.
-static OWN: LazyLock<String> = LazyLock::new(|| {
+static TRUSTED_CSI: LazyLock<String> = LazyLock::new(|| {
     let number = format!("{:020}", RandomState::new().build_hasher().finish());
     // Width measurement only recognizes colour parameters of up to four digits.
     let groups = number.as_bytes().chunks(4).map(String::from_utf8_lossy);
-    format!("{SEQUENCE}{};", groups.collect::<Vec<_>>().join(";"))
+    format!("{CSI}{};", groups.collect::<Vec<_>>().join(";"))
 });
 
 /// Marks colour codes so that [`sanitize_for_terminal`] keeps them. Untrusted parts of `text` must already be escaped.
-pub fn own_colours(text: &str) -> String {
-    text.replace(SEQUENCE, &OWN)
+pub fn mark_trusted_colours(text: &str) -> String {
+    text.replace(CSI, &TRUSTED_CSI)
 }
 
 /// Keeps trusted colour codes and applies [`escape_controls`] to the rest.
-pub fn printable(text: &str) -> Cow<'_, str> {
+pub fn sanitize_for_terminal(text: &str) -> Cow<'_, str> {
     if text.bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)) {
         return Cow::Borrowed(text);
     }
-    let mut parts = text.split(OWN.as_str());
-    let mut whole = harmless(parts.next().unwrap_or_default());
+    let mut parts = text.split(TRUSTED_CSI.as_str());
+    let mut output = escape_controls(parts.next().unwrap_or_default());
     for part in parts {
         let colour =
             part.len() - part.trim_start_matches(|letter: char| letter.is_ascii_digit() || letter == ';').len();
         if part[colour..].starts_with('m') {
-            whole.push_str(SEQUENCE);
-            whole.push_str(&part[..=colour]);
-            whole.push_str(&harmless(&part[colour + 1..]));
+            output.push_str(CSI);
+            output.push_str(&part[..=colour]);
+            output.push_str(&escape_controls(&part[colour + 1..]));
         } else {
-            whole.push_str(&harmless(part));
+            output.push_str(&escape_controls(part));
         }
     }
-    Cow::Owned(whole)
+    Cow::Owned(output)
 }
 
 /// Escapes control and invisible characters, except line feeds and tabs.
-pub fn harmless(text: &str) -> String {
-    visible(text, |letter| letter == '\n' || letter == '\t')
+pub fn escape_controls(text: &str) -> String {
+    escape_hidden(text, |letter| letter == '\n' || letter == '\t')
 }
 
 /// Converts bytes to text, writing invalid UTF-8 as `\xff`.
-pub fn visible_bytes(bytes: &[u8]) -> String {
+pub fn escape_invalid_utf8(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for part in bytes.utf8_chunks() {
         text.push_str(part.valid());
@@ -59,13 +59,13 @@ pub fn visible_bytes(bytes: &[u8]) -> String {
 }
 
 /// Writes hidden characters and invalid UTF-8 in a key as `\xNN`. [`unescape_key`] is the inverse.
-pub fn key_text(key: &[u8]) -> String {
+pub fn escape_key(key: &[u8]) -> String {
     let mut text = String::with_capacity(key.len());
     let escape = |text: &mut String, bytes: &[u8]| text.extend(bytes.iter().map(|byte| format!("\\x{byte:02x}")));
     for part in key.utf8_chunks() {
         for (at, letter) in part.valid().char_indices() {
             let rest = &part.valid()[at..];
-            if is_hidden(letter) || escaped_byte(rest).is_some() {
+            if is_hidden(letter) || parse_byte_escape(rest).is_some() {
                 escape(&mut text, &rest.as_bytes()[..letter.len_utf8()]);
             } else {
                 text.push(letter);
@@ -77,19 +77,19 @@ pub fn key_text(key: &[u8]) -> String {
 }
 
 /// Parses a leading `\xNN`. Printable ASCII other than the backslash is never escaped, so `\x2d` is plain text.
-fn escaped_byte(text: &str) -> Option<u8> {
+fn parse_byte_escape(text: &str) -> Option<u8> {
     let digits =
         text.strip_prefix("\\x")?.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
     u8::from_str_radix(digits?, 16).ok().filter(|byte| *byte == b'\\' || !(b' '..=b'~').contains(byte))
 }
 
 /// The inverse of [`escape_key`].
-pub fn shown_bytes(text: &str) -> Cow<'_, [u8]> {
+pub fn unescape_key(text: &str) -> Cow<'_, [u8]> {
     unescape(text, |_| true)
 }
 
 /// The inverse of [`escape_invalid_utf8`]. Only `\x80` to `\xff` count as escapes.
-pub fn literal_bytes(text: &str) -> Cow<'_, [u8]> {
+pub fn unescape_non_ascii(text: &str) -> Cow<'_, [u8]> {
     unescape(text, |byte| !byte.is_ascii())
 }
 
@@ -100,7 +100,7 @@ fn unescape(text: &str, is_escaped: fn(u8) -> bool) -> Cow<'_, [u8]> {
     let (mut bytes, mut rest) = (Vec::new(), text);
     while let Some(at) = rest.find('\\') {
         bytes.extend_from_slice(&rest.as_bytes()[..at]);
-        let escaped = escaped_byte(&rest[at..]).filter(|byte| is_escaped(*byte));
+        let escaped = parse_byte_escape(&rest[at..]).filter(|byte| is_escaped(*byte));
         let (byte, length) = escaped.map_or((b'\\', 1), |byte| (byte, "\\x00".len()));
         bytes.push(byte);
         rest = &rest[at + length..];
@@ -111,17 +111,18 @@ fn unescape(text: &str, is_escaped: fn(u8) -> bool) -> Cow<'_, [u8]> {
 
 /// Like [`escape_controls`], but also escapes line feeds and tabs, so that an untrusted name cannot forge a line of
 /// output.
-pub fn one_line(text: &str) -> String {
-    visible(text, |_| false)
+pub fn escape_line(text: &str) -> String {
+    escape_hidden(text, |_| false)
 }
 
-fn visible(text: &str, keeps_effect: fn(char) -> bool) -> String {
+fn escape_hidden(text: &str, is_allowed: fn(char) -> bool) -> String {
     let mut shown = String::with_capacity(text.len());
     let mut before = ' ';
     for letter in text.chars() {
         // U+FE0F after a symbol only selects its emoji form.
-        let is_picture = letter == '\u{fe0f}' && !before.is_ascii() && !before.is_alphanumeric() && !is_hidden(before);
-        if is_hidden(letter) && !keeps_effect(letter) && !is_picture {
+        let is_emoji_selector =
+            letter == '\u{fe0f}' && !before.is_ascii() && !before.is_alphanumeric() && !is_hidden(before);
+        if is_hidden(letter) && !is_allowed(letter) && !is_emoji_selector {
             shown.extend(letter.escape_default());
         } else {
             shown.push(letter);
@@ -132,7 +133,7 @@ fn visible(text: &str, keeps_effect: fn(char) -> bool) -> String {
 }
 
 /// Replaces hidden characters with JSON escapes such as `\u202e`, which does not change the parsed value.
-pub fn in_json(document: &str) -> String {
+pub fn escape_hidden_in_json(document: &str) -> String {
     let mut shown = String::with_capacity(document.len());
     for letter in document.chars() {
         if is_hidden(letter) && letter != '\n' {
@@ -166,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_terminal_would_obey_reorder_or_hide_is_visible() {
+    fn control_and_invisible_characters_are_escaped() {
         for (text, shown) in [
             ("a\x1b[2Jb\rc\x08", "a\\u{1b}[2Jb\\rc\\u{8}"),
             ("\u{9b}31mred", "\\u{9b}31mred"),
@@ -175,10 +176,10 @@ mod tests {
             ("é ü 東京 ⚠\u{fe0f} …\tx\ny", "é ü 東京 ⚠\u{fe0f} …\tx\ny"),
             ("etcd-1\u{fe0f}", "etcd-1\\u{fe0f}"),
         ] {
-            assert_eq!(harmless(text), shown);
-            assert_eq!(printable(text), shown);
+            assert_eq!(escape_controls(text), shown);
+            assert_eq!(sanitize_for_terminal(text), shown);
         }
-        assert_eq!(one_line("a\nb\tc"), "a\\nb\\tc");
+        assert_eq!(escape_line("a\nb\tc"), "a\\nb\\tc");
     }
 
     #[test]
@@ -189,34 +190,34 @@ mod tests {
             (br"a\tb\x2dc\", r"a\tb\x2dc\"),
             (br"\xff\x5c", r"\x5cxff\x5cx5c"),
         ] {
-            assert_eq!((key_text(key).as_str(), &*shown_bytes(text)), (text, key));
+            assert_eq!((escape_key(key).as_str(), &*unescape_key(text)), (text, key));
         }
     }
 
     proptest::proptest! {
         #[test]
-        fn every_key_is_read_back_from_its_text(
+        fn key_escaping_round_trips(
             key in proptest::collection::vec(proptest::sample::select(&b"\\x05cf9\t\0\xff\xc3\xa9"[..]), 0..12)
         ) {
-            let text = key_text(&key);
-            proptest::prop_assert_eq!(&*shown_bytes(&text), key.as_slice());
-            proptest::prop_assert_eq!(one_line(&text), text.clone());
+            let text = escape_key(&key);
+            proptest::prop_assert_eq!(&*unescape_key(&text), key.as_slice());
+            proptest::prop_assert_eq!(escape_line(&text), text.clone());
         }
     }
 
     #[test]
     fn only_our_own_colours_reach_the_terminal() {
-        let ours = own_colours("\x1b[1m\x1b[31mname\x1b[0m");
-        assert_eq!(printable(&format!("é {ours}")), "é \x1b[1m\x1b[31mname\x1b[0m");
-        assert_eq!(printable(&format!("{ours} \x1b[31m")), "\x1b[1m\x1b[31mname\x1b[0m \\u{1b}[31m");
-        assert_eq!(printable(&own_colours("\x1b[2J")), "2J", "no colour");
-        assert_eq!(printable("\x1b[1;31m"), "\\u{1b}[1;31m");
+        let ours = mark_trusted_colours("\x1b[1m\x1b[31mname\x1b[0m");
+        assert_eq!(sanitize_for_terminal(&format!("é {ours}")), "é \x1b[1m\x1b[31mname\x1b[0m");
+        assert_eq!(sanitize_for_terminal(&format!("{ours} \x1b[31m")), "\x1b[1m\x1b[31mname\x1b[0m \\u{1b}[31m");
+        assert_eq!(sanitize_for_terminal(&mark_trusted_colours("\x1b[2J")), "2J", "no colour");
+        assert_eq!(sanitize_for_terminal("\x1b[1;31m"), "\\u{1b}[1;31m");
     }
 
     #[test]
-    fn json_keeps_its_meaning() {
+    fn escaped_json_parses_to_the_same_value() {
         let value = serde_json::json!({ "name": "a\x1b\u{9b}\u{202e}\u{e0001}\n" });
-        let text = in_json(&serde_json::to_string_pretty(&value).unwrap());
+        let text = escape_hidden_in_json(&serde_json::to_string_pretty(&value).unwrap());
         assert!(!text.chars().any(|letter| is_hidden(letter) && letter != '\n'), "{text:?}");
         assert!(text.contains("\\u202e") && text.contains("\\udb40\\udc01"), "{text}");
         assert_eq!(serde_json::from_str::<serde_json::Value>(&text).unwrap(), value);

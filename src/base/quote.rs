@@ -48,7 +48,7 @@ mod tests {
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "the test asks a real shell for its reading")]
-    fn a_real_shell_gives_back_the_same_bytes() {
+    fn quoting_round_trips_through_sh() {
         let mut words: Vec<String> = [
             "",
             " ",

@@ -9,7 +9,7 @@ use serde::de::{Deserialize, Deserializer};
 use serde::ser::{Serialize, Serializer};
 
 /// The text shown instead of a secret.
-pub const HIDDEN: &str = "****";
+pub const REDACTED: &str = "****";
 
 /// A value whose every printed form is `****`.
 #[derive(Clone, PartialEq, Eq)]
@@ -29,19 +29,19 @@ impl<T> Secret<T> {
 
 impl<T> fmt::Debug for Secret<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(HIDDEN)
+        f.write_str(REDACTED)
     }
 }
 
 impl<T> fmt::Display for Secret<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(HIDDEN)
+        f.write_str(REDACTED)
     }
 }
 
 impl<T> Serialize for Secret<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(HIDDEN)
+        serializer.serialize_str(REDACTED)
     }
 }
 
@@ -58,7 +58,7 @@ pub enum SecretSource {
     Variable(String),
     File(PathBuf),
     /// Entered at a prompt. Holds the name of the parameter.
-    Asked(String),
+    Prompt(String),
 }
 
 impl fmt::Display for SecretSource {
@@ -66,7 +66,7 @@ impl fmt::Display for SecretSource {
         match self {
             Self::Variable(name) => write!(f, "env:{name}"),
             Self::File(path) => write!(f, "file:{}", path.display()),
-            Self::Asked(name) => write!(f, "asked:{name}"),
+            Self::Prompt(name) => write!(f, "asked:{name}"),
         }
     }
 }
@@ -77,8 +77,8 @@ impl FromStr for SecretSource {
 
     fn from_str(text: &str) -> Result<Self, ()> {
         match text.split_once(':') {
-            Some(("env", name)) if is_name(name) => Ok(Self::Variable(name.to_owned())),
-            Some(("asked", name)) if is_name(name) => Ok(Self::Asked(name.to_owned())),
+            Some(("env", name)) if is_variable_name(name) => Ok(Self::Variable(name.to_owned())),
+            Some(("asked", name)) if is_variable_name(name) => Ok(Self::Prompt(name.to_owned())),
             Some(("file", path)) if !path.is_empty() => Ok(Self::File(path.into())),
             _ => Err(()),
         }
@@ -86,20 +86,20 @@ impl FromStr for SecretSource {
 }
 
 /// Whether `text` is a valid shell variable name.
-pub fn is_name(text: &str) -> bool {
+pub fn is_variable_name(text: &str) -> bool {
     let letter = |c: char| c.is_ascii_alphanumeric() || c == '_';
     !text.is_empty() && !text.starts_with(|c: char| c.is_ascii_digit()) && text.chars().all(letter)
 }
 
 /// Shorter secrets would match unrelated text.
-const SHORTEST: usize = 6;
+const MIN_REDACTED_LEN: usize = 6;
 
 /// All secrets known to this process. It is global because a secret can reappear in any output.
-static KNOWN: RwLock<Vec<(Option<SecretSource>, Secret<String>)>> = RwLock::new(Vec::new());
+static REGISTRY: RwLock<Vec<(Option<SecretSource>, Secret<String>)>> = RwLock::new(Vec::new());
 
 /// Registers a secret to be redacted from all later output and records.
-pub fn keep(source: Option<SecretSource>, secret: &Secret<String>) {
-    let mut known = KNOWN.write().unwrap_or_else(PoisonError::into_inner);
+pub fn register(source: Option<SecretSource>, secret: &Secret<String>) {
+    let mut known = REGISTRY.write().unwrap_or_else(PoisonError::into_inner);
     if !known.iter().any(|(from, kept)| *from == source && kept == secret) {
         known.retain(|(from, _)| from.is_none() || *from != source);
         known.push((source, secret.clone()));
@@ -109,30 +109,30 @@ pub fn keep(source: Option<SecretSource>, secret: &Secret<String>) {
 }
 
 /// The secret from this source, once it was read.
-pub fn known(source: &SecretSource) -> Option<Secret<String>> {
-    let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
+pub fn lookup(source: &SecretSource) -> Option<Secret<String>> {
+    let known = REGISTRY.read().unwrap_or_else(PoisonError::into_inner);
     let found = known.iter().find(|(from, _)| from.as_ref() == Some(source));
     found.map(|(_, secret)| secret.clone())
 }
 
 /// Redacts every registered secret, in both plain and JSON-escaped form.
-pub fn hide(text: &mut String) {
-    let known = KNOWN.read().unwrap_or_else(PoisonError::into_inner);
-    for (_, secret) in known.iter().filter(|(_, secret)| secret.expose().len() >= SHORTEST) {
+pub fn redact(text: &mut String) {
+    let known = REGISTRY.read().unwrap_or_else(PoisonError::into_inner);
+    for (_, secret) in known.iter().filter(|(_, secret)| secret.expose().len() >= MIN_REDACTED_LEN) {
         let plain = secret.expose().as_str();
         let quoted = serde_json::Value::from(plain).to_string();
         for form in [&quoted[1..quoted.len() - 1], plain] {
             if text.contains(form) {
-                *text = text.replace(form, HIDDEN);
+                *text = text.replace(form, REDACTED);
             }
         }
     }
 }
 
 /// Parts of a shell command that look like secrets: `--password X`, `token=X`, `Bearer X`, `-u name:X`, `https://name:X@host`.
-pub fn in_command(command: &str) -> Vec<Secret<String>> {
+pub fn find_in_command(command: &str) -> Vec<Secret<String>> {
     const NAMES: [&str; 7] = ["password", "passwd", "passphrase", "token", "secret", "apikey", "api-key"];
-    let names_one = |word: &str| {
+    let is_secret_name = |word: &str| {
         let word = word.trim_end_matches([':', '=']).to_ascii_lowercase().replace('_', "-");
         ["bearer", "basic"].contains(&word.as_str()) || NAMES.iter().any(|name| word.ends_with(name))
     };
@@ -143,8 +143,8 @@ pub fn in_command(command: &str) -> Vec<Secret<String>> {
         let in_url = word.split_once("://").and_then(|(_, rest)| rest.split_once('@'));
         found.extend(in_url.and_then(|(login, _)| after_colon(login)));
         match word.split_once('=') {
-            Some((name, value)) if names_one(name) => found.push(value.to_owned()),
-            _ if names_one(before) => found.push(word.to_owned()),
+            Some((name, value)) if is_secret_name(name) => found.push(value.to_owned()),
+            _ if is_secret_name(before) => found.push(word.to_owned()),
             _ if ["-u", "--user"].contains(&before) => found.extend(after_colon(word)),
             _ => {}
         }
@@ -162,20 +162,20 @@ mod tests {
     #[test]
     fn a_known_secret_is_hidden_in_every_form() {
         let source: SecretSource = "env:API_TOKEN".parse().unwrap();
-        assert_eq!(known(&source), None);
-        keep(Some(source.clone()), &Secret::new("Zwiebel\"kuchen".to_owned()));
-        keep(None, &Secret::new("Zwiebel".to_owned()));
-        keep(None, &Secret::new("root".to_owned()));
-        assert_eq!(known(&source).unwrap().expose(), "Zwiebel\"kuchen");
+        assert_eq!(lookup(&source), None);
+        register(Some(source.clone()), &Secret::new("Zwiebel\"kuchen".to_owned()));
+        register(None, &Secret::new("Zwiebel".to_owned()));
+        register(None, &Secret::new("root".to_owned()));
+        assert_eq!(lookup(&source).unwrap().expose(), "Zwiebel\"kuchen");
         let mut text = "root: Zwiebel\"kuchen, \"Zwiebel\\\"kuchen\", Zwiebel".to_owned();
-        hide(&mut text);
+        redact(&mut text);
         assert_eq!(text, "root: ****, \"****\", ****");
     }
 
     #[test]
     fn secrets_in_commands_are_found() {
         let found = |command: &str| -> Vec<String> {
-            in_command(command).iter().map(|secret| secret.expose().clone()).collect()
+            find_in_command(command).iter().map(|secret| secret.expose().clone()).collect()
         };
         assert_eq!(found("curl -u ops:hunter2 https://a:geheim@lb/off"), ["hunter2", "geheim"]);
         assert_eq!(found("API_TOKEN=hunter2 lb off --password geheim"), ["hunter2", "geheim"]);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_is_read_as_it_is_written() {
+    fn secret_source_round_trips() {
         for text in ["env:API_TOKEN", "file:/etc/api token", "asked:token"] {
             assert_eq!(text.parse::<SecretSource>().unwrap().to_string(), text);
         }
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn no_printed_form_shows_it() {
+    fn formatting_never_reveals_a_secret() {
         let secret: Secret<String> = serde_json::from_str("\"hunter2\"").unwrap();
         assert_eq!(format!("{secret} {secret:?} {:#?}", Some(&secret)).matches("hunter2").count(), 0);
         assert_eq!(serde_json::to_string(&secret).unwrap(), "\"****\"");

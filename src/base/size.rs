@@ -2,7 +2,7 @@
 
 /// Formats a size such as `20 KiB` or `1.5 GiB`.
 #[expect(clippy::cast_precision_loss, reason = "shown with one digit behind the point")]
-pub fn bytes(count: u64) -> String {
+pub fn format_bytes(count: u64) -> String {
     let mut value = count as f64;
     let mut unit = "B";
     for next in ["KiB", "MiB", "GiB", "TiB"] {
@@ -42,7 +42,7 @@ pub fn parse(text: &str) -> Option<u64> {
 }
 
 /// The error for a text that [`parse`] rejects.
-pub fn invalid(text: &str) -> String {
+pub fn invalid_size_message(text: &str) -> String {
     format!("invalid size `{text}`: expected a number of bytes, or a size such as `512MiB`, `1GiB` or `2GB`")
 }
 
@@ -59,8 +59,8 @@ mod tests {
     }
 
     #[test]
-    fn bytes_are_short() {
-        let shown: Vec<String> = [0, 1023, 1024, 20_480, 1_610_612_736, 1 << 40].map(bytes).to_vec();
+    fn sizes_use_binary_units() {
+        let shown: Vec<String> = [0, 1023, 1024, 20_480, 1_610_612_736, 1 << 40].map(format_bytes).to_vec();
         assert_eq!(shown, ["0 B", "1023 B", "1 KiB", "20 KiB", "1.5 GiB", "1 TiB"]);
     }
 }

@@ -5,16 +5,16 @@
 
 use serde::de::DeserializeOwned;
 
+mod deserialize;
 mod diagnostic;
 pub mod edit;
 pub(crate) mod line;
 mod lookalike;
 mod positions;
-mod typed;
 
+pub use deserialize::parse;
 pub use diagnostic::{Diagnostic, MAX_DIAGNOSTICS, SourceFile, render};
 pub use positions::Positions;
-pub use typed::parse;
 
 /// Deserializes without checking for duplicate keys, so the last one wins. Callers report duplicates through
 /// [`Positions`].

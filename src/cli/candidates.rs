@@ -210,7 +210,7 @@ impl CompletionSource {
             let backups = found.map(|found| found.backups).unwrap_or_default();
             let line = |kept: StoredBackup| {
                 let content = &kept.manifest.content;
-                let help = format!("revision {}, {}", content.revision, text::bytes(kept.manifest.size));
+                let help = format!("revision {}, {}", content.revision, text::format_bytes(kept.manifest.size));
                 (kept.manifest.name, help)
             };
             backups.into_iter().map(line).collect::<Vec<_>>()

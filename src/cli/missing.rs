@@ -6,7 +6,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command};
 
 use super::candidates::{CompletionSource, ValueKind};
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::base::quote::join;
 use crate::session::Exit;
 use crate::ui::prompt::{NoTerminal, Prompt};
@@ -44,7 +44,7 @@ pub(super) fn ask(argv: &[OsString], error: &clap::Error, command: &Command) -> 
     };
     let whole: Vec<OsString> = argv.iter().cloned().chain(added.into_iter().map(OsString::from)).collect();
     let shown = whole.iter().skip(1).map(|word| word.to_string_lossy().into_owned());
-    ui.info(&format!("\n$ etcdops {}\n", one_line(&join(shown))));
+    ui.info(&format!("\n$ etcdops {}\n", escape_line(&join(shown))));
     Some(Ok(whole))
 }
 

@@ -6,17 +6,17 @@ use clap::Command;
 use clap::error::{ContextKind, ErrorKind};
 
 use super::scan::{Scan, find_flag};
-use crate::base::nearest::nearest;
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
+use crate::base::suggest::closest_match;
 use crate::session::Failure;
 
 /// `what` is "command" or "flag".
 pub(super) fn unknown(what: &str, typed: &str) -> Failure {
-    Failure::usage(format!("unknown {what} `{}`", one_line(typed)))
+    Failure::usage(format!("unknown {what} `{}`", escape_line(typed)))
 }
 
 pub(super) fn unexpected_argument(typed: &str) -> Failure {
-    Failure::usage(format!("unexpected argument `{}`", one_line(typed)))
+    Failure::usage(format!("unexpected argument `{}`", escape_line(typed)))
 }
 
 fn help_command(path: &[&str]) -> String {
@@ -28,7 +28,7 @@ pub(super) fn unknown_command(scan: &Scan<'_>, typed: &str, topics: &[&str]) -> 
     let below = |name: &str| [&scan.path[..], &[name]].concat().join(" ");
     let visible = scan.command.get_subcommands().filter(|inner| !inner.is_hide_set());
     let failure = unknown("command", &below(typed));
-    match nearest(typed, visible.map(Command::get_name).chain(topics.iter().copied())).map(below) {
+    match closest_match(typed, visible.map(Command::get_name).chain(topics.iter().copied())).map(below) {
         Some(near) => failure.cause(format!("Did you mean `{near}`?")).hint(help_command(&[&near])),
         None => failure.hint(help_command(&scan.path)),
     }
@@ -40,7 +40,7 @@ fn unknown_flag(scan: &Scan<'_>, typed: &str) -> Failure {
     }
     let visible = scan.command.get_arguments().filter(|arg| !arg.is_hide_set());
     let names = visible.flat_map(|arg| arg.get_long_and_visible_aliases().unwrap_or_default());
-    match typed.strip_prefix("--").and_then(|name| nearest(name, names)) {
+    match typed.strip_prefix("--").and_then(|name| closest_match(name, names)) {
         Some(near) => unknown("flag", typed).cause(format!("Did you mean `--{near}`?")),
         None => unknown("flag", typed),
     }
@@ -48,7 +48,7 @@ fn unknown_flag(scan: &Scan<'_>, typed: &str) -> Failure {
 
 /// The parser's error in the format of all other errors.
 pub(super) fn explain(scan: &Scan<'_>, error: &clap::Error) -> Failure {
-    let context = |kind| error.get(kind).map(|value| one_line(&value.to_string())).unwrap_or_default();
+    let context = |kind| error.get(kind).map(|value| escape_line(&value.to_string())).unwrap_or_default();
     let (argument, value) = (context(ContextKind::InvalidArg), context(ContextKind::InvalidValue));
     let name = argument.split(' ').next().unwrap_or_default();
     let invalid = || Failure::usage(format!("invalid value `{value}` for {name}"));
@@ -59,7 +59,7 @@ pub(super) fn explain(scan: &Scan<'_>, error: &clap::Error) -> Failure {
         ErrorKind::InvalidValue if value.is_empty() => Failure::usage(format!("missing value for {argument}")),
         ErrorKind::InvalidValue => invalid().cause(format!("Valid values: {}", context(ContextKind::ValidValue))),
         ErrorKind::ValueValidation => match error.source() {
-            Some(source) => Failure::usage(format!("invalid value for {name}")).cause(one_line(&source.to_string())),
+            Some(source) => Failure::usage(format!("invalid value for {name}")).cause(escape_line(&source.to_string())),
             None => invalid(),
         },
         ErrorKind::TooManyValues => Failure::usage(format!("unexpected value `{value}` for {name}")),

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::base::duration::Span;
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 use crate::base::yaml::{self, Diagnostic, Positions, SourceFile};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::upgrade::WantedVersion;
@@ -99,7 +99,7 @@ pub struct Inventory {
 impl Inventory {
     /// Reads a file. Paths with `~/` are those of `home`.
     pub fn load_with_home(source: &SourceFile, home: Option<PathBuf>) -> Result<Self, Vec<Diagnostic>> {
-        let positions = Positions::of(source).map_err(|problem| vec![*problem])?;
+        let positions = Positions::parse(source).map_err(|problem| vec![*problem])?;
         // Duplicate keys do not end the reading: the reader reports them together with all other problems.
         let Some(value) = yaml::parse_unchecked::<Value>(source) else {
             return Err(yaml::parse::<Value>(source).err().unwrap_or_default());
@@ -146,7 +146,7 @@ impl Inventory {
 
     /// The name that was probably meant.
     pub fn nearest(&self, name: &str) -> Option<&str> {
-        nearest(name, self.names())
+        closest_match(name, self.names())
     }
 }
 

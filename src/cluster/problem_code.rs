@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 
 /// Defines the enum together with the list of its variants, so that the list is always complete.
 macro_rules! codes {
@@ -50,7 +50,7 @@ impl FromStr for Code {
     fn from_str(text: &str) -> Result<Self, String> {
         let names: Vec<String> = Self::ALL.iter().map(ToString::to_string).collect();
         names.iter().position(|name| name == text).map(|place| Self::ALL[place]).ok_or_else(|| {
-            match nearest(text, names.iter().map(String::as_str)) {
+            match closest_match(text, names.iter().map(String::as_str)) {
                 Some(near) => format!("unknown problem code; did you mean `{near}`?"),
                 None => "unknown problem code; `etcdops health -o json` shows the code of each problem".to_owned(),
             }

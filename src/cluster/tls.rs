@@ -14,7 +14,7 @@ use super::certificate::key::{KeyError, signing_key};
 use super::host::TlsFiles;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::quote::quote;
-use crate::base::text::plain;
+use crate::base::text::decode_with_bom;
 
 /// An error that names the invalid file.
 #[derive(Debug, thiserror::Error)]
@@ -125,7 +125,7 @@ fn warn_if_world_readable(path: &Path) -> Option<String> {
 fn contents(what: &str, path: &Path) -> Result<Vec<u8>, PemError> {
     let bytes = read_limited(path, MAX_TEXT_FILE_SIZE)
         .map_err(|error| PemError(format!("cannot read the {what} {}: {error}", path.display())))?;
-    let bytes = plain(&bytes);
+    let bytes = decode_with_bom(&bytes);
     let Ok(text) = std::str::from_utf8(&bytes) else {
         return Ok(bytes.into_owned());
     };

@@ -15,7 +15,7 @@ mod verify;
 use std::path::{Path, PathBuf};
 
 use crate::base::duration::Span;
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::connect::RealTransport;
 use crate::etcd_files::{BackupList, StoredBackup};
@@ -181,7 +181,7 @@ pub(super) fn find<'s>(cluster: &str, backup_store: &'s BackupList, name: &str) 
 
 fn no_such_backup(cluster: &str, backup_store: &BackupList, name: &str) -> Failure {
     let failure = Failure::usage(format!("backup `{name}` not found in cluster {cluster}"));
-    match nearest(name, backup_store.backups.iter().map(|kept| kept.manifest.name.as_str())) {
+    match closest_match(name, backup_store.backups.iter().map(|kept| kept.manifest.name.as_str())) {
         Some(close) => failure.hint(format!("did you mean `{close}`?")),
         None => failure.hint("etcdops backups list"),
     }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::logs::select_hosts;
-use crate::base::counted::counted;
 use crate::base::duration::Span;
+use crate::base::humanize::format_count;
 use crate::base::id::RunId;
 use crate::base::quote::join;
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::host::Host;
 use crate::connect::RealTransport;
 use crate::engine::run::confirmation::{Question, QuestionKind};
@@ -91,7 +91,7 @@ pub(super) async fn offer(
     let ui = &context.ui;
     for fate in &fates {
         let (host, data_dir) = (&fate.host, &fate.data_dir);
-        ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, bytes(data_dir.size), fate.reason));
+        ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, format_bytes(data_dir.size), fate.reason));
     }
     let going: Vec<&CleanupDecision> = fates.iter().filter(|fate| fate.goes).collect();
     if going.is_empty() {
@@ -134,8 +134,8 @@ async fn remove(
     let question = Question {
         text: format!(
             "Permanently delete {} ({}) from the hosts of {}?",
-            counted(going.len() as u64, "old copy", "old copies"),
-            bytes(total),
+            format_count(going.len() as u64, "old copy", "old copies"),
+            format_bytes(total),
             settings.cluster.name
         ),
         detail: going.iter().map(|fate| format!("{}: {}", fate.host, fate.data_dir.path)).collect(),
@@ -207,7 +207,7 @@ async fn delete(context: &Context, transport: &RealTransport, going: &[&CleanupD
     let failures: Vec<String> =
         join_all(removals).await.into_iter().filter_map(|ended| Some(ended.err()?.to_string())).collect();
     if failures.is_empty() {
-        context.ui.info(&format!("Deleted {}.", counted(going.len() as u64, "old copy", "old copies")));
+        context.ui.info(&format!("Deleted {}.", format_count(going.len() as u64, "old copy", "old copies")));
         return Ok(Exit::Done);
     }
     let failure = Failure::new(Exit::Failed, "failed to delete some of the old data")

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::upgrade::InstallOptions;
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
@@ -147,7 +147,7 @@ fn differences(observed: &Observed, members: Option<u32>, version: Option<Wanted
         if voters != members as usize || !learners.is_empty() {
             let learners: Vec<String> = learners.iter().map(|name| format!(", and the learner {name}")).collect();
             let (wanted, voters) =
-                (counted(members.into(), "member", "members"), counted(voters as u64, "voter", "voters"));
+                (format_count(members.into(), "member", "members"), format_count(voters as u64, "voter", "voters"));
             found.push(format!("declared: {wanted}; found: {voters}{}", learners.concat()));
         }
     }

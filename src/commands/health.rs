@@ -11,8 +11,8 @@ mod watch;
 use std::time::Duration;
 
 use self::round::{Rounds, examine};
-use crate::base::counted::counted;
 use crate::base::duration::Span;
+use crate::base::humanize::format_count;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
@@ -155,7 +155,7 @@ fn same_data(found: &Comparison) -> Option<String> {
             "The data is identical on {} at revision {}: {}, hash {:08x}.",
             and_list(&group.places),
             found.revision,
-            counted(group.store.keys, "key", "keys"),
+            format_count(group.store.keys, "key", "keys"),
             group.store.hash
         )
     })

@@ -8,7 +8,7 @@ use super::backups::reader::{BackupReader, unreadable};
 use super::backups::revision::described;
 use crate::base::hint::etcdops;
 use crate::base::id::RunId;
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::connect::RealTransport;
 use crate::etcd_files::keys::{DatabasePart, Selection};
@@ -84,7 +84,7 @@ fn select(ui: &Ui, args: &HistoryArgs, source: &DatabasePart, backup: &str) -> R
     let Some(key) = &args.key else { return Ok((selection, None)) };
     let name = resolve_key(ui, key, args.keys.escaped, source, Among::History).map_err(damaged)?;
     match find(source, &name, args.keys.namespace.as_deref(), Among::History).map_err(damaged)? {
-        Found::Key(key) => Ok((Selection { key: Some(key_text(&key)), ..Selection::default() }, None)),
+        Found::Key(key) => Ok((Selection { key: Some(escape_key(&key)), ..Selection::default() }, None)),
         Found::Missing(similar) => Ok((Selection { key: Some(name), ..selection }, Some(similar))),
         Found::Ambiguous(keys) => Err(ambiguous(&name, &described(backup, None), &keys)),
     }

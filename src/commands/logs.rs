@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
-use crate::base::nearest::nearest_host;
+use crate::base::suggest::closest_host;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::host::service;
 use crate::observe::{self, Depth};
@@ -159,7 +159,7 @@ pub(super) fn select_hosts(settings: &Settings, named: &[String]) -> Result<Vec<
     let known: Vec<&str> = cluster.hosts.iter().map(|host| host.name.as_str()).collect();
     if let Some(unknown) = named.iter().find(|name| !known.contains(&name.as_str())) {
         let failure = Failure::usage(format!("host `{unknown}` not found in cluster {}", cluster.name));
-        return Err(match nearest_host(unknown, known.iter().copied()) {
+        return Err(match closest_host(unknown, known.iter().copied()) {
             Some(name) => failure.hint(format!("did you mean `{name}`?")),
             None => failure.hint(format!("available hosts: {}", known.join(", "))),
         });

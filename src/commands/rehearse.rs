@@ -12,10 +12,10 @@ use serde_json::json;
 
 use self::choice::Rehearsed;
 use self::place::Workspace;
-use crate::base::counted::counted;
 use crate::base::duration::Span;
+use crate::base::humanize::format_count;
 use crate::base::machine;
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::procedures::recovery::rehearsal::{Rehearsal, SCHEMA};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
@@ -89,7 +89,7 @@ fn headline(context: &Context, settings: &Settings, chosen: &Rehearsed) -> Strin
         settings.cluster.name,
         manifest.name,
         manifest.age(context.now()),
-        counted(chosen.members as u64, "member", "members"),
+        format_count(chosen.members as u64, "member", "members"),
         chosen.binaries.version,
         settings.cluster.name,
     )
@@ -102,7 +102,7 @@ fn plan(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
         format!(
             "Create a temporary cluster in {} (up to {}). It listens on 127.0.0.1 and requires client certificates.",
             chosen.parent.display(),
-            bytes(chosen.needed)
+            format_bytes(chosen.needed)
         ),
         "Kill all its members".to_owned(),
         format!("Recover it: etcdops recover --from-backup {}", chosen.kept.manifest.name),

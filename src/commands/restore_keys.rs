@@ -9,7 +9,7 @@ use super::backups::revision;
 use super::{backups, history};
 use crate::base::hint::etcdops;
 use crate::base::id::{RunId, RunIdError, resolve};
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::begin::begin;
@@ -216,7 +216,7 @@ fn differences(context: &Context, restorer: KeyRestorer<'_>, plan: &Plan, is_res
             lines.push("\nKeys".to_owned());
         }
         if count <= most {
-            lines.push(format!("  {} {}", difference.sign(), key_text(&difference.key)));
+            lines.push(format!("  {} {}", difference.sign(), escape_key(&difference.key)));
         }
     }
     if count > most {

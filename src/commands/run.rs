@@ -79,7 +79,7 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
         .map_err(|error| Failure::usage(format!("cannot read {}", args.file.display())).cause(error.to_string()))?;
     let document: Value = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
     let word = |name: &str| document.get(name).and_then(Value::as_str);
-    format::known(Some(word("schema").unwrap_or_default()), FORMAT, word("made_by")).map_err(&wrong)?;
+    format::parse_format_version(Some(word("schema").unwrap_or_default()), FORMAT, word("made_by")).map_err(&wrong)?;
     let plan: Plan = serde_json::from_value(document).map_err(|error| wrong(error.to_string()))?;
     let mut plan = plan.redescribed().map_err(&wrong)?;
     let refused = |run: EarlierRun| Err(Failure::refused(run.text).cause("nothing was changed").hint(run.hint));

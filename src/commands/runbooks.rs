@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::json;
 
 use crate::base::files::{create_private_dir, replace, write_private};
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::engine::runbook::catalogue::{CatalogueEntry, CatalogueError};
 use crate::engine::runbook::check::check;
@@ -243,7 +243,7 @@ fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> 
     for name in names {
         if !known.contains(&name.as_str()) {
             let failure = Failure::usage(format!("`{name}` not found in the runbook reference"));
-            return Err(match nearest(name, known) {
+            return Err(match closest_match(name, known) {
                 Some(near) => failure.hint(format!("did you mean `{near}`?")),
                 None => failure.hint("see the index: etcdops runbooks reference"),
             });

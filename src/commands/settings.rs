@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::logs::select_hosts;
 use crate::base::duration::Span;
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 use crate::cluster::observed::Observed;
 use crate::host::service::ServiceState;
 use crate::observe::{Depth, observe};
@@ -147,7 +147,7 @@ fn select(mut settings: Vec<Effective>, names: &[String], all: bool) -> Result<V
     let names: Vec<String> = names.iter().map(|name| flag_name(name)).collect();
     if let Some(missing) = names.iter().find(|name| settings.iter().all(|setting| setting.name != **name)) {
         let known = settings.iter().map(|setting| setting.name.as_str()).chain(["set", "unset"]);
-        let hint = nearest(missing, known).map(|near| format!("did you mean `{near}`?"));
+        let hint = closest_match(missing, known).map(|near| format!("did you mean `{near}`?"));
         let hint = hint.unwrap_or_else(|| "etcdops settings --all".to_owned());
         return Err(Failure::usage(format!("no member has a setting `{missing}`")).hint(hint));
     }

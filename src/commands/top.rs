@@ -7,7 +7,7 @@ use super::backups::reader::{BackupReader, unreadable};
 use crate::base::draft::{self, DirDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::etcd_files::keys::{DatabasePart, Selection, SpaceUsage, Weight, Weights, weigh};
 use crate::op::{Call, EtcdOp, To, Unwatched};
 use crate::procedures::keys::lookup::Among;
@@ -15,7 +15,7 @@ use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::ui::table::{Column, Table};
-use crate::ui::text::{self, visible_bytes};
+use crate::ui::text::{self, escape_invalid_utf8};
 
 const SCHEMA: &str = "etcdops/top/v1";
 /// The time limit of each response, not of the stream.
@@ -91,7 +91,7 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<DirDraft, Fa
     let transport = context.connect(settings).await?;
     let near = settings.cluster.backup_store_dir().filter(|dir| dir.is_dir());
     let near = near.unwrap_or_else(std::env::temp_dir);
-    draft::sweep(&near);
+    draft::remove_stale_drafts(&near);
     let dir = DirDraft::begin(&near, &format!("top-{}", RunId::new(context.now())));
     let dir = dir.map_err(|error| Failure::of(Exit::Refused, &error))?;
     let path = dir.dir().join(FILE).display().to_string();
@@ -125,7 +125,7 @@ fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&W
             .iter()
             .map(|(prefix, weight)| {
                 json!({
-                    "prefix": visible_bytes(prefix),
+                    "prefix": escape_invalid_utf8(prefix),
                     "keys": weight.keys,
                     "bytes": weight.bytes,
                     "old_revisions": weight.old,
@@ -149,13 +149,13 @@ fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&W
     }
     let mut table = Table::new(columns);
     for (prefix, weight) in rows.iter().take(args.rows) {
-        let name = if prefix.is_empty() { "(others)".to_owned() } else { key_text(prefix) };
+        let name = if prefix.is_empty() { "(others)".to_owned() } else { escape_key(prefix) };
         let mut cells = vec![
             name,
             weight.keys.to_string(),
-            text::bytes(weight.bytes),
+            text::format_bytes(weight.bytes),
             weight.old.to_string(),
-            text::bytes(weight.old_bytes),
+            text::format_bytes(weight.old_bytes),
         ];
         cells.extend(growth(prefix, *weight).map(signed));
         table.row(cells);
@@ -172,15 +172,15 @@ fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&W
     ui.info(&format!(
         "Total: {}, {}. Old revisions use {}.\nCompaction and defragmentation reclaim the space of old revisions.",
         text::count(usize::try_from(all.keys).unwrap_or(usize::MAX), "key"),
-        text::bytes(all.bytes),
-        text::bytes(all.old_bytes)
+        text::format_bytes(all.bytes),
+        text::format_bytes(all.old_bytes)
     ));
 }
 
 fn largest_json(usage: &SpaceUsage) -> Vec<Value> {
     let row = |(key, weight): &(Vec<u8>, Weight)| {
         json!({
-            "key": visible_bytes(key),
+            "key": escape_invalid_utf8(key),
             "bytes": weight.bytes,
             "old_revisions": weight.old,
             "old_bytes": weight.old_bytes,
@@ -199,13 +199,18 @@ fn largest_table(args: &TopArgs, usage: &SpaceUsage) -> Table {
     ]);
     let listed = usage.largest_keys.iter().filter(|(_, weight)| !is_overview || weight.total() >= LARGE_KEY);
     for (key, weight) in listed.take(args.rows) {
-        table.row([key_text(key), text::bytes(weight.bytes), weight.old.to_string(), text::bytes(weight.old_bytes)]);
+        table.row([
+            escape_key(key),
+            text::format_bytes(weight.bytes),
+            weight.old.to_string(),
+            text::format_bytes(weight.old_bytes),
+        ]);
     }
     table
 }
 
 fn signed(bytes: i128) -> String {
-    let size = text::bytes(u64::try_from(bytes.unsigned_abs()).unwrap_or(u64::MAX));
+    let size = text::format_bytes(u64::try_from(bytes.unsigned_abs()).unwrap_or(u64::MAX));
     match bytes {
         0 => "0".to_owned(),
         1.. => format!("+{size}"),

@@ -238,7 +238,7 @@ mod tests {
                 let (digests, worked) = hash_while(&file, (size as u64, size as u64), wanted, || 7).unwrap();
                 assert_eq!((digests.blake3.as_str(), worked), (expected.as_str(), 7), "{size} {wanted:?}");
                 let sha256 = digests.sha256.map(|sha| sha.whole);
-                let known = (wanted == WantedDigests::Both).then(|| hex(&Sha256::of(part)));
+                let known = (wanted == WantedDigests::Both).then(|| hex(&Sha256::digest(part)));
                 assert_eq!(sha256, known, "{size}");
             }
         }
@@ -248,7 +248,7 @@ mod tests {
     fn a_wrong_trailer_and_a_truncated_file_are_detected() {
         let body = vec![7; STRIDE + 512];
         let size = body.len() as u64;
-        let trailer = Sha256::of(&body);
+        let trailer = Sha256::digest(&body);
         let whole = [body.as_slice(), trailer.as_slice()].concat();
         let told = |content: &[u8]| {
             let found = hash_while(&file_of(content), (size, size + 32), WantedDigests::Both, || ());

@@ -5,7 +5,7 @@ mod verified;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::base::counted::{counted, grouped, length};
+use crate::base::humanize::{format_count, format_seconds, format_thousands};
 use crate::base::id::RunId;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
@@ -329,9 +329,9 @@ impl Manifest {
             return "an unknown time".to_owned();
         }
         match (self.how, now.duration_since(self.taken).as_secs().max(0)) {
-            (How::Added, age) => format!("at least {} (by the time of its file)", length(age)),
+            (How::Added, age) => format!("at least {} (by the time of its file)", format_seconds(age)),
             (How::Live | How::Cold | How::History, ..120) => "less than 2 minutes".to_owned(),
-            (How::Live | How::Cold | How::History, age) => length(age),
+            (How::Live | How::Cold | How::History, age) => format_seconds(age),
         }
     }
 
@@ -370,16 +370,16 @@ impl Manifest {
                 return Some(format!(
                     "it has the last values of all keys, also from {} that only the log of backup {from} had, but no history: clients that \
                      watch must read everything again",
-                    counted(*applied_entries, "entry", "entries")
+                    format_count(*applied_entries, "entry", "entries")
                 ));
             }
             (0, 0) => return None,
-            (0, more) => format!("{}, possibly acknowledged,", counted(*more, "entry", "entries")),
-            (known, 0) => counted(*known, "committed entry", "committed entries"),
+            (0, more) => format!("{}, possibly acknowledged,", format_count(*more, "entry", "entries")),
+            (known, 0) => format_count(*known, "committed entry", "committed entries"),
             (known, more) => format!(
                 "{} and {} more, possibly acknowledged,",
-                counted(*known, "committed entry", "committed entries"),
-                grouped(*more)
+                format_count(*known, "committed entry", "committed entries"),
+                format_thousands(*more)
             ),
         };
         Some(format!(

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::secret::is_name;
+use crate::base::secret::is_variable_name;
 
 pub mod env_file;
 pub mod flags;
@@ -87,7 +87,7 @@ pub struct Argument {
 pub fn arguments(command: &str, expand: bool, environment: &BTreeMap<String, String>) -> Option<Vec<Argument>> {
     let mut found = Vec::new();
     for word in split_words(command)? {
-        let whole = word.text.strip_prefix('$').filter(|name| is_name(name));
+        let whole = word.text.strip_prefix('$').filter(|name| is_variable_name(name));
         match whole {
             Some(name) if expand => {
                 let value = environment.get(name).map_or("", String::as_str);

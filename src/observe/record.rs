@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::hashes::Hashes;
 use super::losses::{CurrentState, Lost, UnexplainedLoss};
 use crate::base::clock::rfc3339;
-use crate::base::files::{FileError, create_private_dir, safe_name, write_private};
+use crate::base::files::{FileError, create_private_dir, sanitize_file_name, write_private};
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::cluster::doubt::{Doubt, KnownLoss};
@@ -273,7 +273,7 @@ fn find_majority_revision(observed: &Observed) -> Option<u64> {
 
 /// Sanitizes the cluster name, which may contain any character if it was derived from an endpoint.
 fn file_name(cluster: &str) -> String {
-    format!("{}.json", safe_name(cluster.trim_start_matches('.')))
+    format!("{}.json", sanitize_file_name(cluster.trim_start_matches('.')))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::record::LastKnown;
-use crate::base::files::{create_private_dir, safe_name, write_private};
+use crate::base::files::{create_private_dir, sanitize_file_name, write_private};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::host::service::ServiceState;
@@ -23,7 +23,7 @@ struct Record {
 }
 
 fn path(directory: &Path, cluster: &str) -> PathBuf {
-    directory.join(format!("{}.services", safe_name(cluster.trim_start_matches('.'))))
+    directory.join(format!("{}.services", sanitize_file_name(cluster.trim_start_matches('.'))))
 }
 
 /// A record that cannot be read counts as empty, and the next running member replaces it.

@@ -19,7 +19,7 @@ use jiff::Timestamp;
 
 use super::responses::{Counted, EndpointQuestion, EndpointResponses, Responses};
 use super::{Depth, FIRST_ATTEMPT_TIMEOUT};
-use crate::base::duration::{Span, in_seconds};
+use crate::base::duration::{Span, format_elapsed};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::Metrics;
@@ -200,8 +200,10 @@ impl<'a> Survey<'a> {
         for (endpoint, question) in std::mem::take(&mut self.outstanding) {
             let place = &mut self.responses.endpoints[endpoint];
             if question == EndpointQuestion::Status && place.status.is_none() {
-                let text =
-                    format!("no answer within {}, although other members responded", in_seconds(shortest.max(enough)));
+                let text = format!(
+                    "no answer within {}, although other members responded",
+                    format_elapsed(shortest.max(enough))
+                );
                 place.status = Some(Err(CallError::new(Fault::Timeout, "query the status", &place.url, text)));
             }
         }

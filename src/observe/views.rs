@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::responses::EndpointResponses;
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::cluster::member::{EtcdMember, Id, Member};
 use crate::cluster::observed::OwnList;
 use crate::op::HttpResponse;
@@ -144,9 +144,9 @@ fn by_id(members: Cow<'_, [Member]>) -> Vec<Member> {
 /// The member list from a peer port.
 pub(super) fn peer_members(response: &HttpResponse) -> Option<Vec<Member>> {
     let members: Vec<EtcdMember> = serde_json::from_str(&response.body).ok()?;
-    let urls = |urls: &[String]| urls.iter().map(|url| one_line(url)).collect();
+    let urls = |urls: &[String]| urls.iter().map(|url| escape_line(url)).collect();
     let members = members.into_iter().map(Member::from).map(|member| Member {
-        name: one_line(&member.name),
+        name: escape_line(&member.name),
         peer_urls: urls(&member.peer_urls),
         client_urls: urls(&member.client_urls),
         ..member

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::base::files::is_full;
+use crate::base::files::is_disk_full;
 use crate::cluster::observed::{Cause, CauseKind, Symptom};
 
 /// The kind of failure; it decides the hint, and whether a change may have happened.
@@ -44,7 +44,7 @@ pub enum Fault {
 impl Fault {
     /// The fault for an error of this machine's disk.
     pub fn of_disk(error: &std::io::Error) -> Self {
-        if is_full(error) { Self::DiskFull } else { Self::Refused }
+        if is_disk_full(error) { Self::DiskFull } else { Self::Refused }
     }
 }
 

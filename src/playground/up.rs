@@ -11,8 +11,8 @@ use super::process::{RecordedProcess, holders, read_pid_file};
 use super::state::{PlayHost, PlaygroundState};
 use super::{PlaygroundError, binary, certificates, log, ports};
 use crate::base::clock::now;
-use crate::base::counted::counted;
 use crate::base::duration::Span;
+use crate::base::humanize::format_count;
 use crate::base::ownership::delete_empty_directory;
 use crate::cluster::observed::Observed;
 use crate::op::{self, Call, To, Unwatched};
@@ -122,10 +122,10 @@ fn check_same(state: &PlaygroundState, options: &Options) -> Result<(), Playgrou
 }
 
 fn size(members: usize, spare: usize) -> String {
-    let members = counted(members as u64, "member", "members");
+    let members = format_count(members as u64, "member", "members");
     match spare {
         0 => members,
-        _ => format!("{members} and {}", counted(spare as u64, "spare host", "spare hosts")),
+        _ => format!("{members} and {}", format_count(spare as u64, "spare host", "spare hosts")),
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::settings::Settings;
 use super::{Context, Exit, Failure, dirs};
 use crate::base::duration::Span;
-use crate::base::secret::{Secret, SecretSource, keep, known};
+use crate::base::secret::{Secret, SecretSource, lookup, register};
 use crate::cluster::host::{Credentials, Route};
 use crate::connect::RealTransport;
 use crate::transport::tls::TlsError;
@@ -94,13 +94,13 @@ impl Context {
 
     /// Prompts for a secret, and caches it for later prompts with the same question.
     pub(super) async fn ask_secret(&self, question: &str) -> Option<Secret<String>> {
-        let source = SecretSource::Asked(question.to_owned());
-        if let Some(typed) = known(&source) {
+        let source = SecretSource::Prompt(question.to_owned());
+        if let Some(typed) = lookup(&source) {
             return Some(typed);
         }
         let typed = Prompt::new(&self.ui).password(question).await.ok().flatten()?;
         if !typed.expose().is_empty() {
-            keep(Some(source), &typed);
+            register(Some(source), &typed);
         }
         Some(typed)
     }

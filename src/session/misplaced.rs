@@ -6,7 +6,7 @@ use super::manual::Units;
 use super::remembered::last_known;
 use super::settings::Settings;
 use super::{Context, Failure};
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
 use crate::cluster::member_lookup::spare_hosts_serving;
 use crate::cluster::observed::{Observed, Remembered};

@@ -9,7 +9,9 @@ use tokio::task::block_in_place;
 
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
-use crate::base::encryption::{AskPassphrase, PrivateKeys, Recipients, give, given, try_out};
+use crate::base::encryption::{
+    AskPassphrase, PrivateKeys, Recipients, check_round_trip, key_override, set_key_override,
+};
 use crate::base::secret::Secret;
 use crate::connect::RealTransport;
 use crate::engine::run::store::Stored;
@@ -75,7 +77,7 @@ impl Context {
                 .hint("etcdops config check")
         })?;
         let missing = || {
-            let keys = match (given(), &encryption.identity) {
+            let keys = match (key_override(), &encryption.identity) {
                 (Some(keys), _) => keys,
                 (None, Some(path)) => match PrivateKeys::read(path, None) {
                     Ok(keys) => Arc::new(keys),
@@ -83,7 +85,7 @@ impl Context {
                 },
                 (None, None) => return Some("no private key is configured".to_owned()),
             };
-            let opened = try_out(&recipients, &keys);
+            let opened = check_round_trip(&recipients, &keys);
             opened.err().map(|reason| reason.to_string())
         };
         self.find_key(settings, "the backup that will be restored", &missing).await
@@ -123,7 +125,7 @@ impl Context {
                 }
             };
             match block_in_place(|| PrivateKeys::read(&path, Some(&passphrase))) {
-                Ok(keys) => give(keys),
+                Ok(keys) => set_key_override(keys),
                 Err(error) => {
                     reason = error.to_string();
                     continue;

@@ -2,7 +2,7 @@
 
 use super::act_options::ActOptions;
 use super::{Exit, Failure};
-use crate::base::nearest::{nearest, nearest_host};
+use crate::base::suggest::{closest_host, closest_match};
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::request::Refusal;
 use crate::engine::registry::acceptable;
@@ -15,7 +15,7 @@ pub(crate) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Resu
     if let Some(unknown) = options.accept.iter().find(|name| !checks.contains(&name.as_str())) {
         return Err(Failure::usage(format!("cannot use --accept {unknown}: no such check can be overridden"))
             .cause(format!("valid names: {}", checks.join(", ")))
-            .maybe_hint(nearest(unknown, checks).map(|near| format!("did you mean `--accept {near}`?"))));
+            .maybe_hint(closest_match(unknown, checks).map(|near| format!("did you mean `--accept {near}`?"))));
     }
     Ok(())
 }
@@ -26,7 +26,7 @@ pub(crate) fn check_hosts(flag: &str, names: &[String], cluster: &ClusterConfig)
     let Some(unknown) = names.iter().find(|name| !hosts.contains(&name.as_str())) else { return Ok(()) };
     Err(Failure::usage(format!("cannot use {flag} {unknown}: host not found in the inventory"))
         .cause(format!("hosts: {}", hosts.join(", ")))
-        .maybe_hint(nearest_host(unknown, hosts).map(|near| format!("did you mean `{flag} {near}`?"))))
+        .maybe_hint(closest_host(unknown, hosts).map(|near| format!("did you mean `{flag} {near}`?"))))
 }
 
 /// The error for a runbook that cannot be planned, with all reasons at once.

@@ -1,9 +1,9 @@
 //! The result of a run that restored keys.
 
 use super::{Exit, Failure};
-use crate::base::counted::counted;
 use crate::base::hint::etcdops;
-use crate::base::printable::shown_bytes;
+use crate::base::humanize::format_count;
+use crate::base::printable::unescape_key;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::keys::Selection;
 use crate::op::keys::{DeletedAgain, KeysRestored};
@@ -47,7 +47,7 @@ pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
 }
 
 fn skipped(restored: &KeysRestored) -> Failure {
-    let keys = counted(restored.changed_since, "key", "keys");
+    let keys = format_count(restored.changed_since, "key", "keys");
     let rest = match &restored.stopped_at {
         Some(key) => format!("The run stopped at {key}, because the remaining keys may depend on it."),
         None => "All other keys were restored.".to_owned(),
@@ -60,7 +60,7 @@ fn skipped(restored: &KeysRestored) -> Failure {
 fn deleted_again(restored: &KeysRestored, source: &[String], again: &str) -> (Failure, Vec<String>) {
     let DeletedAgain { count, names, missing_owners } = &restored.deleted_again;
     let more = if *count > names.len() as u64 { ", …" } else { "" };
-    let objects = counted(*count, "restored object", "restored objects");
+    let objects = format_count(*count, "restored object", "restored objects");
     let mut failure = Failure::new(Exit::Failed, format!("Kubernetes deleted {objects} again"))
         .cause(format!("Deleted: {}{more}", names.join(", ")));
     if restored.changed_since > 0 {
@@ -76,7 +76,7 @@ fn deleted_again(restored: &KeysRestored, source: &[String], again: &str) -> (Fa
         failure = failure.cause("The garbage collector deletes objects whose owners are missing.");
     }
     for owner in missing_owners {
-        hints.push(format!("restore the owner: {}", for_key("restore-keys", &shown_bytes(owner), source)));
+        hints.push(format!("restore the owner: {}", for_key("restore-keys", &unescape_key(owner), source)));
     }
     hints.push(format!("then restore the objects again: {again}"));
     (failure, hints)

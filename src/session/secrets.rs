@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::act_options::Parameters;
 use super::{Context, Exit, Failure};
 use crate::base::files::read_private_secret;
-use crate::base::secret::{Secret, SecretSource, keep, known};
+use crate::base::secret::{Secret, SecretSource, lookup, register};
 use crate::engine::plan::types::Plan;
 use crate::engine::runbook::types::{ParameterType, Runbook};
 use crate::step::Named;
@@ -28,7 +28,7 @@ pub(super) async fn load_for_runbook(
     for (name, declared) in declared {
         let given = parameters.get(name).or(declared.default.as_ref());
         let source = match given.map(|value| value.as_str().unwrap_or_default().parse()) {
-            None => SecretSource::Asked(name.clone()),
+            None => SecretSource::Prompt(name.clone()),
             Some(Ok(SecretSource::File(path))) => SecretSource::File(absolute(&path)?),
             Some(Ok(source)) => source,
             // The plan refuses it.
@@ -45,7 +45,7 @@ pub(super) async fn load_for_runbook(
         if needed {
             load(context, source, false).await?;
         } else if let Ok(Some(secret)) = read(source) {
-            keep(Some(source.clone()), &secret);
+            register(Some(source.clone()), &secret);
         }
     }
     Ok(parameters)
@@ -77,7 +77,7 @@ fn reads_secrets(keyed: &BTreeMap<String, Value>) -> bool {
 
 /// Reads the secret or asks for it, unless it is known already.
 async fn load(context: &Context, source: &SecretSource, foreign: bool) -> Result<(), Failure> {
-    if known(source).is_some() {
+    if lookup(source).is_some() {
         return Ok(());
     }
     let found = if foreign { None } else { read(source)? };
@@ -89,7 +89,7 @@ async fn load(context: &Context, source: &SecretSource, foreign: bool) -> Result
             typed.ok_or_else(|| unknown_secret(source, foreign))?
         }
     };
-    keep(Some(source.clone()), &secret);
+    register(Some(source.clone()), &secret);
     Ok(())
 }
 
@@ -99,7 +99,7 @@ fn unknown_secret(source: &SecretSource, foreign: bool) -> Failure {
     match source {
         _ if foreign => failure.hint("run it on a terminal, or on the machine that started the run"),
         SecretSource::Variable(name) => failure.hint(format!("set {name}, then run the same command again")),
-        SecretSource::Asked(name) => failure.hint(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH")),
+        SecretSource::Prompt(name) => failure.hint(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH")),
         SecretSource::File(_) => failure,
     }
 }
@@ -107,7 +107,7 @@ fn unknown_secret(source: &SecretSource, foreign: bool) -> Failure {
 /// Returns `None` if a prompt is needed.
 fn read(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
     match source {
-        SecretSource::Asked(_) => Ok(None),
+        SecretSource::Prompt(_) => Ok(None),
         SecretSource::File(path) => {
             let secret = read_private_secret(path).map_err(|error| Failure::of(Exit::Usage, &error))?;
             Ok(Some(secret))

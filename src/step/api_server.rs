@@ -1,6 +1,6 @@
 //! Which members an API server in a static pod uses, according to its `--etcd-servers`.
 
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::base::quote::join;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use crate::base::counted::and_list;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;

@@ -1,6 +1,6 @@
 //! Removes secrets from the responses of hosts, etcd and commands, before anything is shown, recorded or copied. No other module does.
 
-use crate::base::secret::hide;
+use crate::base::secret::redact;
 use crate::op::host::{DetachedState, HostResponse};
 use crate::op::{CallError, Reply, Watch};
 
@@ -8,21 +8,21 @@ use crate::op::{CallError, Reply, Watch};
 pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
     match response {
         Err(error) => {
-            hide(&mut error.what);
-            hide(&mut error.message);
+            redact(&mut error.what);
+            redact(&mut error.message);
         }
         Ok(
             Reply::Ran(ran) | Reply::Host(HostResponse::Ran(ran) | HostResponse::Detached(DetachedState::Ended(ran))),
         ) => {
-            hide(&mut ran.stdout);
-            hide(&mut ran.stderr);
+            redact(&mut ran.stdout);
+            redact(&mut ran.stderr);
         }
-        Ok(Reply::Host(HostResponse::Log(log))) => log.lines.iter_mut().for_each(hide),
+        Ok(Reply::Host(HostResponse::Log(log))) => log.lines.iter_mut().for_each(redact),
         Ok(Reply::Host(HostResponse::Service(service))) => {
-            service.last_log.iter_mut().chain(&mut service.previous_log).for_each(hide);
+            service.last_log.iter_mut().chain(&mut service.previous_log).for_each(redact);
         }
-        Ok(Reply::Host(HostResponse::RecentLog(log))) => log.lines.iter_mut().for_each(|line| hide(&mut line.text)),
-        Ok(Reply::Http(response)) => hide(&mut response.body),
+        Ok(Reply::Host(HostResponse::RecentLog(log))) => log.lines.iter_mut().for_each(|line| redact(&mut line.text)),
+        Ok(Reply::Http(response)) => redact(&mut response.body),
         Ok(Reply::Host(_) | Reply::Etcd(_) | Reply::BackupStore(_)) => {}
     }
 }
@@ -37,7 +37,7 @@ impl Watch for Watched<'_> {
 
     fn line(&self, text: &str) {
         let mut text = text.to_owned();
-        hide(&mut text);
+        redact(&mut text);
         self.0.line(&text);
     }
 }
@@ -47,7 +47,7 @@ mod tests {
     use std::sync::Mutex;
 
     use super::*;
-    use crate::base::secret::{Secret, keep};
+    use crate::base::secret::{Secret, register};
     use crate::op::Fault;
     use crate::op::host::{LogState, RunOutput};
     use crate::op::http::HttpResponse;
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn responses_contain_no_secrets() {
-        keep(None, &Secret::new("hunter\"2".to_owned()));
+        register(None, &Secret::new("hunter\"2".to_owned()));
         let said = || "as root: hunter\"2, \"hunter\\\"2\"".to_owned();
         let ran = || RunOutput { code: 0, stdout: said(), stderr: said() };
         let ended = DetachedState::Ended(ran());

@@ -6,7 +6,7 @@ use super::paint::Tone;
 use super::table::{Cell, Column, Table};
 use super::{Ui, text};
 use crate::base::clock::rfc3339;
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::off_site::OffSiteCopies;
 use crate::etcd_files::{BackupList, BootVerification, Form, How, Manifest, StoredBackup};
@@ -38,7 +38,7 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
             Cell::new(age(manifest.taken, now)),
             Cell::new(content.revision.to_string()),
             Cell::new(content.keys.to_string()),
-            Cell::new(text::bytes(manifest.size)),
+            Cell::new(text::format_bytes(manifest.size)),
             Cell::new(version),
             Cell::new(match manifest.encrypted {
                 Some(_) => format!("{}, encrypted", how(manifest)),
@@ -106,7 +106,7 @@ pub fn one(kept: &StoredBackup) -> String {
     let manifest = &kept.manifest;
     let content = &manifest.content;
     let or = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
-    let size = |bytes: u64| format!("{} ({bytes} bytes)", text::bytes(bytes));
+    let size = |bytes: u64| format!("{} ({bytes} bytes)", text::format_bytes(bytes));
     let members: Vec<String> = content
         .members
         .iter()
@@ -152,13 +152,13 @@ pub fn one(kept: &StoredBackup) -> String {
     }
     if let Some(salvaged) = &manifest.salvaged {
         lines.push(("missing", salvaged.describe()));
-        lines.push(("from the WAL", counted(salvaged.from_log, "key", "keys")));
+        lines.push(("from the WAL", format_count(salvaged.from_log, "key", "keys")));
     }
     if let Some(run) = &manifest.run {
         lines.push(("run", run.to_string()));
     }
     let lines: Vec<String> =
-        lines.into_iter().map(|(name, value)| format!("{name:<16}{}", text::one_line(&value))).collect();
+        lines.into_iter().map(|(name, value)| format!("{name:<16}{}", text::escape_line(&value))).collect();
     lines.join("\n")
 }
 
@@ -193,8 +193,8 @@ pub fn render_verified(kept: &StoredBackup) -> String {
         "Verified {}: revision {}, {}, {}{}",
         manifest.name,
         manifest.content.revision,
-        counted(manifest.content.keys, "key", "keys"),
-        text::bytes(manifest.size),
+        format_count(manifest.content.keys, "key", "keys"),
+        text::format_bytes(manifest.size),
         boot.map_or_else(String::new, BootVerification::describe)
     )];
     if manifest.encrypted.as_ref().is_some_and(|encrypted| encrypted.content_read != at) {

@@ -10,7 +10,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle, T
 
 use super::lock;
 use super::screen::{Screen, size_of};
-use super::text::one_line;
+use super::text::escape_line;
 
 const TICK: Duration = Duration::from_millis(250);
 const DRAWS_PER_SECOND: u8 = 10;
@@ -46,7 +46,7 @@ impl Bars {
     }
 
     pub(super) fn wait(&self, host: &str, text: &str) {
-        self.show(host, WAIT, |line| line.set_message(one_line(text)));
+        self.show(host, WAIT, |line| line.set_message(escape_line(text)));
     }
 
     /// Shows the current phase. The lines of hosts follow below it.
@@ -55,7 +55,7 @@ impl Bars {
     }
 
     pub(super) fn reason(&self, host: &str, text: &str) {
-        self.show(host, REASON, |line| line.set_message(one_line(text)));
+        self.show(host, REASON, |line| line.set_message(escape_line(text)));
     }
 
     pub(super) fn transfer(&self, host: &str, done: u64, total: Option<u64>) {
@@ -99,7 +99,7 @@ impl Bars {
         }
         let line = ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden()).with_style(style(template));
         if !host.is_empty() && host != HEADING {
-            line.set_prefix(format!("{}: ", one_line(host)));
+            line.set_prefix(format!("{}: ", escape_line(host)));
         }
         change(&line);
         let line = self.all.add(line);

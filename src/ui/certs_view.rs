@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
-use crate::base::clock::{days_until, rfc3339};
+use crate::base::clock::{format_days_until, rfc3339};
 use crate::procedures::certs::listing::{FoundCertificate, Overview};
 
 /// `names`: adds a column with the names for which each certificate is valid.
@@ -25,7 +25,7 @@ pub fn table(overview: &Overview, now: Timestamp, soon: Timestamp, names: bool) 
         let end = found.certificate.not_after;
         let is_early = found.certificate.not_before > now;
         let tone = if end <= soon || is_early { Tone::Warning } else { Tone::Plain };
-        let left = if is_early { "not valid yet".to_owned() } else { days_until(end, now) };
+        let left = if is_early { "not valid yet".to_owned() } else { format_days_until(end, now) };
         let mut cells = vec![
             Cell::new(end.strftime("%Y-%m-%d").to_string()),
             Cell::toned(left.as_str(), tone),

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::table::{Cell, Column, Table};
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::procedures::maintenance::old_data_dirs::CleanupDecision;
 
@@ -19,7 +19,7 @@ pub fn table(fates: &[CleanupDecision]) -> Table {
         table.row([
             Cell::new(fate.host.as_str()),
             Cell::new(fate.data_dir.path.as_str()),
-            Cell::new(bytes(fate.data_dir.size)),
+            Cell::new(format_bytes(fate.data_dir.size)),
             Cell::fate(!fate.goes),
             Cell::new(fate.reason.as_str()),
         ]);

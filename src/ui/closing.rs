@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Ui;
 use super::step_output::{self, Backup};
-use super::text::{self, harmless};
+use super::text::{self, escape_controls};
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
 use crate::engine::event::{Event, EventKind};
@@ -29,8 +29,8 @@ impl Closing<'_> {
             Some(result) => format!("{result} in {took}."),
             None => format!("{}: done in {took}.", plan.title),
         };
-        let result = harmless(&plan.in_names(&result));
-        let Some(health) = self.health.map(harmless) else {
+        let result = escape_controls(&plan.in_names(&result));
+        let Some(health) = self.health.map(escape_controls) else {
             return text::wrap("", &result, width);
         };
         let separator = if text::width(&result) + text::width(&health) < width { ' ' } else { '\n' };
@@ -45,7 +45,7 @@ impl Closing<'_> {
         }
         let mut lines = vec![self.result(width(ui))];
         for backup in requested_backups(plan, events) {
-            lines.push(format!("  Name  {}\n  Path  {}", harmless(&backup.name), harmless(&backup.path)));
+            lines.push(format!("  Name  {}\n  Path  {}", escape_controls(&backup.name), escape_controls(&backup.path)));
         }
         let gap = if plan.steps.is_empty() { "" } else { "\n" };
         Some(format!("{gap}{}", lines.join("\n")))
@@ -96,7 +96,7 @@ pub fn health(cluster: &str, observed: &Observed) -> String {
 /// The numbered list of work that remains, with its heading.
 pub fn next_steps(plan: &Plan, ui: &Ui) -> Option<String> {
     let items = next_step_texts(plan).into_iter().zip(1..).map(|(item, number): (String, usize)| {
-        text::wrap(&format!("  {number}. "), &ui.with_cluster_flags(&harmless(&item)), width(ui))
+        text::wrap(&format!("  {number}. "), &ui.with_cluster_flags(&escape_controls(&item)), width(ui))
     });
     let items: Vec<String> = items.collect();
     (!items.is_empty()).then(|| format!("Next steps:\n{}", items.join("\n")))

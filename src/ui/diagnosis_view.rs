@@ -11,7 +11,7 @@ use crate::procedures::diagnosis::report::{Gap, Report, Row};
 const HEADINGS: [&str; 6] = ["FSYNC", "COMMIT", "PEER RTT", "CPU WAIT", "CLIENT IN", "CLIENT OUT"];
 
 fn figures(row: &Row) -> [Option<String>; 6] {
-    let rate = |bytes: u64| format!("{}/s", text::bytes(bytes));
+    let rate = |bytes: u64| format!("{}/s", text::format_bytes(bytes));
     [
         row.fsync_ms.map(milliseconds),
         row.commit_ms.map(milliseconds),
@@ -35,7 +35,7 @@ fn table(report: &Report, paint: Paint, max_width: Option<usize>) -> String {
 /// The whole screen, without a line feed at its end.
 pub fn screen(ui: &Ui, report: &Report) -> String {
     let (paint, width) = (ui.paint(), ui.screen.prose_width());
-    let prose = |sentence: &str| text::wrap("", &text::one_line(sentence), width);
+    let prose = |sentence: &str| text::wrap("", &text::escape_line(sentence), width);
     let mut parts = vec![prose(&format!("Sampled {} for {}s.", report.cluster, report.seconds))];
     let summaries: Vec<String> = report.findings.iter().map(|finding| prose(&finding.summary)).collect();
     parts.push(if summaries.is_empty() {
@@ -54,7 +54,7 @@ pub fn screen(ui: &Ui, report: &Report) -> String {
     parts.extend((!facts.is_empty()).then(|| facts.join("\n")));
     parts.extend(not_checked_lines(ui, &report.not_checked.iter().map(Gap::phrase).collect::<Vec<_>>()));
     let steps = report.next_steps.lines().zip(1..).map(|(step, number): (_, usize)| {
-        text::wrap(&format!("  {number}. "), &text::one_line(&step.to_string()), width)
+        text::wrap(&format!("  {number}. "), &text::escape_line(&step.to_string()), width)
     });
     let steps: Vec<String> = steps.collect();
     parts.extend((!steps.is_empty()).then(|| format!("Next steps:\n{}", steps.join("\n"))));

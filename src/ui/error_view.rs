@@ -17,10 +17,10 @@ impl Ui {
         let paint = self.paint_talk();
         let exhibit = view.exhibit.map(|shown| format!("{}\n", shown.trim_end()));
         let mut parts = Vec::from_iter(exhibit);
-        parts.push(self.wrap_talk(&format!("{} ", paint.red("error:")), &text::harmless(view.what)));
+        parts.push(self.wrap_talk(&format!("{} ", paint.red("error:")), &text::escape_controls(view.what)));
         parts.extend(view.causes.iter().map(|cause| {
             let (head, body) = cause.strip_prefix("- ").map_or(("  ", cause.as_str()), |item| ("  - ", item));
-            self.wrap_talk(head, &text::harmless(body))
+            self.wrap_talk(head, &text::escape_controls(body))
         }));
         parts.extend(view.hint.map(|hint| self.wrap_talk(&format!("{} ", paint.cyan("hint:")), hint)));
         self.talk(&parts.join("\n"));

@@ -9,7 +9,7 @@ use super::Ui;
 use super::health_view::{health_document, not_checked_lines};
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
-use super::text::{self, one_line};
+use super::text::{self, escape_line};
 use crate::base::hint::etcdops;
 use crate::cluster::observed::Observed;
 use crate::findings::problem::Severity;
@@ -149,7 +149,7 @@ pub fn nagios_line(rows: &[ClusterRow], codes: &[u8]) -> (String, u8) {
     });
     let states = states.collect::<Vec<_>>().join("; ");
     let states = if states.is_empty() { "all healthy" } else { &states };
-    let states = one_line(states).replace('|', " ");
+    let states = escape_line(states).replace('|', " ");
     let word = ["OK", "WARNING", "CRITICAL", "UNKNOWN"][usize::from(code)];
     let line = format!(
         "ETCD {word} - {}: {states} | clusters={};;;0 critical={};;;0 unknown={};;;0 warning={};;;0",

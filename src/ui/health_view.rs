@@ -82,8 +82,8 @@ fn columns() -> Vec<MemberColumn> {
         column(Column::Name("ROLE"), role),
         column(Column::Name("STATUS"), status),
         column(Column::Name("VERSION"), |state| shown(state.version).into()),
-        column(Column::Number("DB SIZE"), |state| shown(state.db_size.map(text::bytes)).into()),
-        wide(column(Column::Number("IN USE"), |state| shown(state.db_size_in_use.map(text::bytes)).into())),
+        column(Column::Number("DB SIZE"), |state| shown(state.db_size.map(text::format_bytes)).into()),
+        wide(column(Column::Number("IN USE"), |state| shown(state.db_size_in_use.map(text::format_bytes)).into())),
         column(Column::Number("REVISION"), |state| shown(state.revision).into()),
         detail(column(Column::Number("TERM"), |state| shown(state.raft_term).into())),
         detail(column(Column::Number("INDEX"), |state| shown(state.raft_index).into())),
@@ -124,8 +124,9 @@ fn headline(cluster: &ClusterConfig, observed: &Observed, health: &Health, paint
 /// One line for each phrase about checks that did not run. `None`: there are no phrases.
 pub fn not_checked_lines(ui: &Ui, phrases: &[String]) -> Option<String> {
     let line = |phrase: &String| {
-        let text = format!("{} {}", ui.paint().yellow("not checked:"), text::harmless(phrase).replace('\n', " "));
-        text::fill(&text, ui.screen.prose_width().saturating_sub(2)).join("\n  ")
+        let text =
+            format!("{} {}", ui.paint().yellow("not checked:"), text::escape_controls(phrase).replace('\n', " "));
+        text::wrap_text(&text, ui.screen.prose_width().saturating_sub(2)).join("\n  ")
     };
     (!phrases.is_empty()).then(|| phrases.iter().map(line).collect::<Vec<_>>().join("\n"))
 }
@@ -133,9 +134,9 @@ pub fn not_checked_lines(ui: &Ui, phrases: &[String]) -> Option<String> {
 /// The first sentence behind `label`. Further sentences and the advice are indented below it.
 fn entry(label: &str, body: &str, hint: &Hint, columns: usize) -> String {
     // A line feed in a foreign message must not start a line that looks like a problem.
-    let body = text::harmless(body).replace('\n', " ");
+    let body = text::escape_controls(body).replace('\n', " ");
     let (first, rest) = body.split_at(body.find(". ").map_or(body.len(), |end| end + 1));
-    let mut wrapped = text::fill(&format!("{label} {first}"), columns).into_iter();
+    let mut wrapped = text::wrap_text(&format!("{label} {first}"), columns).into_iter();
     let mut lines: Vec<String> = wrapped.next().into_iter().collect();
     let rest = format!("{} {rest}", wrapped.collect::<Vec<_>>().join(" "));
     if !rest.trim().is_empty() {
@@ -143,7 +144,7 @@ fn entry(label: &str, body: &str, hint: &Hint, columns: usize) -> String {
     }
     for line in hint.lines() {
         let run = if line.first_step().is_some() { "Run: " } else { "" };
-        lines.push(text::wrap("  ", &text::harmless(&format!("{run}{line}")), columns));
+        lines.push(text::wrap("  ", &text::escape_controls(&format!("{run}{line}")), columns));
     }
     lines.join("\n")
 }
@@ -210,7 +211,7 @@ pub fn preview_text(
     parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
     let waiting =
         if awaited.is_empty() { "Checking...".to_owned() } else { format!("Checking {}...", and_list(awaited)) };
-    parts.push(ui.paint().dim(&text::cut(&text::one_line(&waiting), prose)));
+    parts.push(ui.paint().dim(&text::cut(&text::escape_line(&waiting), prose)));
     parts.join("\n\n")
 }
 
@@ -307,5 +308,5 @@ pub fn nagios_line(cluster: &ClusterConfig, observed: &Observed, health: &Health
     if let Some(size) = observed.members.iter().filter_map(|state| state.db_size).max() {
         data.push(format!("db_size={size}B;;;0"));
     }
-    format!("ETCD {word} - {} | {}", text::harmless(&text), data.join(" "))
+    format!("ETCD {word} - {} | {}", text::escape_controls(&text), data.join(" "))
 }

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::table::{Column, Table};
 use super::{Ui, text};
 use crate::base::clock::rfc3339;
-use crate::base::counted::{and_list, counted, grouped};
 use crate::base::hint::Command;
-use crate::base::printable::{key_text, visible_bytes};
+use crate::base::humanize::{and_list, format_count, format_thousands};
+use crate::base::printable::{escape_invalid_utf8, escape_key};
 use crate::procedures::keys::command::{revert, selecting};
 use crate::procedures::keys::history::{History, HistoryQuery, Row, Scope, State};
 
@@ -63,7 +63,7 @@ impl HistoryView<'_> {
         };
         ui.data(&format!("{key} did not exist between revisions {oldest} and {newest}."));
         for key in similar {
-            ui.hint(&format!("did you mean `{}`?", key_text(key)));
+            ui.hint(&format!("did you mean `{}`?", escape_key(key)));
         }
     }
 
@@ -86,8 +86,8 @@ impl HistoryView<'_> {
     fn show_omissions(&self, ui: &Ui) {
         let History { omitted, hidden, .. } = *self.history;
         let parts = [
-            (omitted > 0).then(|| counted(omitted, "more change", "more changes")),
-            (hidden > 0).then(|| counted(hidden, "routine or undone change", "routine or undone changes")),
+            (omitted > 0).then(|| format_count(omitted, "more change", "more changes")),
+            (hidden > 0).then(|| format_count(hidden, "routine or undone change", "routine or undone changes")),
         ];
         let parts: Vec<String> = parts.into_iter().flatten().collect();
         if !parts.is_empty() {
@@ -127,8 +127,8 @@ impl HistoryView<'_> {
     fn json(&self, ui: &Ui) -> Value {
         let change = |row: &Row| {
             let (key, prefix, namespace) = match &row.scope {
-                Scope::Key(key) => (Some(visible_bytes(key)), None, None),
-                Scope::Prefix(prefix) => (None, Some(visible_bytes(prefix)), None),
+                Scope::Key(key) => (Some(escape_invalid_utf8(key)), None, None),
+                Scope::Prefix(prefix) => (None, Some(escape_invalid_utf8(prefix)), None),
                 Scope::Namespace(name) => (None, None, Some(name)),
             };
             let undo = ui.cluster_flags().add_to(&self.undo(row).into()).commands().next().map(Command::argv);
@@ -164,7 +164,7 @@ impl HistoryView<'_> {
 
 /// An undo command, continued on a second line if the terminal is too narrow.
 fn indented(command: &str, columns: Option<usize>) -> String {
-    let line = format!("  {}", text::one_line(command));
+    let line = format!("  {}", text::escape_line(command));
     let is_too_wide = columns.is_some_and(|columns| text::width(&line) > columns);
     match line.rsplit_once(" --change ") {
         // A quote would belong to a key or a path.
@@ -177,8 +177,8 @@ fn indented(command: &str, columns: Option<usize>) -> String {
 fn description(row: &Row) -> String {
     if let Some(subject) = &row.subject {
         let more = [
-            (subject.others > 0).then(|| counted(subject.others, "other object", "other objects")),
-            (subject.dependents > 0).then(|| counted(subject.dependents, "dependent", "dependents")),
+            (subject.others > 0).then(|| format_count(subject.others, "other object", "other objects")),
+            (subject.dependents > 0).then(|| format_count(subject.dependents, "dependent", "dependents")),
         ];
         let objects: Vec<String> = std::iter::once(subject.name.clone()).chain(more.into_iter().flatten()).collect();
         return format!("{} {}", if row.deleted > 0 { "deleted" } else { "changed" }, and_list(&objects));
@@ -186,7 +186,7 @@ fn description(row: &Row) -> String {
     let counts = [("deleted", row.deleted), ("overwrote", row.overwritten), ("created", row.created)];
     let part = |(verb, count): (&str, u64)| match row.keys() {
         1 => verb.to_owned(),
-        _ => format!("{verb} {}", grouped(count)),
+        _ => format!("{verb} {}", format_thousands(count)),
     };
     let parts: Vec<String> = counts.into_iter().filter(|(_, count)| *count > 0).map(part).collect();
     format!("{} {}", and_list(&parts), scope(row))
@@ -195,9 +195,9 @@ fn description(row: &Row) -> String {
 fn scope(row: &Row) -> String {
     match &row.scope {
         Scope::Prefix(prefix) if prefix.is_empty() => "keys".to_owned(),
-        Scope::Prefix(prefix) => format!("keys under {}", key_text(prefix)),
-        Scope::Key(key) => format!("key {}", key_text(key)),
-        Scope::Namespace(name) => format!("keys in namespace {}", key_text(name.as_bytes())),
+        Scope::Prefix(prefix) => format!("keys under {}", escape_key(prefix)),
+        Scope::Key(key) => format!("key {}", escape_key(key)),
+        Scope::Namespace(name) => format!("keys in namespace {}", escape_key(name.as_bytes())),
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::paint::Tone;
 use super::step_description::{in_one_line, message};
-use super::text::harmless;
+use super::text::escape_controls;
 use super::{Ui, step_output, text};
 use crate::base::duration::Span;
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
@@ -158,7 +158,7 @@ impl Lines {
         match end {
             CallEnd::Done { already: true, output } => {
                 let text = message(output).and_then(|message| message.lines().next());
-                let message = text.map_or_else(String::new, |message| format!(": {}", harmless(message)));
+                let message = text.map_or_else(String::new, |message| format!(": {}", escape_controls(message)));
                 self.timed(at, &format!("  {}{on} already done{message}", paint.green("✓")));
             }
             CallEnd::Done { output, .. } => {
@@ -171,13 +171,13 @@ impl Lines {
                 }
             }
             CallEnd::Failed { why: reason, hint } => {
-                self.timed(at, &format!("  {}{on} failed: {why}", paint.red("✗"), why = harmless(reason)));
+                self.timed(at, &format!("  {}{on} failed: {why}", paint.red("✗"), why = escape_controls(reason)));
                 if let Some(hint) = hint {
-                    self.put(UNDER_TIME, &format!("  {} {hint}", paint.cyan("hint:"), hint = harmless(hint)));
+                    self.put(UNDER_TIME, &format!("  {} {hint}", paint.cyan("hint:"), hint = escape_controls(hint)));
                 }
             }
             CallEnd::InDoubt { why: reason } => {
-                self.timed(at, &format!("  {}{on} in doubt: {why}", paint.yellow("?"), why = harmless(reason)));
+                self.timed(at, &format!("  {}{on} in doubt: {why}", paint.yellow("?"), why = escape_controls(reason)));
             }
         }
     }
@@ -205,7 +205,7 @@ impl Lines {
         }
         self.last_waiting.insert(key, at);
         if since.is_some() {
-            self.timed(at, &format!("  …{} {}", prefix(host), harmless(what)));
+            self.timed(at, &format!("  …{} {}", prefix(host), escape_controls(what)));
         }
     }
 
@@ -226,7 +226,7 @@ impl Lines {
             format!("{run}{head}{took}")
         } else {
             let rest = what.strip_prefix(word).unwrap_or(what).trim_start_matches([':', ';', ',', ' ']);
-            format!("{head}: {}", harmless(rest))
+            format!("{head}: {}", escape_controls(rest))
         };
         self.timed(at, &body);
     }
@@ -270,7 +270,7 @@ impl Lines {
             _ => {}
         }
         for warning in event.kind.warnings() {
-            self.timed(event.at, &harmless(&warning));
+            self.timed(event.at, &escape_controls(&warning));
         }
     }
 
@@ -317,7 +317,7 @@ impl Renderer for Lines {
             }
             EventKind::Output { host, line, .. } if self.ui.manner.verbose > 0 => {
                 let on = host.as_ref().map_or_else(String::new, |host| format!("{host} "));
-                self.put(&format!("{UNDER_TIME}  {on}| "), &harmless(line));
+                self.put(&format!("{UNDER_TIME}  {on}| "), &escape_controls(line));
             }
             _ => self.about_run(event),
         }

@@ -52,7 +52,7 @@ use paint::Paint;
 use screen::{ColorWhen, Screen};
 use serde::Serialize;
 
-use crate::base::printable::{in_json, printable};
+use crate::base::printable::{escape_hidden_in_json, sanitize_for_terminal};
 
 /// The format of results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -142,7 +142,7 @@ impl Ui {
 
     /// Prints a result on stdout, ended with a line feed. A closed stdout is not an error; a full disk is, and is reported once.
     pub fn data(&self, text: &str) {
-        self.write_data(&printable(text), true);
+        self.write_data(&sanitize_for_terminal(text), true);
     }
 
     /// Writes bytes to stdout without escaping or a final newline. Use it only for machine-readable output, or at the
@@ -163,18 +163,18 @@ impl Ui {
 
     /// Prints serialized JSON: a document, or some lines of one that is too large to buffer.
     pub fn json_data(&self, document: &str) {
-        self.write_data(&in_json(document), true);
+        self.write_data(&escape_hidden_in_json(document), true);
     }
 
     /// Prints a run event on stdout. A write error is reported but does not fail the command, because the event is also
     /// in the run's record.
     pub fn event(&self, text: &str) {
-        self.write_data(&printable(text), false);
+        self.write_data(&sanitize_for_terminal(text), false);
     }
 
     /// Like `event`, for serialized JSON.
     fn json_event(&self, document: &str) {
-        self.write_data(&in_json(document), false);
+        self.write_data(&escape_hidden_in_json(document), false);
     }
 
     fn write_data(&self, text: &str, is_result: bool) {
@@ -208,7 +208,7 @@ impl Ui {
         let now = Self::about(self.manner, self.flags.clone());
         let first = !std::mem::replace(&mut lock(&self.results).paged, true);
         let size = (now.screen.data_rows, now.screen.data_width());
-        self.write_data(&page::page(&printable(&text(&now)), size, first), true);
+        self.write_data(&page::page(&sanitize_for_terminal(&text(&now)), size, first), true);
     }
 
     /// Whether results were lost, for example because of a full disk.
@@ -255,7 +255,7 @@ impl Ui {
     pub fn talk(&self, text: &str) {
         self.bars.above(|| {
             // An error cannot be reported: stderr is gone.
-            let _ = write_line(&mut *lock(&self.talk), &printable(text));
+            let _ = write_line(&mut *lock(&self.talk), &sanitize_for_terminal(text));
         });
     }
 

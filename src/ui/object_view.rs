@@ -26,7 +26,7 @@ pub fn object(object: &Object, columns: usize) -> String {
     let is_secret = object.is("", "Secret");
     fields.extend(metadata.annotations.iter().map(|(key, value)| {
         let annotation = if is_secret { key.clone() } else { format!("{key}={value}") };
-        ("annotation", text::cut(&text::one_line(&annotation), columns.saturating_sub(NAMES)))
+        ("annotation", text::cut(&text::escape_line(&annotation), columns.saturating_sub(NAMES)))
     }));
     fields.extend(object.cluster_ips().into_iter().map(|ip| ("cluster IP", ip)));
     let ports = object.node_ports().into_iter().chain(object.health_check_node_port());
@@ -34,7 +34,7 @@ pub fn object(object: &Object, columns: usize) -> String {
     fields.extend(object.volume_name().map(|volume| ("volume", volume)));
     fields.extend(object.claim_reference().map(|claim| ("claim", format!("{}/{}", claim.namespace, claim.name))));
     let data = object.data_sizes().into_iter();
-    fields.extend(data.map(|(key, size)| ("data", format!("{key} ({})", text::bytes(size as u64)))));
+    fields.extend(data.map(|(key, size)| ("data", format!("{key} ({})", text::format_bytes(size as u64)))));
     lines(&fields)
 }
 
@@ -51,7 +51,7 @@ pub fn encrypted(path: Option<KeyPath<'_>>, provider: &str, key_name: &str) -> S
 
 fn lines(fields: &[(&str, String)]) -> String {
     let filled = fields.iter().filter(|(_, value)| !value.is_empty());
-    filled.map(|(name, value)| format!("{name:<NAMES$}{}\n", text::one_line(value))).collect()
+    filled.map(|(name, value)| format!("{name:<NAMES$}{}\n", text::escape_line(value))).collect()
 }
 
 /// The numbers of added, changed and removed objects of each resource.

@@ -2,7 +2,7 @@
 
 use anstyle::{AnsiColor, Style};
 
-use crate::base::printable::own_colours;
+use crate::base::printable::mark_trusted_colours;
 
 /// Colours text, or leaves it as it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl Paint {
 
     fn with(self, style: Style, text: &str) -> String {
         if self.on {
-            let [begin, end] = [format!("{style}"), format!("{style:#}")].map(|code| own_colours(&code));
+            let [begin, end] = [format!("{style}"), format!("{style:#}")].map(|code| mark_trusted_colours(&code));
             format!("{begin}{text}{end}")
         } else {
             text.to_owned()

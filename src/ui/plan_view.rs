@@ -14,7 +14,7 @@ use std::fmt::Write as _;
 use self::short::strip;
 use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};
-use super::text::{self, harmless};
+use super::text::{self, escape_controls};
 use crate::cluster::model::{Model, ModelMember};
 use crate::engine::plan::types::{Checked, Plan, PlannedStep};
 use crate::step::Risk;
@@ -64,13 +64,13 @@ fn head(plan: &Plan, view: &View<'_>) -> String {
     if !parameters.is_empty() {
         let _ = write!(about, "\nwith {}", parameters.join(" · "));
     }
-    let about = text::wrap("  ", &harmless(&about), view.columns);
+    let about = text::wrap("  ", &escape_controls(&about), view.columns);
     format!("{}\n{about}", heading(&plan.title, view))
 }
 
 /// A title in bold, wrapped.
 fn heading(title: &str, view: &View<'_>) -> String {
-    let title = text::wrap("", &harmless(title), view.columns);
+    let title = text::wrap("", &escape_controls(title), view.columns);
     let bold: Vec<String> = title.lines().map(|line| view.paint.bold(line)).collect();
     bold.join("\n")
 }
@@ -147,9 +147,9 @@ fn requires(plan: &Plan, view: &View<'_>) -> String {
 }
 
 fn check_line(check: &Checked, view: &View<'_>) -> String {
-    let mut body = harmless(&check.text);
+    let mut body = escape_controls(&check.text);
     if !check.saw.is_empty() {
-        let _ = write!(body, " (found: {})", harmless(&check.saw));
+        let _ = write!(body, " (found: {})", escape_controls(&check.saw));
     }
     let mark = if check.accepted {
         body.push_str("; failed, overridden with --accept");
@@ -189,7 +189,7 @@ fn next_steps(plan: &Plan, view: &View<'_>) -> String {
 
 /// A section with a bulleted list, or nothing if the list is empty.
 fn list(view: &View<'_>, name: &str, items: impl Iterator<Item = String>) -> String {
-    let lines: Vec<String> = items.map(|item| text::wrap("  - ", &harmless(&item), view.columns)).collect();
+    let lines: Vec<String> = items.map(|item| text::wrap("  - ", &escape_controls(&item), view.columns)).collect();
     if lines.is_empty() { String::new() } else { section(view, name, &lines.join("\n")) }
 }
 

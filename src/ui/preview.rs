@@ -1,7 +1,7 @@
 //! Provisional results on a terminal, which the final results replace.
 
 use super::{Format, Ui, lock, text};
-use crate::base::printable::printable;
+use crate::base::printable::sanitize_for_terminal;
 
 /// Moves the cursor up one row, and clears that row.
 const ERASE_ROW: &str = "\x1b[1A\x1b[2K";
@@ -14,7 +14,7 @@ impl Ui {
 
     /// Shows `text` instead of the previous preview. Nothing else may be printed until `end_preview`.
     pub fn preview(&self, text: &str) {
-        let text = printable(text);
+        let text = sanitize_for_terminal(text);
         let (lines, rows) = fitting(&text, self.screen.data_rows.saturating_sub(1), self.screen.data_width());
         self.replace_preview(&lines, rows);
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::step_description::{in_one_line, note};
 use super::step_output::{self, Backup};
-use super::text::{self, harmless};
+use super::text::{self, escape_controls};
 use super::{Ui, closing};
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
 use crate::engine::plan::summary::Phase;
@@ -96,7 +96,7 @@ impl Progress {
     fn wrapped(&self, head: &str, body: &str, reserved: usize) -> String {
         let columns = self.ui.screen.data_columns.map_or(usize::MAX, |columns| columns.saturating_sub(reserved));
         let body = self.plan.as_ref().map_or_else(|| body.to_owned(), |plan| plan.in_names(body));
-        text::wrap(head, &self.ui.with_cluster_flags(&harmless(&body)), columns)
+        text::wrap(head, &self.ui.with_cluster_flags(&escape_controls(&body)), columns)
     }
 
     fn print(&self, text: &str) {
@@ -112,7 +112,7 @@ impl Progress {
         }
         self.warnings.push(warning.to_owned());
         if self.ui.manner.quiet {
-            self.ui.warn(&harmless(warning));
+            self.ui.warn(&escape_controls(warning));
         } else {
             self.print(&self.wrapped(&format!("{} ", self.ui.paint().yellow("!")), warning, 0));
         }
@@ -177,7 +177,7 @@ impl Progress {
             self.ui.bars.end_all();
             return;
         }
-        let size = current.backup_size.map(|size| format!(" ({})", text::bytes(size))).unwrap_or_default();
+        let size = current.backup_size.map(|size| format!(" ({})", text::format_bytes(size))).unwrap_or_default();
         self.end_phase(at, &current, &self.ui.paint().green("✓"), &format!("{}{size}", current.phase.done));
     }
 

@@ -17,7 +17,7 @@ use self::menu::Menu;
 pub(super) use self::menu::rows;
 use self::terminal::Terminal;
 use super::{Ui, text};
-use crate::base::printable::printable;
+use crate::base::printable::sanitize_for_terminal;
 use crate::base::secret::Secret;
 use crate::engine::run::confirmation::{Ask, OperatorAnswer, Question, QuestionKind};
 
@@ -110,7 +110,7 @@ impl Prompt {
         if !above.is_empty() {
             self.ui.talk(above);
         }
-        let prompt = printable(prompt).into_owned();
+        let prompt = sanitize_for_terminal(prompt).into_owned();
         let typed = terminal.ask(self.timeout, move |term| {
             let input = Input::with_theme(&AsWritten).with_prompt(prompt).allow_empty(true);
             input.interact_text_on(term)
@@ -140,7 +140,7 @@ impl Prompt {
     /// Asks for a secret, which is not shown. `None`: declined or not answered.
     pub async fn password(&self, question: &str) -> Result<Option<Secret<String>>, NoTerminal> {
         let terminal = self.terminal()?;
-        let prompt = printable(&format!("{question}: ")).into_owned();
+        let prompt = sanitize_for_terminal(&format!("{question}: ")).into_owned();
         let typed = terminal.ask(self.timeout, move |term| {
             let password = Password::with_theme(&AsWritten).with_prompt(prompt).with_mask('*');
             password.allow_empty_password(true).interact_on(term).map(Secret::new)
@@ -191,7 +191,7 @@ pub(super) struct DrawnQuestion {
 
 /// Wraps one paragraph. Line feeds are replaced, so that a part of a name cannot look like a line of etcdops.
 fn paragraph(head: &str, text: &str, width: usize) -> String {
-    text::wrap(head, &text::harmless(text).replace('\n', " "), width)
+    text::wrap(head, &text::escape_controls(text).replace('\n', " "), width)
 }
 
 /// The key that shows the full plan at this question. It differs from the name of the cluster, which would confirm the plan.
@@ -213,9 +213,9 @@ pub fn prompt_line(question: &Question) -> String {
 }
 
 fn line_with(question: &Question, plan_key: Option<&str>) -> String {
-    let text = text::one_line(&question.text);
+    let text = text::escape_line(&question.text);
     match (&question.kind, plan_key) {
-        (QuestionKind::Typed(phrase), _) => format!("{text} Type {}: ", text::one_line(phrase)),
+        (QuestionKind::Typed(phrase), _) => format!("{text} Type {}: ", text::escape_line(phrase)),
         (QuestionKind::TypedPlan(_), Some(key)) => format!("{text} ({key}: full plan): "),
         (QuestionKind::TypedPlan(_), None) => format!("{text}: "),
         (_, Some(key)) => format!("{text} [y/N, {key}: full plan] "),
@@ -248,7 +248,7 @@ pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQue
         }
         QuestionKind::YesNo => format!("Proceed? {keys} "),
         QuestionKind::Typed(phrase) => {
-            let phrase = text::one_line(phrase);
+            let phrase = text::escape_line(phrase);
             let fits = 2 * text::width(&phrase) + 8 <= width;
             if fits { format!("Type {phrase}: ") } else { format!("Type\n  {phrase}\n> ") }
         }
@@ -268,7 +268,7 @@ fn judge(kind: &QuestionKind, line: &str) -> TypedAnswer {
         _ if word.is_empty() => TypedAnswer::Declined,
         QuestionKind::Typed(phrase) | QuestionKind::TypedPlan(phrase) if word == phrase => TypedAnswer::Agreed,
         QuestionKind::Typed(phrase) | QuestionKind::TypedPlan(phrase) => {
-            TypedAnswer::Again(format!("Type `{}` to proceed, or press Enter to cancel.", text::one_line(phrase)))
+            TypedAnswer::Again(format!("Type `{}` to proceed, or press Enter to cancel.", text::escape_line(phrase)))
         }
         QuestionKind::YesNo | QuestionKind::Plan => match word.to_lowercase().as_str() {
             "y" | "yes" => TypedAnswer::Agreed,

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::host::settings::catalog;
 use crate::procedures::settings::effective::{Effective, OnMember, Source};
 

@@ -3,7 +3,7 @@
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::text::harmless;
+use super::text::escape_controls;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::step::actions::messages::{Confirm, Note};
@@ -75,7 +75,7 @@ pub(super) fn only_waits(call: &PlannedCall) -> bool {
 pub(super) fn wording(plan: &Plan, step: &PlannedStep, call: &PlannedCall, condition: &Named) -> String {
     let context = plan.context(step, call);
     let words = registry::condition(condition).map(|condition| condition.text(&context));
-    harmless(&plan.in_names(&words.unwrap_or_else(|_| late_wording(condition))))
+    escape_controls(&plan.in_names(&words.unwrap_or_else(|_| late_wording(condition))))
 }
 
 /// A condition that waits for the output of an earlier step.

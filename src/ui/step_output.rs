@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::step_description::{message, printed};
-use super::text::{self, harmless};
+use super::text::{self, escape_controls};
 use crate::engine::event::{CallEnd, Event, EventKind};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 
@@ -57,7 +57,7 @@ pub(super) fn is_message(step: &PlannedStep) -> bool {
 /// All lines of an output, each prefixed with `host` if it is given.
 pub(super) fn all_lines(output: &Value, host: Option<&str>) -> Vec<String> {
     let prefix = host.map(|host| format!("{host}: ")).unwrap_or_default();
-    message(output).unwrap_or_default().lines().map(|line| format!("{prefix}{}", harmless(line))).collect()
+    message(output).unwrap_or_default().lines().map(|line| format!("{prefix}{}", escape_controls(line))).collect()
 }
 
 /// The same, with the output of a command cut to its first lines.
@@ -76,8 +76,8 @@ pub(super) fn transferred(done: u64, total: Option<u64>) -> String {
     match total {
         Some(total) if total > 0 => {
             let percent = u128::from(done) * 100 / u128::from(total);
-            format!("{percent}% of {}", text::bytes(total))
+            format!("{percent}% of {}", text::format_bytes(total))
         }
-        _ => text::bytes(done),
+        _ => text::format_bytes(done),
     }
 }

@@ -7,7 +7,7 @@ use comfy_table::{
 
 use super::paint::{Paint, Tone};
 use super::text;
-use crate::base::printable::own_colours;
+use crate::base::printable::mark_trusted_colours;
 
 /// The space between two columns.
 const GAP: u16 = 2;
@@ -77,8 +77,8 @@ impl Table {
         let cells = std::iter::zip(cells, &self.columns).map(|(cell, column)| {
             let Cell { text, tone } = cell.into();
             let text = match column {
-                Column::Prose(_) => text::harmless(&text),
-                Column::Name(_) | Column::Number(_) => text::one_line(&text),
+                Column::Prose(_) => text::escape_controls(&text),
+                Column::Name(_) | Column::Number(_) => text::escape_line(&text),
             };
             Cell { text, tone }
         });
@@ -145,7 +145,7 @@ impl Table {
                 ColumnConstraint::ContentWidth
             });
         }
-        own_colours(&inner.lines().map(|line| trim(&line)).collect::<Vec<_>>().join("\n"))
+        mark_trusted_colours(&inner.lines().map(|line| trim(&line)).collect::<Vec<_>>().join("\n"))
     }
 
     /// Columns in which some row has something.
@@ -186,7 +186,7 @@ impl Table {
         let available = columns.checked_sub(before).filter(|available| *available >= NARROWEST_PROSE)?;
         let mut table = self.clone();
         for row in &mut table.rows {
-            row[last].text = text::fill(&row[last].text, available).join("\n");
+            row[last].text = text::wrap_text(&row[last].text, available).join("\n");
         }
         Some(table)
     }

@@ -1,8 +1,8 @@
 //! Widths of text: wrapping, cutting, filling.
 
-pub use crate::base::printable::{harmless, one_line, visible_bytes};
-pub use crate::base::size::bytes;
-pub use crate::base::text::{fill, width};
+pub use crate::base::printable::{escape_controls, escape_invalid_utf8, escape_line};
+pub use crate::base::size::format_bytes;
+pub use crate::base::text::{width, wrap_text};
 
 /// `body` after `head`, wrapped at spaces to `columns`; following lines are indented to the start of the body. A word that is too long (a
 /// host's name, a URL) is never cut, and a command at the end can be pasted as it is.
@@ -36,16 +36,16 @@ pub fn wrap(head: &str, body: &str, columns: usize) -> String {
 /// The lines of a paragraph. A command at its end that would be broken gets lines of its own.
 fn fill_all(paragraph: &str, available: usize) -> Vec<String> {
     let Some(at) = command_at(paragraph).filter(|_| width(paragraph) > available) else {
-        return fill(paragraph, available);
+        return wrap_text(paragraph, available);
     };
     let (before, command) = paragraph.split_at(at);
-    let mut lines = if before.is_empty() { Vec::new() } else { fill(before, available) };
+    let mut lines = if before.is_empty() { Vec::new() } else { wrap_text(before, available) };
     if command.contains(['\'', '"']) {
         lines.push(command.to_owned());
         return lines;
     }
     // With a backslash at the end of each line but the last, a shell takes them as they are pasted.
-    let mut parts = fill(command, available.saturating_sub(2).max(20));
+    let mut parts = wrap_text(command, available.saturating_sub(2).max(20));
     let last = parts.pop();
     lines.extend(parts.into_iter().map(|part| format!("{part} \\")).chain(last));
     lines

@@ -2,7 +2,7 @@
 
 use std::io::Read;
 
-use etcdops::base::secret::{Secret, keep};
+use etcdops::base::secret::{Secret, register};
 use etcdops::cluster::member::Id;
 use etcdops::cluster::metrics::Metrics;
 use etcdops::op::host::sample::{HostSample, Traffic, Writer};
@@ -97,7 +97,7 @@ fn nothing_is_found_without_hosts() {
 
 #[test]
 fn the_archive_has_no_values_key_names_or_passwords() {
-    keep(None, &Secret::new("classified-password".to_owned()));
+    register(None, &Secret::new("classified-password".to_owned()));
     let mut samples = samples(294.0);
     let request = r#"key:\"/vault/classified-name\" value:\"classified-value\""#;
     let lines = [

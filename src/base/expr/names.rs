@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::{CLOSE, ExprError, FILTERS};
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 
 /// The functions that an expression may call.
 pub const FUNCTIONS: &str = "range dict";
@@ -15,22 +15,22 @@ pub const TESTS: &str = "\
     upper";
 
 /// Checks that each function, filter and test in a well-formed expression is known.
-pub(super) fn check(text: &str) -> Result<(), ExprError> {
-    let tokens = tokens(text);
-    for (place, range) in tokens.iter().enumerate() {
+pub(super) fn check_names(text: &str) -> Result<(), ExprError> {
+    let tokens = tokenize(text);
+    for (position, range) in tokens.iter().enumerate() {
         let word = &text[range.clone()];
         if !word.starts_with(|c: char| c.is_alphabetic() || c == '_') {
             continue;
         }
-        let before = |back: usize| place.checked_sub(back).map_or("", |index| &text[tokens[index].clone()]);
-        let is_called = tokens.get(place + 1).is_some_and(|next| &text[next.clone()] == "(");
+        let before = |back: usize| position.checked_sub(back).map_or("", |index| &text[tokens[index].clone()]);
+        let is_called = tokens.get(position + 1).is_some_and(|next| &text[next.clone()] == "(");
         let is_test = before(1) == "is" || (before(1) == "not" && before(2) == "is");
         if before(1) == "|" {
-            known("filter", word, range, FILTERS.iter().map(|(name, _)| *name))?;
+            require_known_name("filter", word, range, FILTERS.iter().map(|(name, _)| *name))?;
         } else if is_test && word != "not" {
-            known("test", word, range, TESTS.split(' '))?;
+            require_known_name("test", word, range, TESTS.split(' '))?;
         } else if is_called && before(1) != "." && !OPERATORS.contains(&word) {
-            known("function", word, range, FUNCTIONS.split(' '))?;
+            require_known_name("function", word, range, FUNCTIONS.split(' '))?;
         }
     }
     Ok(())
@@ -39,7 +39,7 @@ pub(super) fn check(text: &str) -> Result<(), ExprError> {
 /// Keywords that can precede `(` without being a function call.
 const OPERATORS: &[&str] = &["and", "or", "not", "in", "is", "if", "else"];
 
-fn known(
+fn require_known_name(
     what: &str,
     name: &str,
     range: &Range<usize>,
@@ -51,14 +51,14 @@ fn known(
     Err(ExprError {
         message: format!("unknown {what} `{name}`"),
         range: range.clone(),
-        hint: nearest(name, names).map(|near| format!("did you mean `{near}`?")),
+        hint: closest_match(name, names).map(|near| format!("did you mean `{near}`?")),
     })
 }
 
 /// The number of bytes before the `}}` that closes an expression; braces and strings inside it do not close it.
-pub(super) fn closing(text: &str) -> Option<usize> {
+pub(super) fn find_closing_braces(text: &str) -> Option<usize> {
     let mut depth = 0_usize;
-    for range in tokens(text) {
+    for range in tokenize(text) {
         match &text[range.clone()] {
             "{" => depth += 1,
             "}" if depth > 0 => depth -= 1,
@@ -71,28 +71,28 @@ pub(super) fn closing(text: &str) -> Option<usize> {
 
 /// Rewrites each slice as an index with the same variables: `a[1:n]` becomes `a[1 or n]`. Returns `None` if there is no
 /// slice.
-pub(super) fn without_slices(text: &str) -> Option<String> {
-    let tokens = tokens(text);
-    let word = |place: usize| tokens.get(place).map_or("", |range| &text[range.clone()]);
-    let (mut brackets, mut whole, mut done) = (Vec::new(), String::new(), 0);
-    for (place, range) in tokens.iter().enumerate() {
-        match word(place) {
+pub(super) fn replace_slices(text: &str) -> Option<String> {
+    let tokens = tokenize(text);
+    let word = |position: usize| tokens.get(position).map_or("", |range| &text[range.clone()]);
+    let (mut brackets, mut rewritten, mut done) = (Vec::new(), String::new(), 0);
+    for (position, range) in tokens.iter().enumerate() {
+        match word(position) {
             open @ ("(" | "[" | "{") => brackets.push(open),
             ")" | "]" | "}" => _ = brackets.pop(),
             ":" if brackets.last() == Some(&"[") => {
-                let before = if matches!(word(place - 1), "[" | ":") { "0" } else { "" };
-                let after = if word(place + 1) == "]" { "0" } else { "" };
-                whole.push_str(&format!("{}{before} or {after}", &text[done..range.start]));
+                let before = if matches!(word(position - 1), "[" | ":") { "0" } else { "" };
+                let after = if word(position + 1) == "]" { "0" } else { "" };
+                rewritten.push_str(&format!("{}{before} or {after}", &text[done..range.start]));
                 done = range.end;
             }
             _ => {}
         }
     }
-    (done > 0).then(|| whole + &text[done..])
+    (done > 0).then(|| rewritten + &text[done..])
 }
 
 /// Returns the span of each identifier, literal and punctuation character.
-fn tokens(text: &str) -> Vec<Range<usize>> {
+fn tokenize(text: &str) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut letters = text.char_indices().peekable();
     while let Some((start, letter)) = letters.next() {

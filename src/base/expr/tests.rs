@@ -13,13 +13,13 @@ fn context() -> [(&'static str, EngineValue); 4] {
 }
 
 /// The values of all expressions in a text.
-fn template(text: &str) -> Result<Vec<Value>, ExprError> {
+fn eval_template(text: &str) -> Result<Vec<Value>, ExprError> {
     let template = Template::parse(text)?;
     let value = |(expr, start): (&Expr, usize)| expr.eval_with(&context()).map_err(|error| error.shifted(start));
     template.expressions().map(value).collect()
 }
 
-fn expr(text: &str) -> Result<Value, ExprError> {
+fn eval_expr(text: &str) -> Result<Value, ExprError> {
     Expr::parse(text)?.eval_with(&context())
 }
 
@@ -33,11 +33,11 @@ fn the_names_in_a_slice_are_references() {
     ] {
         assert_eq!(Expr::parse(text).unwrap().references(), references, "{text}");
     }
-    assert_eq!(expr("cluster.members[:1]").unwrap(), json!(["a"]));
+    assert_eq!(eval_expr("cluster.members[:1]").unwrap(), json!(["a"]));
 }
 
 #[test]
-fn other_text_is_literal_and_expressions_have_their_place() {
+fn templates_separate_literals_from_expressions() {
     for text in ["", "plain", "${HOME:-x} {{ x }} {% if %} {# c #}", " \n\t é }} ", "$", "${", "a\\nb\n"] {
         assert!(Template::parse(text).unwrap().is_literal(), "{text}");
     }
@@ -45,7 +45,7 @@ fn other_text_is_literal_and_expressions_have_their_place() {
     let found = Template::parse(text).unwrap();
     let written: Vec<&str> = found.expressions().map(|(expr, start)| &text[start..][..expr.as_str().len()]).collect();
     assert_eq!(written, [" host.name ", "text"]);
-    assert_eq!(template(text), Ok(vec![json!("etcd-1"), json!("a 'b' $(c)")]));
+    assert_eq!(eval_template(text), Ok(vec![json!("etcd-1"), json!("a 'b' $(c)")]));
 }
 
 #[test]
@@ -59,21 +59,21 @@ fn a_value_keeps_its_type() {
         ("${{ {'a': {'b': '}}'}} }}", json!({"a": {"b": "}}"}})),
         ("${{ cluster.members | join(' ') }}", json!("a b")),
     ] {
-        assert_eq!(template(text), Ok(vec![value]));
+        assert_eq!(eval_template(text), Ok(vec![value]));
     }
 }
 
 #[test]
-fn what_is_not_there_is_an_error_with_its_place() {
+fn undefined_names_are_reported_with_a_span() {
     let text = "name ${{ host.nmae }} end";
-    let error = template(text).unwrap_err();
+    let error = eval_template(text).unwrap_err();
     assert!(error.message.contains("`host.nmae` has no value"), "{error}");
     assert!(text[error.range].contains("host.nmae"));
     for text in ["nothing", "nothing.x", "[host.nope]", "{'a': nothing}", "not nothing", "'a' ~ nope"] {
-        assert!(expr(text).is_err(), "{text}");
+        assert!(eval_expr(text).is_err(), "{text}");
     }
-    assert_eq!(expr("nothing | default('x')"), Ok(json!("x")));
-    assert_eq!(expr("nothing is defined"), Ok(json!(false)));
+    assert_eq!(eval_expr("nothing | default('x')"), Ok(json!("x")));
+    assert_eq!(eval_expr("nothing is defined"), Ok(json!(false)));
 }
 
 #[test]
@@ -111,15 +111,15 @@ fn unknown_names_are_found_when_parsing() {
 #[test]
 fn every_listed_name_exists_in_the_engine() {
     for (name, _) in FILTERS {
-        assert_eq!(expr(&format!("'{name}' is filter")), Ok(json!(true)), "{name}");
+        assert_eq!(eval_expr(&format!("'{name}' is filter")), Ok(json!(true)), "{name}");
     }
     for name in TESTS.split(' ') {
-        assert_eq!(expr(&format!("'{name}' is test")), Ok(json!(true)), "{name}");
+        assert_eq!(eval_expr(&format!("'{name}' is test")), Ok(json!(true)), "{name}");
     }
 }
 
 #[test]
-fn syntax_errors_have_a_place_in_the_whole_text() {
+fn syntax_error_spans_are_relative_to_the_template() {
     let text = "é ${{ host.name + }} x";
     let error = Template::parse(text).unwrap_err();
     assert!(error.range.start >= 6 && error.range.end <= text.len(), "{error:?}");
@@ -136,7 +136,7 @@ fn references_are_dotted_paths() {
 }
 
 #[test]
-fn an_expression_without_end_is_stopped() {
+fn expression_size_and_depth_are_limited() {
     for (open, close) in [("(", ")"), ("[", "]"), ("not ", ""), ("-", ""), ("1+", ""), ("x.a if ", "")] {
         for times in [MAX_EXPRESSION_LEN / open.len() / 2 - 2, 100_000] {
             let text = format!("{}1{}", open.repeat(times), close.repeat(times));
@@ -145,16 +145,16 @@ fn an_expression_without_end_is_stopped() {
         }
     }
     assert!(Expr::parse(&format!("1{}", "+1".repeat(100_000))).is_err());
-    assert!(expr("range(99999) | map('string') | join | length").is_ok());
+    assert!(eval_expr("range(99999) | map('string') | join | length").is_ok());
 }
 
 proptest! {
     #[test]
-    fn no_text_panics(text in "([${}|()'\"a-z. éis\\[\\],~*0-9]|\\$\\{\\{|\\}\\}){0,40}") {
-        if let Err(error) = template(&text) {
+    fn arbitrary_input_never_panics(text in "([${}|()'\"a-z. éis\\[\\],~*0-9]|\\$\\{\\{|\\}\\}){0,40}") {
+        if let Err(error) = eval_template(&text) {
             prop_assert!(text.get(error.range).is_some());
         }
-        if let Err(error) = expr(&text) {
+        if let Err(error) = eval_expr(&text) {
             prop_assert!(text.get(error.range).is_some());
         }
     }

@@ -6,9 +6,9 @@ use std::ops::Range;
 use annotate_snippets::renderer::DEFAULT_TERM_WIDTH;
 use annotate_snippets::{AnnotationKind, Level, Renderer, Snippet};
 
-use crate::base::files::{MAX_TEXT_FILE_SIZE, read_start};
-use crate::base::printable::{harmless, one_line, own_colours};
-use crate::base::text::plain;
+use crate::base::files::{MAX_TEXT_FILE_SIZE, read_prefix};
+use crate::base::printable::{escape_controls, escape_line, mark_trusted_colours};
+use crate::base::text::decode_with_bom;
 
 /// The maximum number of errors shown per file.
 pub const MAX_DIAGNOSTICS: usize = 20;
@@ -32,7 +32,7 @@ impl SourceFile {
 
     /// Reads as much of a file as [`Self::from_bytes`] needs to accept or refuse it.
     pub fn read_bytes(path: &std::path::Path) -> std::io::Result<Vec<u8>> {
-        read_start(path, MAX_TEXT_FILE_SIZE + 1)
+        read_prefix(path, MAX_TEXT_FILE_SIZE + 1)
     }
 
     /// Decodes a file as UTF-8, or as UTF-16 if it has that byte-order mark.
@@ -41,7 +41,7 @@ impl SourceFile {
             let empty = Self::new(name, "");
             return Err(Box::new(Diagnostic::at(&empty, 0..0, "the file is larger than 4 MiB")));
         }
-        let bytes = plain(bytes);
+        let bytes = decode_with_bom(bytes);
         match std::str::from_utf8(&bytes) {
             Ok(text) => Ok(Self::new(name, text)),
             Err(error) => {
@@ -54,7 +54,7 @@ impl SourceFile {
     }
 
     /// The part of the text in a range; empty if the range is outside the text.
-    pub fn part(&self, range: Range<usize>) -> &str {
+    pub fn slice(&self, range: Range<usize>) -> &str {
         self.text.get(range).unwrap_or_default()
     }
 
@@ -62,11 +62,11 @@ impl SourceFile {
     pub fn line_and_column(&self, byte: usize) -> (usize, usize) {
         let byte = self.text.floor_char_boundary(byte);
         let earlier = &self.line_starts[..self.line_starts.partition_point(|start| *start <= byte)];
-        (earlier.len() + 1, self.part(earlier.last().copied().unwrap_or(0)..byte).chars().count() + 1)
+        (earlier.len() + 1, self.slice(earlier.last().copied().unwrap_or(0)..byte).chars().count() + 1)
     }
 
     /// The byte offset of a line and column (from 1), at most the text's end.
-    pub fn byte_of(&self, line: usize, column: usize) -> usize {
+    pub fn byte_offset(&self, line: usize, column: usize) -> usize {
         let start = match line {
             0 | 1 => 0,
             _ => match self.line_starts.get(line - 2) {
@@ -155,24 +155,24 @@ impl fmt::Display for Diagnostic {
 pub fn render(found: &[Diagnostic], source: &SourceFile, colour: bool, columns: Option<usize>) -> String {
     let renderer = if colour { Renderer::styled() } else { Renderer::plain() };
     let renderer = renderer.term_width(columns.unwrap_or(DEFAULT_TERM_WIDTH));
-    let shown = SourceFile::new(&source.name, without_secrets(&source.text));
+    let shown = SourceFile::new(&source.name, mask_passwords(&source.text));
     let mut texts: Vec<String> =
-        found.iter().take(MAX_DIAGNOSTICS).map(|one| render_one(one, &shown, &renderer)).collect();
+        found.iter().take(MAX_DIAGNOSTICS).map(|diagnostic| render_one(diagnostic, &shown, &renderer)).collect();
     texts
         .extend((found.len() > MAX_DIAGNOSTICS).then(|| format!("Only the first {MAX_DIAGNOSTICS} errors are shown.")));
     // The renderer has replaced all control characters of the file.
-    own_colours(&texts.join("\n\n"))
+    mark_trusted_colours(&texts.join("\n\n"))
 }
 
 /// Replaces passwords with asterisks, preserving byte offsets. This covers `password:` values, `user: name:password`
 /// and credentials in URLs. The input need not be valid YAML.
-fn without_secrets(text: &str) -> String {
+fn mask_passwords(text: &str) -> String {
     let mut hidden: Vec<Range<usize>> = Vec::new();
     let mut start = 0;
     for line in text.split_inclusive('\n') {
         let end = start + line.trim_end().len();
-        for (key, place) in values(line) {
-            let value = start + place..end;
+        for (key, offset) in find_credential_values(line) {
+            let value = start + offset..end;
             match key {
                 "password" => hidden.push(value),
                 _ => {
@@ -182,8 +182,8 @@ fn without_secrets(text: &str) -> String {
                 }
             }
         }
-        for (place, _) in line.match_indices("://") {
-            let from = place + "://".len();
+        for (offset, _) in line.match_indices("://") {
+            let from = offset + "://".len();
             let word = line[from..].find(['/', ' ', ',', '"', '\'']).map_or(line.len(), |length| from + length);
             hidden.extend(line[from..word].rfind('@').map(|at| start + from..start + from + at));
         }
@@ -199,14 +199,14 @@ fn without_secrets(text: &str) -> String {
 }
 
 /// Returns the offsets of the `password` and `user` values in a line. The keys may be quoted.
-fn values(line: &str) -> Vec<(&'static str, usize)> {
+fn find_credential_values(line: &str) -> Vec<(&'static str, usize)> {
     let mut found = Vec::new();
     for key in ["password", "user"] {
-        for (place, _) in line.match_indices(key) {
-            let before = line[..place].chars().next_back();
-            let is_whole = before.is_none_or(|letter| !letter.is_alphanumeric() && letter != '_' && letter != '-');
-            let behind = line[place + key.len()..].trim_start_matches(['"', '\'']).trim_start();
-            if let Some(value) = behind.strip_prefix(':').filter(|_| is_whole) {
+        for (offset, _) in line.match_indices(key) {
+            let before = line[..offset].chars().next_back();
+            let starts_word = before.is_none_or(|letter| !letter.is_alphanumeric() && letter != '_' && letter != '-');
+            let behind = line[offset + key.len()..].trim_start_matches(['"', '\'']).trim_start();
+            if let Some(value) = behind.strip_prefix(':').filter(|_| starts_word) {
                 found.push((key, line.len() - value.len()));
             }
         }
@@ -214,15 +214,15 @@ fn values(line: &str) -> Vec<(&'static str, usize)> {
     found
 }
 
-fn render_one(one: &Diagnostic, source: &SourceFile, renderer: &Renderer) -> String {
-    let start = source.text.floor_char_boundary(one.span.start);
-    let end = source.text.floor_char_boundary(one.span.end).max(start);
-    let mark = AnnotationKind::Primary.span(start..end).label(one.label.as_deref());
+fn render_one(diagnostic: &Diagnostic, source: &SourceFile, renderer: &Renderer) -> String {
+    let start = source.text.floor_char_boundary(diagnostic.span.start);
+    let end = source.text.floor_char_boundary(diagnostic.span.end).max(start);
+    let mark = AnnotationKind::Primary.span(start..end).label(diagnostic.label.as_deref());
     // The renderer escapes the source text, but not the file name.
-    let snippet = Snippet::source(source.text.as_str()).path(one_line(&one.file)).annotation(mark);
-    let mut report = Level::ERROR.primary_title(harmless(&one.message)).element(snippet);
-    if let Some(hint) = &one.hint {
-        report = report.element(Level::HELP.message(harmless(hint)));
+    let snippet = Snippet::source(source.text.as_str()).path(escape_line(&diagnostic.file)).annotation(mark);
+    let mut report = Level::ERROR.primary_title(escape_controls(&diagnostic.message)).element(snippet);
+    if let Some(hint) = &diagnostic.hint {
+        report = report.element(Level::HELP.message(escape_controls(hint)));
     }
     renderer.render(&[report])
 }
@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_line_that_is_shown_has_a_password() {
+    fn passwords_are_masked() {
         for (text, shown) in [
             ("auth: {user: root, password: s3 cret}", "auth: {user: root, password: ** *****"),
             ("  password: 'é'\n  user: root", "  password: ****\n  user: root"),
@@ -241,13 +241,13 @@ mod tests {
             ("password_file: x", "password_file: x"),
             ("ssh: {user: ops, port: 22}", "ssh: {user: ops, port: 22}"),
         ] {
-            assert_eq!(without_secrets(text), shown);
+            assert_eq!(mask_passwords(text), shown);
         }
     }
 
     #[test]
-    fn what_is_shown_is_as_long_as_what_stands_there() {
+    fn masking_preserves_byte_length() {
         let text = "a: https://é:ü@b\npassword: ñ\n\tuser: é:ü, b";
-        assert_eq!(without_secrets(text).len(), text.len());
+        assert_eq!(mask_passwords(text).len(), text.len());
     }
 }

@@ -18,13 +18,13 @@ pub fn pointer<'s>(steps: impl IntoIterator<Item = &'s str>) -> String {
 /// The 1-based line number of a key or list item.
 pub fn line_of(text: &str, pointer: &str) -> Option<usize> {
     let positions = positions(text)?;
-    let place = positions.key(pointer).or_else(|| positions.value(pointer))?;
-    Some(text.get(..place.start)?.matches('\n').count() + 1)
+    let span = positions.key(pointer).or_else(|| positions.value(pointer))?;
+    Some(text.get(..span.start)?.matches('\n').count() + 1)
 }
 
 /// Sets a string value, keeping the existing quoting style. A missing key is added if it is at most two levels deep.
 pub fn set(text: &str, pointer: &str, value: &str) -> Option<String> {
-    replace(text, pointer, value.into(), |old| spellings(value, old))
+    replace(text, pointer, value.into(), |old| quoting_candidates(value, old))
 }
 
 /// Like `set`, for a number or boolean, which keeps its type.
@@ -41,10 +41,10 @@ fn replace(text: &str, pointer: &str, new: Value, spellings: impl Fn(&str) -> Ve
         return Some(text.to_owned());
     }
     *old = new;
-    let place = scalar(text, pointer)?;
-    let gap = if text[..place.start].ends_with(':') { " " } else { "" };
-    let values = spellings(&text[place.clone()]).into_iter().map(|value| format!("{gap}{value}"));
-    apply_verified_edit(text, &place, values, &wanted)
+    let span = scalar_span(text, pointer)?;
+    let gap = if text[..span.start].ends_with(':') { " " } else { "" };
+    let values = spellings(&text[span.clone()]).into_iter().map(|value| format!("{gap}{value}"));
+    apply_verified_edit(text, &span, values, &wanted)
 }
 
 /// The document with a new key. A top-level key or a new section goes to the end.
@@ -69,7 +69,7 @@ fn add(text: &str, pointer: &str, new: Value, spellings: &[String]) -> Option<St
             let sibling = self::pointer([section.as_str(), entries.keys().next()?.as_str()]);
             entries.insert(key.clone(), new);
             let start = positions(text)?.key(&sibling)?.start;
-            let indent = &text[lines(text, &(start..start)).start..start];
+            let indent = &text[line_span(text, &(start..start)).start..start];
             let block_or_flow = |value| [format!("{key}: {value}\n{indent}"), format!("{key}: {value}, ")];
             apply_verified_edit(text, &(start..start), spellings.iter().flat_map(block_or_flow), &wanted)
         }
@@ -90,25 +90,25 @@ pub fn add_entry(text: &str, mapping: &str, key: &str, inner: Option<&str>, body
     let entries = wanted.pointer_mut(mapping)?.as_object_mut()?;
     let positions = positions(text)?;
     let starts = entries.keys().filter_map(|key| positions.key(&format!("{mapping}{}", pointer([key.as_str()]))));
-    let starts: Vec<usize> = starts.map(|place| place.start).collect();
+    let starts: Vec<usize> = starts.map(|span| span.start).collect();
     let (first, last) = (*starts.iter().min()?, *starts.iter().max()?);
     entries.insert(key.to_owned(), serde_yaml::from_str(&flow).ok()?);
-    if is_in_brackets(text, mapping)? {
+    if is_flow_style(text, mapping)? {
         return apply_verified_edit(text, &(first..first), [format!("{name}: {flow}, ")], &wanted);
     }
-    let indent = &text[lines(text, &(first..first)).start..first];
+    let indent = &text[line_span(text, &(first..first)).start..first];
     let entry = match inner {
         Some(inner) => format!("{indent}{name}:\n{indent}  {}: {body}\n", spelled(inner)),
         None => format!("{indent}{name}: {body}\n"),
     };
     // After the last entry if that has only one line, otherwise before the first.
-    let (end, start) = (lines(text, &(last..last)).end, lines(text, &(first..first)).start);
+    let (end, start) = (line_span(text, &(last..last)).end, line_span(text, &(first..first)).start);
     apply_verified_edit(text, &(end..end), [entry.clone()], &wanted)
         .or_else(|| apply_verified_edit(text, &(start..start), [entry], &wanted))
 }
 
 /// Inserts a list item after the one at `pointer`.
-pub fn add_behind(text: &str, pointer: &str, value: &str) -> Option<String> {
+pub fn insert_after(text: &str, pointer: &str, value: &str) -> Option<String> {
     let mut wanted = read(text)?;
     let (list, index) = pointer.rsplit_once('/')?;
     let items = wanted.pointer_mut(list)?.as_array_mut()?;
@@ -117,12 +117,12 @@ pub fn add_behind(text: &str, pointer: &str, value: &str) -> Option<String> {
         return None;
     }
     items.insert(next, value.into());
-    let item = scalar(text, pointer)?;
-    let spellings = spellings(value, &text[item.clone()]).into_iter();
-    if is_in_brackets(text, list)? {
+    let item = scalar_span(text, pointer)?;
+    let spellings = quoting_candidates(value, &text[item.clone()]).into_iter();
+    if is_flow_style(text, list)? {
         return apply_verified_edit(text, &(item.end..item.end), spellings.map(|value| format!(", {value}")), &wanted);
     }
-    let line = lines(text, &item);
+    let line = line_span(text, &item);
     let begin = if text[line.clone()].ends_with('\n') { "" } else { "\n" };
     let lead = &text[line.start..item.start];
     apply_verified_edit(text, &(line.end..line.end), spellings.map(|value| format!("{begin}{lead}{value}\n")), &wanted)
@@ -130,10 +130,10 @@ pub fn add_behind(text: &str, pointer: &str, value: &str) -> Option<String> {
 
 /// Comments out the line of an entry or list item.
 pub fn comment_out(text: &str, pointer: &str) -> Option<String> {
-    let Some(wanted) = without(text, pointer)? else {
+    let Some(wanted) = parse_without_entry(text, pointer)? else {
         return Some(text.to_owned());
     };
-    let line = lines(text, &whole(&positions(text)?, text, pointer)?);
+    let line = line_span(text, &entry_span(&positions(text)?, text, pointer)?);
     let indent = text[line.clone()].len() - text[line.clone()].trim_start_matches(' ').len();
     let begin = line.start + indent;
     apply_verified_edit(text, &(begin..begin), ["# ".to_owned()], &wanted)
@@ -141,18 +141,18 @@ pub fn comment_out(text: &str, pointer: &str) -> Option<String> {
 
 /// Removes an entry or list item, along with its lines in block style or its comma in flow style.
 pub fn remove(text: &str, pointer: &str) -> Option<String> {
-    let Some(wanted) = without(text, pointer)? else {
+    let Some(wanted) = parse_without_entry(text, pointer)? else {
         return Some(text.to_owned());
     };
-    let own = whole(&positions(text)?, text, pointer)?;
-    let place = if !is_in_brackets(text, pointer.rsplit_once('/')?.0)? {
-        lines(text, &own)
+    let own = entry_span(&positions(text)?, text, pointer)?;
+    let span = if !is_flow_style(text, pointer.rsplit_once('/')?.0)? {
+        line_span(text, &own)
     } else if let Some(rest) = text[own.end..].trim_start().strip_prefix(',') {
         own.start..text.len() - rest.trim_start().len()
     } else {
         text[..own.start].trim_end().trim_end_matches(',').len()..own.end
     };
-    apply_verified_edit(text, &place, [String::new()], &wanted)
+    apply_verified_edit(text, &span, [String::new()], &wanted)
 }
 
 fn read(text: &str) -> Option<Value> {
@@ -161,12 +161,12 @@ fn read(text: &str) -> Option<Value> {
 }
 
 fn positions(text: &str) -> Option<Positions> {
-    Positions::of(&SourceFile::new("", text)).ok()
+    Positions::parse(&SourceFile::new("", text)).ok()
 }
 
 /// Parses the document and drops the value at `pointer`. Returns `Some(None)` if there is no such value.
 #[expect(clippy::option_option, reason = "absent and unreadable are told apart")]
-fn without(text: &str, pointer: &str) -> Option<Option<Value>> {
+fn parse_without_entry(text: &str, pointer: &str) -> Option<Option<Value>> {
     let mut document = read(text)?;
     let (parent, step) = pointer.rsplit_once('/')?;
     let removed = match document.pointer_mut(parent) {
@@ -185,7 +185,7 @@ fn unescape(step: &str) -> String {
 }
 
 /// The span of a single-line value. An omitted value has an empty span after the colon.
-fn scalar(text: &str, pointer: &str) -> Option<Range<usize>> {
+fn scalar_span(text: &str, pointer: &str) -> Option<Range<usize>> {
     let positions = positions(text)?;
     let value = positions.value(pointer)?;
     if value.is_empty() {
@@ -197,7 +197,7 @@ fn scalar(text: &str, pointer: &str) -> Option<Range<usize>> {
 }
 
 /// The span of a list item, or of a mapping entry including its key.
-fn whole(positions: &Positions, text: &str, pointer: &str) -> Option<Range<usize>> {
+fn entry_span(positions: &Positions, text: &str, pointer: &str) -> Option<Range<usize>> {
     let value = positions.value(pointer)?;
     let key = positions.key(pointer).unwrap_or_else(|| value.clone());
     // The parser places an omitted value after the whitespace that follows its key.
@@ -205,21 +205,21 @@ fn whole(positions: &Positions, text: &str, pointer: &str) -> Option<Range<usize
     Some(key.start..key.start + length)
 }
 
-fn is_in_brackets(text: &str, pointer: &str) -> Option<bool> {
-    let place = positions(text)?.value(pointer)?;
-    Some(text.get(place)?.starts_with(['[', '{']))
+fn is_flow_style(text: &str, pointer: &str) -> Option<bool> {
+    let span = positions(text)?.value(pointer)?;
+    Some(text.get(span)?.starts_with(['[', '{']))
 }
 
 /// Extends a span to full lines, including the final newline.
-fn lines(text: &str, place: &Range<usize>) -> Range<usize> {
-    let start = text[..place.start].rfind('\n').map_or(0, |end| end + 1);
-    let end = text[place.end..].find('\n').map_or(text.len(), |end| place.end + end + 1);
+fn line_span(text: &str, span: &Range<usize>) -> Range<usize> {
+    let start = text[..span.start].rfind('\n').map_or(0, |end| end + 1);
+    let end = text[span.end..].find('\n').map_or(text.len(), |end| span.end + end + 1);
     start..end
 }
 
 /// The possible YAML forms of `value`, with the style of `old` first. A bare word is quoted, because other parsers read
 /// `no` and `y` as booleans.
-fn spellings(value: &str, old: &str) -> Vec<String> {
+fn quoting_candidates(value: &str, old: &str) -> Vec<String> {
     let single = format!("'{}'", value.replace('\'', "''"));
     let double = Value::from(value).to_string();
     match old.chars().next() {
@@ -232,13 +232,13 @@ fn spellings(value: &str, old: &str) -> Vec<String> {
 /// Replaces `span` with the first of `parts` that makes the document parse to `wanted`.
 fn apply_verified_edit(
     text: &str,
-    place: &Range<usize>,
+    span: &Range<usize>,
     parts: impl IntoIterator<Item = String>,
     wanted: &Value,
 ) -> Option<String> {
     parts.into_iter().find_map(|part| {
         let mut changed = text.to_owned();
-        changed.replace_range(place.clone(), &part);
+        changed.replace_range(span.clone(), &part);
         (read(&changed)? == *wanted).then_some(changed)
     })
 }
@@ -286,11 +286,11 @@ mod tests {
     }
 
     #[test]
-    fn entries_and_items_come_and_go() {
-        let more = add_behind(TEXT, "/a/2", "--n=true").unwrap();
+    fn entries_can_be_added_and_removed() {
+        let more = insert_after(TEXT, "/a/2", "--n=true").unwrap();
         assert_eq!(more, TEXT.replace("  - z\n", "  - z\n  - --n=true\n"));
-        assert_eq!(add_behind("a:\n- z/", "/a/0", "y/").unwrap(), "a:\n- z/\n- y/\n");
-        assert_eq!(add_behind(TEXT, "/b/c/0", "r=1").unwrap(), TEXT.replace("p=1", "p=1, r=1"));
+        assert_eq!(insert_after("a:\n- z/", "/a/0", "y/").unwrap(), "a:\n- z/\n- y/\n");
+        assert_eq!(insert_after(TEXT, "/b/c/0", "r=1").unwrap(), TEXT.replace("p=1", "p=1, r=1"));
         assert_eq!(comment_out(TEXT, "/a/0").unwrap(), TEXT.replace("- --x=1 # why", "# - --x=1 # why"));
         assert_eq!(comment_out(TEXT, "/b/c/1"), None, "on one line with others");
         assert_eq!(comment_out("a: 1\nd: x # y\nb: 2\n", "/d").unwrap(), "a: 1\n# d: x # y\nb: 2\n");
@@ -307,7 +307,7 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
-        fn whatever_the_file_an_edit_gives_the_value_and_leaves_the_rest(
+        fn set_changes_only_the_target_value(
             pieces in proptest::collection::vec(
                 select(vec!["name: a\n", "name: \"q\" # c\n", "x: 1\n", "# c\n", "s:\n  name: z\n", "l:\n- name: k\n", "t: |\n  name: u\n", "\n", "é: ü\n", "name:\n"]),
                 0..8,

@@ -3,20 +3,20 @@
 use serde_json::Value;
 
 /// The value, with quotes only where YAML needs them.
-pub(crate) fn on_one_line(value: &Value) -> String {
+pub(crate) fn format_inline(value: &Value) -> String {
     match value {
         Value::Object(entries) => {
-            let entries = entries.iter().map(|(key, value)| format!("{key}: {}", on_one_line(value)));
+            let entries = entries.iter().map(|(key, value)| format!("{key}: {}", format_inline(value)));
             format!("{{{}}}", entries.collect::<Vec<_>>().join(", "))
         }
-        Value::Array(items) => format!("[{}]", items.iter().map(on_one_line).collect::<Vec<_>>().join(", ")),
-        Value::String(text) => scalar(text),
+        Value::Array(items) => format!("[{}]", items.iter().map(format_inline).collect::<Vec<_>>().join(", ")),
+        Value::String(text) => format_scalar(text),
         other => other.to_string(),
     }
 }
 
 /// The text, in quotes if YAML would otherwise read something else.
-pub(crate) fn scalar(text: &str) -> String {
+pub(crate) fn format_scalar(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-_./:@".contains(letter);
     // YAML 1.1 parsers read these as booleans.
     let is_legacy_bool = matches!(text.to_ascii_lowercase().as_str(), "yes" | "no" | "on" | "off" | "y" | "n");
@@ -30,15 +30,15 @@ pub(crate) fn scalar(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::scalar;
+    use super::format_scalar;
 
     #[test]
-    fn only_what_yaml_would_misread_has_quotes() {
+    fn only_ambiguous_scalars_are_quoted() {
         for plain in ["etcd-1", "10.0.0.1", "https://etcd-1:2379", "ops@etcd-1", "/srv/etcd"] {
-            assert_eq!(scalar(plain), plain);
+            assert_eq!(format_scalar(plain), plain);
         }
         for quoted in ["", "on", "No", "true", "null", "7", "1.5", "a b", "a:", "x #y", "@a"] {
-            assert_eq!(scalar(quoted), format!("\"{quoted}\""));
+            assert_eq!(format_scalar(quoted), format!("\"{quoted}\""));
         }
     }
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::diagnostic::{Diagnostic, SourceFile};
 
 /// The name of an invisible character.
-fn unseen(letter: char) -> Option<&'static str> {
+fn invisible_char_name(letter: char) -> Option<&'static str> {
     match letter {
         '\u{a0}' | '\u{2007}' | '\u{202f}' => Some("no-break space"),
         '\u{200b}' | '\u{2060}' | '\u{feff}' => Some("zero-width space"),
@@ -17,7 +17,12 @@ fn unseen(letter: char) -> Option<&'static str> {
 }
 
 /// Reports the first lookalike character in a scalar. Escaped characters are intentional and are ignored.
-pub(super) fn in_scalar(source: &SourceFile, text: &str, place: Range<usize>, is_plain: bool) -> Option<Diagnostic> {
+pub(super) fn find_in_scalar(
+    source: &SourceFile,
+    text: &str,
+    place: Range<usize>,
+    is_plain: bool,
+) -> Option<Diagnostic> {
     let first = text.chars().next().filter(|first| is_plain && "“”„‘’‚«»".contains(*first));
     if let Some(quote) = first {
         let end = place.start + quote.len_utf8();
@@ -25,28 +30,28 @@ pub(super) fn in_scalar(source: &SourceFile, text: &str, place: Range<usize>, is
         let hint = "type ' or \" instead; if it belongs to the text, put the whole text in such quotes";
         return Some(Diagnostic::at(source, place.start..end, message).hint(hint));
     }
-    let raw = source.part(place.clone());
-    let stands = |letter: &char| unseen(*letter).is_some() && raw.contains(*letter);
-    let letter = text.chars().find(stands)?;
-    at(source, place.start + raw.find(letter)?)
+    let raw = source.slice(place.clone());
+    let is_unescaped_invisible = |letter: &char| invisible_char_name(*letter).is_some() && raw.contains(*letter);
+    let letter = text.chars().find(is_unescaped_invisible)?;
+    diagnostic_at(source, place.start + raw.find(letter)?)
 }
 
 /// Reports the first invisible character outside comments, as the likely cause of a syntax error.
-pub(super) fn in_lines(source: &SourceFile, lines: Range<usize>) -> Option<Diagnostic> {
+pub(super) fn find_in_lines(source: &SourceFile, lines: Range<usize>) -> Option<Diagnostic> {
     let mut start = lines.start;
-    for line in source.part(lines).split_inclusive('\n') {
+    for line in source.slice(lines).split_inclusive('\n') {
         let code = line.split(" #").next().unwrap_or_default();
-        if let Some(place) = code.find(|letter: char| unseen(letter).is_some()) {
-            return at(source, start + place);
+        if let Some(place) = code.find(|letter: char| invisible_char_name(letter).is_some()) {
+            return diagnostic_at(source, start + place);
         }
         start += line.len();
     }
     None
 }
 
-fn at(source: &SourceFile, byte: usize) -> Option<Diagnostic> {
-    let letter = source.part(byte..source.text.len()).chars().next()?;
-    let message = format!("invisible character: {}", unseen(letter)?);
+fn diagnostic_at(source: &SourceFile, byte: usize) -> Option<Diagnostic> {
+    let letter = source.slice(byte..source.text.len()).chars().next()?;
+    let message = format!("invisible character: {}", invisible_char_name(letter)?);
     let hint = format!(
         "remove it or replace it with a space; to keep it, write \\u{:04x} in double quotes",
         u32::from(letter)

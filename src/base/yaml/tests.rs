@@ -21,18 +21,18 @@ struct Step {
     timeout: Option<u32>,
 }
 
-fn problems(text: &str) -> Vec<Diagnostic> {
+fn parse_errors(text: &str) -> Vec<Diagnostic> {
     parse::<File>(&SourceFile::new("f.yaml", text)).unwrap_err()
 }
 
-fn only(text: &str) -> Diagnostic {
-    let found = problems(text);
+fn single_error(text: &str) -> Diagnostic {
+    let found = parse_errors(text);
     assert_eq!(found.len(), 1, "{found:#?}");
     found.into_iter().next().unwrap()
 }
 
 #[test]
-fn good_text_is_read() {
+fn valid_yaml_parses() {
     let source = SourceFile::new("f.yaml", "title: a\nsteps: [{id: x, timeout: 3}]\nnames: {a: 1}\n");
     let file: File = parse(&source).unwrap();
     assert_eq!((file.title.as_str(), file.steps[0].timeout), ("a", Some(3)));
@@ -42,30 +42,30 @@ fn good_text_is_read() {
 fn positions_are_those_of_keys_and_values() {
     let text = "é: 1\nhosts:\n  a/b: {ssh: 'x y'}\n  list:\n    - one\n    - two: 2\nlast: >\n  folded\n";
     let source = SourceFile::new("f", text);
-    let positions = Positions::of(&source).unwrap();
-    let key = |pointer: &str| source.part(positions.key(pointer).unwrap()).to_owned();
-    let value = |pointer: &str| source.part(positions.value(pointer).unwrap()).to_owned();
+    let positions = Positions::parse(&source).unwrap();
+    let key = |pointer: &str| source.slice(positions.key(pointer).unwrap()).to_owned();
+    let value = |pointer: &str| source.slice(positions.value(pointer).unwrap()).to_owned();
     assert_eq!(key("/é"), "é");
     assert_eq!(key("/hosts/a~1b"), "a/b");
     assert_eq!(value("/hosts/a~1b"), "{ssh: 'x y'}");
     assert_eq!(value("/hosts/a~1b/ssh"), "'x y'");
     assert_eq!(value("/hosts/list"), "- one\n    - two: 2");
     assert_eq!(value("/hosts/list/1/two"), "2");
-    assert_eq!(source.part(positions.nearest("/hosts/none/x")), "hosts");
+    assert_eq!(source.slice(positions.nearest("/hosts/none/x")), "hosts");
     let source = SourceFile::new("f", "a: 'x' # why\n# more\nb: [\"y\"] # so\n");
-    let positions = Positions::of(&source).unwrap();
-    let value = |pointer: &str| source.part(positions.value(pointer).unwrap()).to_owned();
+    let positions = Positions::parse(&source).unwrap();
+    let value = |pointer: &str| source.slice(positions.value(pointer).unwrap()).to_owned();
     assert_eq!((value("/a"), value("/b"), value("/b/0")), ("'x'".into(), "[\"y\"]".into(), "\"y\"".into()));
 }
 
 #[test]
-fn unknown_keys_are_told_all_at_once_with_the_right_name() {
+fn all_unknown_keys_are_reported_with_suggestions() {
     let text = "titel: x\ntitle: a\nsteps:\n  - {ids: 1, id: a}\n  - id: b\n    timeot: 3\n    \n";
-    let found = problems(text);
-    let told: Vec<(usize, usize, &str, Option<&str>)> =
+    let found = parse_errors(text);
+    let reported: Vec<(usize, usize, &str, Option<&str>)> =
         found.iter().map(|one| (one.line, one.column, one.message.as_str(), one.hint.as_deref())).collect();
     assert_eq!(
-        told,
+        reported,
         [
             (1, 1, "unknown key `titel`", Some("did you mean `title`?")),
             (4, 6, "unknown key `ids`", Some("did you mean `id`?")),
@@ -75,31 +75,31 @@ fn unknown_keys_are_told_all_at_once_with_the_right_name() {
 }
 
 #[test]
-fn duplicate_keys_are_told_in_structures_and_in_maps() {
-    let found = problems("title: a\nnames:\n  x: 1\n  x: 2\ntitle: b\n");
+fn duplicate_keys_are_reported() {
+    let found = parse_errors("title: a\nnames:\n  x: 1\n  x: 2\ntitle: b\n");
     assert_eq!(found.len(), 2, "{found:#?}");
     assert_eq!((found[0].line, found[0].column), (4, 3));
     assert!(found[0].hint.as_ref().unwrap().contains("line 3"));
     assert_eq!(found[1].message, "the key `title` appears twice");
     // A duplicated block is reported once, not once per key.
-    let found = problems("title: a\nnames: {x: 1, y: 2}\nnames: {x: 1, y: 2}\n");
-    let told: Vec<&str> = found.iter().map(|one| one.message.as_str()).collect();
-    assert_eq!(told, ["the key `names` appears twice"]);
+    let found = parse_errors("title: a\nnames: {x: 1, y: 2}\nnames: {x: 1, y: 2}\n");
+    let reported: Vec<&str> = found.iter().map(|one| one.message.as_str()).collect();
+    assert_eq!(reported, ["the key `names` appears twice"]);
 }
 
 #[test]
-fn wrong_types_and_missing_keys_have_their_place() {
-    let one = only("title: a\nsteps:\n  - id: x\n    timeout: soon\n");
+fn type_and_missing_key_errors_have_positions() {
+    let one = single_error("title: a\nsteps:\n  - id: x\n    timeout: soon\n");
     assert_eq!((one.line, one.column), (4, 14));
     assert!(one.message.starts_with("wrong type: string \"soon\", expected u32"), "{one}");
-    let one = only("title: a\nsteps:\n  - timeout: 3\n");
+    let one = single_error("title: a\nsteps:\n  - timeout: 3\n");
     assert_eq!((one.line, one.message.as_str()), (3, "the key `id` is missing"));
 }
 
 #[test]
-fn a_tab_is_named() {
+fn tab_indentation_is_reported() {
     for text in ["title: a\nsteps:\n\t- id: x\n", "title: a\nnames:\n\ta: 1\n", "\ttitle: a\n"] {
-        let one = only(text);
+        let one = single_error(text);
         assert_eq!(one.message, "a tab is used for indentation; YAML needs spaces", "{text:?}");
         assert_eq!(&text[one.span], "\t");
     }
@@ -121,7 +121,7 @@ fn lookalike_characters_are_reported() {
         ("title: a\nnames:\u{a0}\n  a: 1\n", "invisible character: no-break space", "\u{a0}"),
         ("title: a\nnames:\n\u{a0}\u{a0}a: 1\n  b: 2\n", "invisible character: no-break space", "\u{a0}"),
     ] {
-        let all = problems(text);
+        let all = parse_errors(text);
         let is_it = |one: &Diagnostic| one.message.contains(message) && text[one.span.clone()] == *part;
         assert!(all.iter().any(is_it), "{text:?}: {all:#?}");
     }
@@ -144,22 +144,22 @@ fn bom_selects_the_file_encoding() {
         let file: File = parse(&SourceFile::from_bytes("f", bytes).unwrap()).unwrap();
         assert_eq!(file.title, "\u{fc}");
     }
-    let unmarked = only("t\0i\0t\0l\0e\0:\0 \0a\0");
+    let unmarked = single_error("t\0i\0t\0l\0e\0:\0 \0a\0");
     assert_eq!(unmarked.hint.as_deref(), Some("save the file as UTF-8 text"));
 }
 
 #[test]
-fn what_no_file_may_be_is_refused() {
+fn invalid_documents_are_rejected() {
     for text in ["", "\n\n", "# only a comment\n", "---\n", "\u{feff}"] {
-        assert_eq!(only(text).message, "the file is empty", "{text:?}");
+        assert_eq!(single_error(text).message, "the file is empty", "{text:?}");
     }
-    let one = only("title: a\n---\ntitle: b\n");
+    let one = single_error("title: a\n---\ntitle: b\n");
     assert_eq!((one.line, one.message.as_str()), (2, "a second document begins here"));
-    assert!(only("title: {{ x }}\n").message.contains("key must be plain text"));
-    assert!(only("title: [\n").message.contains("not YAML"));
-    assert!(only("- 1\n").message.contains("wrong type"));
+    assert!(single_error("title: {{ x }}\n").message.contains("key must be plain text"));
+    assert!(single_error("title: [\n").message.contains("not YAML"));
+    assert!(single_error("- 1\n").message.contains("wrong type"));
     let deep = format!("title: {}{}", "[".repeat(500), "]".repeat(500));
-    assert!(problems(&deep).len() == 1);
+    assert!(parse_errors(&deep).len() == 1);
     let bytes = SourceFile::from_bytes("f", b"title: \xff\n").unwrap_err();
     assert_eq!((bytes.line, bytes.column), (1, 8));
     assert!(bytes.message.contains("UTF-8"));
@@ -173,7 +173,7 @@ fn an_alias_bomb_is_an_error() {
         let _ = writeln!(text, "  - &a{level} [{items}]");
     }
     let started = std::time::Instant::now();
-    assert!(!problems(&text).is_empty());
+    assert!(!parse_errors(&text).is_empty());
     assert!(parse::<serde_json::Value>(&SourceFile::new("f", text.as_str())).is_err());
     assert!(started.elapsed().as_secs() < 60);
 }
@@ -196,7 +196,7 @@ fn printed_like_rustc() {
     assert_eq!(found[0].to_string(), "etcdops.yaml:2:1: unknown key `stesp` (did you mean `steps`?)");
 }
 
-fn survives(bytes: &[u8]) {
+fn assert_no_panic(bytes: &[u8]) {
     let source = match SourceFile::from_bytes("f", bytes) {
         Ok(source) => source,
         Err(found) => SourceFile::new(found.file.clone(), String::from_utf8_lossy(bytes)),
@@ -211,17 +211,17 @@ proptest! {
 
     #[test]
     fn random_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-        survives(&bytes);
+        assert_no_panic(&bytes);
     }
 
     #[test]
     fn random_yaml_never_panics(text in "(title|steps|id|: |:|- |\n|  |\t|\\{|\\}|\\[|\\]|,|&a |\\*a|!!x |\\||>|'|\"|#|---|\\.\\.\\.|%|\\?|é|\r|\u{feff}|\u{0}|<<){0,60}") {
-        survives(text.as_bytes());
+        assert_no_panic(text.as_bytes());
     }
 }
 
 #[test]
-fn a_mistake_is_shown_without_passwords() {
+fn diagnostics_mask_passwords() {
     for text in [
         "password: s3cret",
         "\"password\": \"s3cret\"",

@@ -206,7 +206,7 @@ impl ClusterConfig {
     /// The directory of this cluster's backups on the bastion; `None` if no place for backups is configured.
     pub fn backup_store_dir(&self) -> Option<PathBuf> {
         let store = self.backups.store.as_ref()?;
-        Some(store.join(crate::base::files::safe_name(&self.name)))
+        Some(store.join(crate::base::files::sanitize_file_name(&self.name)))
     }
 
     /// The connection to this host's etcd.

@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::Inventory;
 use super::address::address;
 use crate::base::yaml::SourceFile;
-use crate::base::yaml::edit::{add_behind, add_entry, pointer, remove, set};
+use crate::base::yaml::edit::{add_entry, insert_after, pointer, remove, set};
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 
 /// The text with other endpoints of a cluster: `old` URLs leave their list, and `new` ones join it. Without a list nothing changes.
@@ -42,7 +42,7 @@ pub fn endpoints(text: &str, cluster: &str, old: &[String], new: &[String]) -> R
         .ok_or_else(|| unclear(listed[place]))?;
     }
     for url in joining {
-        changed = add_behind(&changed, &format!("{list}/{}", count - 1), url).ok_or_else(|| unclear(url))?;
+        changed = insert_after(&changed, &format!("{list}/{}", count - 1), url).ok_or_else(|| unclear(url))?;
         count += 1;
     }
     Ok(changed)

@@ -11,7 +11,7 @@ use super::address::{AddressError, address};
 use super::example::mapping_example;
 use super::keys::Key;
 use super::origin::{Origin, Origins};
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, Positions, SourceFile, edit};
 
 /// The content of the file, and what was found so far.
@@ -44,7 +44,7 @@ impl<'a> Node<'a> {
 
 impl<'a> InventoryReader<'a> {
     pub(super) fn new(source: &'a SourceFile, positions: Positions, home: Option<PathBuf>) -> Self {
-        let problems = RefCell::new(positions.unseen().to_vec());
+        let problems = RefCell::new(positions.diagnostics().to_vec());
         Self { source, positions, problems, origins: RefCell::default(), home }
     }
 
@@ -68,7 +68,7 @@ impl<'a> InventoryReader<'a> {
     /// Reports a problem with a value.
     pub(super) fn refuse(&self, node: &Node, message: impl Into<String>, hint: Option<String>) {
         let mut span = self.positions.nearest(&node.pointer);
-        if self.source.part(span.clone()).contains('\n') {
+        if self.source.slice(span.clone()).contains('\n') {
             span = self.key_or_value(node);
         }
         self.push(span, message.into(), hint);
@@ -115,7 +115,7 @@ impl<'a> InventoryReader<'a> {
         entries.retain(|(key, entry)| {
             let is_known = known.contains(&key.as_str());
             if !is_known && !self.has_enough() {
-                let hint = match nearest(key, known.iter().copied()) {
+                let hint = match closest_match(key, known.iter().copied()) {
                     _ if key == "<<" => {
                         "merge keys are not supported; a setting for all hosts belongs to the cluster".to_owned()
                     }
@@ -210,7 +210,7 @@ impl<'a> InventoryReader<'a> {
         let found = choices.iter().find(|(word, _)| *word == text);
         if found.is_none() {
             let names: Vec<&str> = choices.iter().map(|(word, _)| *word).collect();
-            let hint = nearest(&text, names.iter().copied()).map(|near| format!("did you mean `{near}`?"));
+            let hint = closest_match(&text, names.iter().copied()).map(|near| format!("did you mean `{near}`?"));
             self.refuse(node, format!("`{text}` is not one of {}", names.join(", ")), hint);
         }
         found.map(|(_, value)| *value)
@@ -310,7 +310,7 @@ impl<'a> InventoryReader<'a> {
             // The hint quotes the source, because YAML reads `3.10` as the number 3.1.
             Value::Number(_) if expected == Expected::Text => {
                 let place = self.positions.nearest(&node.pointer);
-                ("a number", Some(format!("write it in quotes: '{}'", self.source.part(place))))
+                ("a number", Some(format!("write it in quotes: '{}'", self.source.slice(place))))
             }
             Value::Number(_) => ("a number", None),
             Value::String(text) if expected == Expected::List => {

@@ -9,7 +9,7 @@ use super::origin::Origin;
 use super::reader::{Fields, InventoryReader, Node};
 use super::{ClusterEntry, DEFAULT_CALL_TIMEOUT, DEFAULT_KEEP_RUNS};
 use super::{address, keys};
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 use crate::base::yaml::SourceFile;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 
@@ -91,7 +91,7 @@ pub(super) fn cluster<'a>(
 /// Whether the cluster has a key for endpoints, perhaps misspelled. If it gives none, its problem is already reported.
 fn mentions_endpoints(node: &Node) -> bool {
     let mut keys = node.value.as_object().into_iter().flat_map(|map| map.keys());
-    keys.any(|key| nearest(key, ["endpoints", "discovery_srv"]).is_some())
+    keys.any(|key| closest_match(key, ["endpoints", "discovery_srv"]).is_some())
 }
 
 /// Reports endpoints that are listed twice, and URLs that two hosts have.

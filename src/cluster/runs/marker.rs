@@ -54,7 +54,7 @@ impl Marker {
         }
         let unread = |error: serde_json::Error| format!("the run marker cannot be read: {error}");
         let head: Head = serde_json::from_str(text.trim()).map_err(unread)?;
-        format::known(head.schema.as_deref(), MARKER_FORMAT, head.etcdops.as_deref())
+        format::parse_format_version(head.schema.as_deref(), MARKER_FORMAT, head.etcdops.as_deref())
             .map_err(|reason| format!("the run marker there was written by a newer etcdops: {reason}"))?;
         serde_json::from_str(text.trim()).map_err(unread)
     }

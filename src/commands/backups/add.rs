@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use super::{AddBackupArgs, BackupCommands, NOTHING_ADDED};
-use crate::base::files::safe_name;
+use crate::base::files::sanitize_file_name;
 use crate::base::quote::quote;
 use crate::etcd_files::bolt::Database;
 use crate::etcd_files::packing::unpack_hint;
@@ -74,7 +74,7 @@ pub(in crate::commands) fn own_name(file: &Path) -> String {
     {
         name.set_extension("");
     }
-    safe_name(&name.to_string_lossy())
+    sanitize_file_name(&name.to_string_lossy())
 }
 
 #[cfg(test)]

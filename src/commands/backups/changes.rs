@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::etcd_files::kubernetes::{KeyPath, REGISTRY};
 use crate::ui::{Ui, object_view};
 

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::add::own_name;
 use super::{BackupCommands, NOTHING_ADDED};
-use crate::base::files::safe_name;
+use crate::base::files::sanitize_file_name;
 use crate::op::backup_store::{Damaged, Salvage};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::session::{Exit, Failure};
@@ -14,7 +14,7 @@ impl BackupCommands<'_> {
     pub(super) async fn extract(&self, from: &str, name: Option<&str>) -> Result<Exit, Failure> {
         let found = self.list_backups().await?;
         let from = &self.find(&found, Some(from))?.manifest;
-        let name = name.map_or_else(|| safe_name(&format!("{}-db", from.name)), str::to_owned);
+        let name = name.map_or_else(|| sanitize_file_name(&format!("{}-db", from.name)), str::to_owned);
         let exit = self.derive(BackupStoreOp::Extract { from: from.name.clone(), name }, &from.name).await?;
         if from.v2_data {
             let text = format!("the new backup has no v2 data. To recover v2 data, restore backup {}", from.name);
@@ -24,7 +24,7 @@ impl BackupCommands<'_> {
     }
 
     pub(super) async fn salvage(&self, path: &Path, log: Option<&Path>, name: Option<&str>) -> Result<Exit, Failure> {
-        let name = name.map_or_else(|| safe_name(&format!("{}-salvaged", own_name(path))), str::to_owned);
+        let name = name.map_or_else(|| sanitize_file_name(&format!("{}-salvaged", own_name(path))), str::to_owned);
         let store = if path.exists() { None } else { self.list_backups().await.ok() };
         let stored = store.as_ref().and_then(|store| store.find(path.to_str()?));
         let data = stored.map_or_else(|| path.display().to_string(), |kept| kept.path.clone());

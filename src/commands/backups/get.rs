@@ -6,14 +6,14 @@ use super::keys::{KEYS, key_parser, resolve_key};
 use super::reader::{BackupReader, unreadable};
 use super::revision::{self, described};
 use crate::base::hint::{Command, etcdops};
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, value_of};
 use crate::etcd_files::kubernetes::{KeyPath, Object, ObjectName, Value, to_yaml};
 use crate::procedures::keys::command::{for_key, source_flags};
 use crate::procedures::keys::lookup::{Among, Found, find};
 use crate::session::{Context, Exit, Failure};
-use crate::ui::text::{one_line, visible_bytes};
+use crate::ui::text::{escape_invalid_utf8, escape_line};
 use crate::ui::{Format, Ui, object_view};
 
 /// kube-apiserver's limit for annotations. A client-side `kubectl apply` copies the whole object into one.
@@ -61,7 +61,7 @@ pub(super) async fn run(context: &Context, args: &GetArgs) -> Result<Exit, Failu
     ui.status(None);
     match ui.manner.format {
         Format::Json => {
-            let (key, value) = (visible_bytes(&entry.key), visible_bytes(&entry.value));
+            let (key, value) = (escape_invalid_utf8(&entry.key), escape_invalid_utf8(&entry.value));
             ui.json(&json!({ "schema": KEYS, "backup": backup, "key": key, "value": value }));
         }
         Format::Yaml => entry.print_yaml(ui)?,
@@ -111,7 +111,7 @@ fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) 
 }
 
 fn suggestions(keys: &[Vec<u8>]) -> Vec<String> {
-    keys.iter().map(|key| format!("did you mean `{}`?", key_text(key))).collect()
+    keys.iter().map(|key| format!("did you mean `{}`?", escape_key(key))).collect()
 }
 
 impl Entry<'_> {
@@ -148,17 +148,17 @@ impl Entry<'_> {
                     None => self.decode_hint(),
                 });
             }
-            Value::Other => ui.data(&visible_bytes(&self.value)),
+            Value::Other => ui.data(&escape_invalid_utf8(&self.value)),
         }
     }
 
     fn print_yaml(&self, ui: &Ui) -> Result<(), Failure> {
         let refusal =
-            |reason: &str| Failure::refused(format!("cannot print {} as YAML: {reason}", key_text(&self.key)));
+            |reason: &str| Failure::refused(format!("cannot print {} as YAML: {reason}", escape_key(&self.key)));
         let object = match Value::parse(&self.value) {
             Value::Object(object) => object,
             Value::Encrypted { provider, key_name } => {
-                let (provider, key_name) = (one_line(&provider), one_line(&key_name));
+                let (provider, key_name) = (escape_line(&provider), escape_line(&key_name));
                 return Err(refusal("the value is encrypted")
                     .cause(format!("Only an API server that has the {provider} key {key_name} can decrypt it."))
                     .hint(self.restore_hint()));
@@ -169,7 +169,7 @@ impl Entry<'_> {
             }
         };
         let Some(manifest) = object.manifest() else {
-            return Err(refusal(&format!("unsupported kind {}", one_line(&object.kind)))
+            return Err(refusal(&format!("unsupported kind {}", escape_line(&object.kind)))
                 .cause("-o yaml supports Secrets, ConfigMaps and custom resources.")
                 .hint(self.decode_hint()));
         };
@@ -185,6 +185,6 @@ impl Entry<'_> {
 /// With the UID of a deleted owner, the garbage collector would delete the object again.
 fn warn_about_owners(ui: &Ui, object: &Object) {
     for owner in &object.metadata.owner_references {
-        ui.warn(&one_line(&format!("the YAML omits the owner reference to {} {}", owner.kind, owner.name)));
+        ui.warn(&escape_line(&format!("the YAML omits the owner reference to {} {}", owner.kind, owner.name)));
     }
 }

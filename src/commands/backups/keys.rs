@@ -10,7 +10,7 @@ use super::changes::ResourceChanges;
 use super::reader::{BackupReader, unreadable};
 use super::revision::described;
 use crate::base::hint::etcdops;
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{
     DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted,
@@ -19,7 +19,7 @@ use crate::procedures::keys::argument::{Resolved, resolve};
 use crate::procedures::keys::lookup::Among;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::Ui;
-use crate::ui::text::{self, visible_bytes};
+use crate::ui::text::{self, escape_invalid_utf8};
 
 /// The schema of `backups keys -o json`.
 pub(super) const KEYS: &str = "etcdops/keys/v1";
@@ -43,7 +43,7 @@ pub struct SelectionArgs {
 
 /// Accepts a key that is not UTF-8. Its escapes are interpreted later, by [`resolve`].
 pub(in crate::commands) fn key_parser() -> impl TypedValueParser<Value = String> {
-    OsStringValueParser::new().map(|given| visible_bytes(given.as_bytes()))
+    OsStringValueParser::new().map(|given| escape_invalid_utf8(given.as_bytes()))
 }
 
 impl SelectionArgs {
@@ -124,7 +124,7 @@ fn json_lists<'k>(
         let mut keys = keys.peekable();
         while let Some(key) = keys.next() {
             let comma = if keys.peek().is_some() { "," } else { "" };
-            lines.push(format!("    {}{comma}", json!(visible_bytes(&key?))));
+            lines.push(format!("    {}{comma}", json!(escape_invalid_utf8(&key?))));
         }
         ended = "  ],\n";
     }
@@ -156,7 +156,7 @@ pub(super) async fn list(
     }
     let (mut lines, mut count) = (Lines::new(|lines| ui.data(lines)), 0);
     while let Some((key, _)) = keys.next_present().map_err(damaged)? {
-        lines.push(key_text(&key));
+        lines.push(escape_key(&key));
         count += 1;
     }
     drop(lines);
@@ -194,7 +194,7 @@ pub(super) async fn diff(
             return by_kind.push(&marked, Mark::default()).map_err(|error| unsorted(&error));
         }
         if resources.count(key, kind) {
-            lines.push(format!("{} {}", KINDS[kind].2, key_text(key)));
+            lines.push(format!("{} {}", KINDS[kind].2, escape_key(key)));
         }
         Ok(())
     });

@@ -3,9 +3,9 @@
 use std::sync::{Mutex, PoisonError};
 
 use super::BackupCommands;
-use crate::base::counted::counted;
 use crate::base::duration::Span;
-use crate::base::size::bytes;
+use crate::base::humanize::format_count;
+use crate::base::size::format_bytes;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Watch};
@@ -98,8 +98,10 @@ impl BackupCommands<'_> {
             return Ok(Exit::Done);
         }
         if !leaving.is_empty() {
-            let question =
-                format!("Permanently delete {}?", counted(leaving.len() as u64, "off-site copy", "off-site copies"));
+            let question = format!(
+                "Permanently delete {}?",
+                format_count(leaving.len() as u64, "off-site copy", "off-site copies")
+            );
             confirm_yes_no(self.context, question, leaving, yes, "nothing was copied or removed").await?;
         }
         self.watched(BackupStoreOp::Send { only: Some(only) }, LONGEST).await.map_err(|error| {
@@ -172,8 +174,8 @@ impl<'a> TransferProgress<'a> {
 impl Watch for TransferProgress<'_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
         let doing = self.doing.lock().unwrap_or_else(PoisonError::into_inner);
-        let of = total.map_or_else(String::new, |total| format!(" of {}", bytes(total)));
-        self.ui.status(Some(&format!("{}: {}{of}", *doing, bytes(done))));
+        let of = total.map_or_else(String::new, |total| format!(" of {}", format_bytes(total)));
+        self.ui.status(Some(&format!("{}: {}{of}", *doing, format_bytes(done))));
     }
 
     fn line(&self, text: &str) {

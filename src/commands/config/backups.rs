@@ -4,7 +4,7 @@
 use futures_util::future::join_all;
 
 use super::findings::{CheckVerdict, Finding, finding};
-use crate::base::encryption::{KeyError, PrivateKeys, Recipients, try_out};
+use crate::base::encryption::{KeyError, PrivateKeys, Recipients, check_round_trip};
 use crate::cluster::host::{ClusterConfig, Encrypt};
 use crate::procedures::backup::store::BackupStore;
 use crate::ui::text;
@@ -26,7 +26,7 @@ pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
         let reason = "no private key is configured. Test the key that a recovery will need: etcdops backups verify --identity FILE";
         return found(CheckVerdict::Warning, format!("{to}; {reason}"));
     };
-    match keys.map(|keys| try_out(&recipients, &keys)) {
+    match keys.map(|keys| check_round_trip(&recipients, &keys)) {
         Ok(Ok(())) => found(CheckVerdict::Ok, format!("{to}; {path} decrypts them")),
         Ok(Err(reason)) => found(
             CheckVerdict::Wrong,

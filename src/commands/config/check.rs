@@ -10,9 +10,9 @@ use jiff::Timestamp;
 use super::findings::{CheckVerdict, Finding, finding, print};
 use super::lines::WrittenHosts;
 use super::{backups, hidden, overrides, peers};
-use crate::base::counted::counted;
 use crate::base::duration::Span;
 use crate::base::files::read_private_secret;
+use crate::base::humanize::format_count;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::observed::{Observed, Remembered, Standing};
 use crate::cluster::tls;
@@ -64,7 +64,7 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
             Ok(material) => {
                 let identity = if material.identity.is_some() { ", client certificate and key" } else { "" };
                 let cas = material.cas.len() as u64;
-                let trusted = counted(cas, "trusted CA", "trusted CAs");
+                let trusted = format_count(cas, "trusted CA", "trusted CAs");
                 let own = material.own_certificate();
                 // One that is not valid yet needs the right time, not a renewal.
                 let has_expired = own.as_ref().is_some_and(|own| own.not_after < now);

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use crate::base::yaml::edit::pointer;
-use crate::base::yaml::line::on_one_line;
+use crate::base::yaml::line::format_inline;
 
 /// The hosts of a cluster, as its file has them.
 pub(super) struct WrittenHosts(Map<String, Value>);
@@ -52,7 +52,7 @@ impl WrittenHosts {
                 }
             }
         }
-        Some(format!("{host}: {}", on_one_line(&Value::Object(whole))))
+        Some(format!("{host}: {}", format_inline(&Value::Object(whole))))
     }
 }
 

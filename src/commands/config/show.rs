@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::base::secret::HIDDEN;
+use crate::base::secret::REDACTED;
 use crate::cluster::host::{Host, Install, Shell, TlsFiles};
 use crate::cluster::inventory::Origin;
 use crate::session::settings::{PasswordSource, Settings};
@@ -119,7 +119,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
     match &settings.password {
         PasswordSource::NotNeeded => {}
         PasswordSource::File(path, from) => list.add_from("auth.password_file", path, from.clone()),
-        PasswordSource::Known(_, from) => list.add_from("auth.password", HIDDEN, from.clone()),
+        PasswordSource::Known(_, from) => list.add_from("auth.password", REDACTED, from.clone()),
         PasswordSource::Ask => list.add_from("auth.password", "(asked when it is needed)", Origin::Default),
     }
     list.add("timeout", cluster.call_timeout);

@@ -1,6 +1,6 @@
 //! `health --accept-state`: what follows from the accepted state besides the record.
 
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::observe::Evidence;
 use crate::observe::record::LastKnown;
 use crate::procedures::backup::accepted::has_accepted_data;

@@ -1,6 +1,6 @@
 //! Keeps the counters of each check, and adds what has changed since the last one.
 
-use crate::base::files::{create_private_dir, safe_name, write_cache};
+use crate::base::files::{create_private_dir, sanitize_file_name, write_cache};
 use crate::observe::Evidence;
 use crate::observe::known_runs::KnownRuns;
 use crate::procedures::health::examine::HostResponse;
@@ -18,7 +18,7 @@ pub(super) fn add(
     health: &mut Health,
 ) -> Vec<Note> {
     let dir = dirs::cache().join("checks-v1");
-    let path = dir.join(format!("{}.json", safe_name(cluster)));
+    let path = dir.join(format!("{}.json", sanitize_file_name(cluster)));
     let stored = std::fs::read(&path).ok().filter(|_| is_known);
     let before: Option<Checkpoint> = stored.and_then(|text| serde_json::from_slice(&text).ok());
     let reading = Reading {

@@ -6,7 +6,7 @@ use super::chain::{Restore, stopped_between_runs};
 use super::from_copy::ChosenDataDir;
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer};
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::procedures::backup::store::PreviewTransport;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, verdict};
@@ -163,7 +163,7 @@ async fn add_hosts(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence
     if !new_host::can_offer(settings, options) {
         return Ok(false);
     }
-    let needed = counted(*missing as u64, "more host", "more hosts");
+    let needed = format_count(*missing as u64, "more host", "more hosts");
     context
         .ui
         .talk(&format!("For {} members, {} needs {needed} with etcd installed.", sequence.size, settings.cluster.name));
@@ -228,8 +228,10 @@ fn report_no_work(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence)
     let (ui, name) = (&restorer.context.ui, &restorer.settings.cluster.name);
     if let Some(gap) = sequence.gaps.first() {
         let (advice, command) = gap.advice(sequence.size, &survey.goal);
-        let failure =
-            Failure::refused(format!("cannot bring {name} to {}", counted(sequence.size as u64, "member", "members")));
+        let failure = Failure::refused(format!(
+            "cannot bring {name} to {}",
+            format_count(sequence.size as u64, "member", "members")
+        ));
         let failure = sequence.gaps.iter().map(Gap::describe).fold(failure, Failure::cause);
         let failure = failure.cause("nothing was changed").hint(format!("{advice}: {command}"));
         return Err(add_alternative(restorer, survey, failure));

@@ -3,7 +3,7 @@
 use futures_util::future::join;
 
 use super::{ADDING, Restorer, off_site};
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::Origin;
 use crate::cluster::proxy::USE_MEMBERS;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::RehearseArgs;
 use super::binaries::{self, Binaries};
 use crate::base::files::free_space;
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::Fault;
@@ -102,9 +102,9 @@ fn check_free_space(parent: &Path, needed: u64, backup: u64) -> Result<(), Failu
     Err(Failure::refused(format!("the disk of {} has too little free space", parent.display()))
         .cause(format!(
             "the temporary cluster needs up to {}, and the next backup {}; {} are free",
-            bytes(needed),
-            bytes(backup),
-            bytes(free)
+            format_bytes(needed),
+            format_bytes(backup),
+            format_bytes(free)
         ))
         .hint("use a directory on another disk: etcdops rehearse --folder DIR"))
 }

@@ -34,7 +34,7 @@ fn name() -> String {
 
 /// Removes what this machine left before a power cut.
 fn sweep(parent: &Path, name: &str) {
-    draft::sweep(parent);
+    draft::remove_stale_drafts(parent);
     let entries = std::fs::read_dir(parent).into_iter().flatten().flatten();
     for entry in entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(&format!(".{name}-"))) {
         if !draft::is_in_use(&entry.path()) {

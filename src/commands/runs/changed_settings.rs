@@ -33,7 +33,7 @@ pub(super) async fn report(context: &Context, stored: &Stored, transport: &dyn T
         let before = before.and_then(|before| before.content);
         let manifest = unit.and_then(|unit| manifest(&unit.config, before.as_deref()?));
         let now = manifest.map_or_else(|| now?.content, |(_, text)| Some(text.to_owned()));
-        let since = now.zip(before).map(|(now, before)| diff::lines(&before, &now).join("\n"));
+        let since = now.zip(before).map(|(now, before)| diff::diff_lines(&before, &now).join("\n"));
         if since.as_deref() == Some("") {
             continue;
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::base::expr::{EngineValue, Expr, Template, unwrapped};
+use crate::base::expr::{EngineValue, Expr, Template, strip_delimiters};
 use crate::cluster::host::Host;
 use crate::engine::runbook::scope::{plain, plain_of};
 use crate::step::deferred::{LATE, Slot};
@@ -97,7 +97,7 @@ impl<'a> Scope<'a> {
     /// Evaluates an expression, which must not depend on step output.
     pub fn decide(&self, text: &str) -> Result<Value, String> {
         let wrong = |reason: String| format!("`{text}`: {reason}");
-        let expression = Expr::parse(unwrapped(text).0).map_err(|error| wrong(error.to_string()))?;
+        let expression = Expr::parse(strip_delimiters(text).0).map_err(|error| wrong(error.to_string()))?;
         let context = self.context(&expression, 0).map_err(wrong)?;
         match expression.lookup(&context) {
             Some(value) if !value.is_object() && !value.is_array() => Ok(value.clone()),

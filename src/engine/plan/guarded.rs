@@ -2,8 +2,8 @@
 //! again right before the change.
 
 use super::types::{PlannedCall, PlannedStep};
-use crate::base::counted::and_list;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::model::{Model, ModelMember, needed};
 use crate::engine::registry::action_kind;
 use crate::engine::runbook::types::Allow;

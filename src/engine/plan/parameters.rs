@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::base::duration::Span;
 use crate::base::expr::{EngineValue, Expr};
-use crate::base::nearest::{nearest, nearest_host};
 use crate::base::secret::SecretSource;
+use crate::base::suggest::{closest_host, closest_match};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
@@ -33,7 +33,7 @@ pub fn bind(
     let mut problems = Vec::new();
     for name in given.keys().filter(|name| !declared.contains_key(*name)) {
         let known = declared.keys().map(String::as_str);
-        problems.push(no_such(format!("unknown parameter `{name}`"), nearest(name, known), "").into());
+        problems.push(no_such(format!("unknown parameter `{name}`"), closest_match(name, known), "").into());
     }
     // Parameters that failed to bind.
     let mut missing = BTreeSet::new();
@@ -117,7 +117,7 @@ fn bind_one(
         (None, Some(DefaultValue::Value(literal))) => literal,
         // The operator is asked for it.
         (None, None) if parameter.kind == ParameterType::Secret => {
-            SecretSource::Asked(name.to_owned()).to_string().into()
+            SecretSource::Prompt(name.to_owned()).to_string().into()
         }
         (None, None) => return Err(format!("parameter `{name}` is needed: --set {name}=…").into()),
     };
@@ -235,7 +235,7 @@ fn known_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusa
         return Err(no_backup(cache));
     }
     let names = cache.sources.backup_list().backups.iter().map(|kept| kept.manifest.name.as_str());
-    let reason = no_such(format!("backup `{text}` not found"), nearest(text, names), "");
+    let reason = no_such(format!("backup `{text}` not found"), closest_match(text, names), "");
     Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(reason) })
 }
 
@@ -256,7 +256,7 @@ fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Val
     let names = config.hosts.iter().map(|host| host.name.as_str());
     let other = format!(" (hosts: {})", names.clone().collect::<Vec<_>>().join(", "));
     let what = format!("host `{text}` not found in the inventory");
-    let reason = no_such(what, nearest_host(text, names), &other);
+    let reason = no_such(what, closest_host(text, names), &other);
     // Usually the host is a new one.
     let is_https = config.endpoints.iter().any(|url| url.starts_with("https:"));
     let scheme = if is_https { "https" } else { "http" };
@@ -286,7 +286,7 @@ fn known_member(name: &str, text: &str, model: &Model) -> Result<Value, Refusal>
     let names: Vec<String> = model.members.iter().map(scope::member_label).collect();
     let other = format!(" (members: {})", names.join(", "));
     let what = format!("member `{text}` not found");
-    Err(no_such(what, nearest_host(text, names.iter().map(String::as_str)), &other).into())
+    Err(no_such(what, closest_host(text, names.iter().map(String::as_str)), &other).into())
 }
 
 #[cfg(test)]

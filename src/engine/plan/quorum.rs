@@ -1,7 +1,7 @@
 //! Simulates a step on the model: its effect, and whether the cluster has a quorum before, during and after it.
 
 use super::scope::member_label;
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::cluster::model::Model;
 use crate::engine::runbook::types::Allow;
 use crate::step::{Action, StepContext};

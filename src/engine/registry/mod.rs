@@ -89,7 +89,7 @@ pub fn convert_sizes(named: &mut Named) -> Result<(), String> {
     for field in FIELDS.get(named.name.as_str()).into_iter().flatten() {
         if let Some(text) = named.with.get(field).and_then(Value::as_str) {
             let bytes = size::parse(text).or_else(|| text.parse().ok());
-            let bytes = bytes.ok_or_else(|| format!("{}: {}", named.name, size::invalid(text)))?;
+            let bytes = bytes.ok_or_else(|| format!("{}: {}", named.name, size::invalid_size_message(text)))?;
             named.with[field] = bytes.into();
         }
     }

@@ -144,7 +144,7 @@ fn format_of(line: &str) -> Result<u32, String> {
     let Some(created) = serde_json::from_str::<First>(line).ok().and_then(|first| first.kind.created) else {
         return Ok(1);
     };
-    format::known(created.schema.as_deref(), FORMAT, created.plan.made_by.as_deref())
+    format::parse_format_version(created.schema.as_deref(), FORMAT, created.plan.made_by.as_deref())
 }
 
 /// All records of a journal. An incomplete last line is ignored; any other damage is an error with its line number.

@@ -10,8 +10,8 @@ use std::sync::LazyLock;
 use super::embedded::{EMBEDDED, PARTS};
 use super::parse::parse;
 use super::place::Document;
-use crate::base::nearest::nearest;
-use crate::base::text::plain;
+use crate::base::suggest::closest_match;
+use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 
 /// The source of a runbook.
@@ -143,7 +143,7 @@ impl Catalogue {
         let found = [&self.entries, &self.parts, &self.fallbacks].into_iter().find_map(|entries| entries.get(name));
         found.ok_or_else(|| CatalogueError::Unknown {
             name: name.to_owned(),
-            near: nearest(name, self.names().chain(self.parts.keys().map(String::as_str))).map(str::to_owned),
+            near: closest_match(name, self.names().chain(self.parts.keys().map(String::as_str))).map(str::to_owned),
         })
     }
 
@@ -170,7 +170,9 @@ impl Catalogue {
         let (source, document) = match SourceFile::read_bytes(path) {
             Ok(bytes) => match SourceFile::from_bytes(&shown, &bytes) {
                 Ok(source) => (source.clone(), parse(source)),
-                Err(found) => (SourceFile::new(shown, String::from_utf8_lossy(&plain(&bytes))), Err(vec![*found])),
+                Err(found) => {
+                    (SourceFile::new(shown, String::from_utf8_lossy(&decode_with_bom(&bytes))), Err(vec![*found]))
+                }
             },
             // One such file must not disable the other runbooks.
             Err(error) if matches!(origin, RunbookOrigin::User(_)) => {

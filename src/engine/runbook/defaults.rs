@@ -7,9 +7,9 @@ use serde_json::Value;
 use super::scope::ROOTS;
 use super::types::{DefaultValue, Parameter, ParameterType};
 use crate::base::duration::Span;
-use crate::base::expr::{Expr, unwrapped};
-use crate::base::nearest::nearest;
+use crate::base::expr::{Expr, strip_delimiters};
 use crate::base::size;
+use crate::base::suggest::closest_match;
 
 impl Parameter {
     /// The default. `declared` holds all parameters of the runbook, including this one.
@@ -39,7 +39,7 @@ impl Parameter {
         Some(if is_plain {
             DefaultValue::Value(Value::String(text.clone()))
         } else {
-            DefaultValue::Expression(unwrapped(text).0.to_owned())
+            DefaultValue::Expression(strip_delimiters(text).0.to_owned())
         })
     }
 }
@@ -58,7 +58,7 @@ fn resembles_expression(text: &str, parameters: &[&str]) -> bool {
     }
     let (first, rest) = text.split_at(text.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(text.len()));
     if rest.is_empty() {
-        return nearest(first, parameters.iter().copied()).is_some();
+        return closest_match(first, parameters.iter().copied()).is_some();
     }
     let continues =
         rest.starts_with(['.', '[']) || [" |", "|", " ~ ", " if ", " or "].iter().any(|next| rest.starts_with(next));
@@ -67,7 +67,7 @@ fn resembles_expression(text: &str, parameters: &[&str]) -> bool {
     for name in variables {
         names.push(name);
     }
-    continues && nearest(first, names).is_some()
+    continues && closest_match(first, names).is_some()
 }
 
 #[cfg(test)]

@@ -12,8 +12,8 @@ use crate::base::yaml::{self, Diagnostic, Positions, SourceFile};
 
 /// Validates only the structure. The `check` module resolves names and expressions.
 pub fn parse(source: SourceFile) -> Result<Document, Vec<Diagnostic>> {
-    let positions = Positions::of(&source).map_err(|found| vec![*found])?;
-    let mut found = positions.unseen().to_vec();
+    let positions = Positions::parse(&source).map_err(|found| vec![*found])?;
+    let mut found = positions.diagnostics().to_vec();
     let place = CheckedFile { source: &source, positions: &positions };
     match serde_yaml::from_str::<Value>(&source.text) {
         Ok(tree) => {

@@ -50,7 +50,7 @@ impl CheckedFile<'_> {
         let Some(value) = self.positions.value(pointer) else {
             return self.at_value(pointer, message);
         };
-        let written = self.source.part(value.clone());
+        let written = self.source.slice(value.clone());
         let span = match written.find(text) {
             Some(start) if !text.is_empty() => value.start + start + part.start..value.start + start + part.end,
             // Offsets do not apply to an escaped or folded string, so search for a unique match.
@@ -68,7 +68,7 @@ impl CheckedFile<'_> {
     }
 
     fn first_line(&self, span: Range<usize>) -> Range<usize> {
-        let line = self.source.part(span.clone()).lines().next().unwrap_or_default();
+        let line = self.source.slice(span.clone()).lines().next().unwrap_or_default();
         span.start..span.start + line.trim_end().len()
     }
 }

@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::place::{CheckedFile, child};
 use super::scope::Type;
 use crate::base::duration::Span;
-use crate::base::nearest::nearest;
 use crate::base::size;
+use crate::base::suggest::closest_match;
 use crate::base::yaml::Diagnostic;
 
 /// What a string evaluates to.
@@ -56,7 +56,7 @@ impl<'a> Shape<'a> {
             match (self.read)(pointer, text, late) {
                 Given::Literal if is_size => {
                     if size::parse(text).is_none() {
-                        self.found.push(self.place.at_value(pointer, size::invalid(text)));
+                        self.found.push(self.place.at_value(pointer, size::invalid_size_message(text)));
                     }
                     return;
                 }
@@ -167,7 +167,7 @@ impl<'a> Shape<'a> {
 
     fn unknown_name(&mut self, name: &str, known: Option<&serde_json::Map<String, Value>>, pointer: &str) {
         let names: Vec<&str> = known.map(|known| known.keys().map(String::as_str).collect()).unwrap_or_default();
-        let hint = match nearest(name, names.iter().copied()) {
+        let hint = match closest_match(name, names.iter().copied()) {
             Some(near) => format!("did you mean `{near}`?"),
             None if names.is_empty() => format!("no {}s are allowed here", self.noun),
             None => format!("expected one of: {}", names.join(", ")),
@@ -192,7 +192,7 @@ impl<'a> Shape<'a> {
     }
 
     fn not_allowed(&mut self, text: &str, allowed: &[&str], pointer: &str) {
-        let hint = nearest(text, allowed.iter().copied()).map_or_else(
+        let hint = closest_match(text, allowed.iter().copied()).map_or_else(
             || format!("expected one of: {}", allowed.join(", ")),
             |near| format!("did you mean `{near}`?"),
         );

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::printable::shown_bytes;
+use crate::base::printable::unescape_key;
 
 /// Keys and prefixes are in the form of `key_text`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,8 +17,8 @@ pub struct Selection {
 
 impl Selection {
     pub fn has(&self, key: &[u8]) -> bool {
-        self.prefix.as_ref().is_none_or(|prefix| key.starts_with(&shown_bytes(prefix)))
-            && self.key.as_ref().is_none_or(|only| *key == *shown_bytes(only))
+        self.prefix.as_ref().is_none_or(|prefix| key.starts_with(&unescape_key(prefix)))
+            && self.key.as_ref().is_none_or(|only| *key == *unescape_key(only))
             && self.namespace.as_ref().is_none_or(|name| {
                 key.strip_prefix(NAMESPACES) == Some(name.as_bytes()) || namespace_of(key) == Some(name.as_bytes())
             })
@@ -27,7 +27,7 @@ impl Selection {
     /// The range that contains all selected keys: from the first on, below the second. If the second one is empty, the range has no end.
     pub fn range(&self) -> (Vec<u8>, Vec<u8>) {
         if let Some(key) = &self.key {
-            let key = shown_bytes(key).into_owned();
+            let key = unescape_key(key).into_owned();
             let end = [key.as_slice(), b"\0"].concat();
             return (key, end);
         }
@@ -37,7 +37,7 @@ impl Selection {
             (_, Some(_)) => OBJECTS,
             (None, None) => "",
         };
-        let begin = shown_bytes(begin).into_owned();
+        let begin = unescape_key(begin).into_owned();
         let mut end = begin.clone();
         // Nothing comes after 0xff, so the byte before it is raised.
         while end.last() == Some(&u8::MAX) {

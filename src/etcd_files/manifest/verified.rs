@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
 
@@ -58,7 +58,7 @@ impl BootVerification {
         match self {
             Self::Booted { version, v2_keys: None } => format!(", etcd {version} starts from it"),
             Self::Booted { version, v2_keys: Some(keys) } => {
-                format!(", etcd {version} starts from it, with {} of the v2 API", counted(*keys, "key", "keys"))
+                format!(", etcd {version} starts from it, with {} of the v2 API", format_count(*keys, "key", "keys"))
             }
             Self::NotTried(reason) => format!(", boot test skipped: {reason}"),
         }

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::counted::{counted, grouped};
-use crate::base::printable::one_line;
+use crate::base::humanize::{format_count, format_thousands};
+use crate::base::printable::escape_line;
 
 /// The most ranges and names that are recorded.
 pub(super) const MAX_LISTED: usize = 200;
@@ -47,11 +47,11 @@ impl Salvaged {
         let missing = match self.missing {
             0 if more.is_empty() => "no key missing".to_owned(),
             0 => "an unknown number of keys may be missing".to_owned(),
-            number => format!("{about}{}{more} missing", counted(number, "key", "keys")),
+            number => format!("{about}{}{more} missing", format_count(number, "key", "keys")),
         };
         match self.uncertain {
             0 => missing,
-            number => format!("{missing}, {} uncertain", grouped(number)),
+            number => format!("{missing}, {} uncertain", format_thousands(number)),
         }
     }
 
@@ -74,7 +74,7 @@ impl Salvaged {
             text.push_str(&more(self.revisions.len()));
         }
         for (what, keys) in [("missing or outdated", &self.keys), ("uncertain", &self.uncertain_keys)] {
-            let names: Vec<String> = keys.iter().take(SHOWN).map(|key| one_line(key)).collect();
+            let names: Vec<String> = keys.iter().take(SHOWN).map(|key| escape_line(key)).collect();
             if !names.is_empty() {
                 text.push_str(&format!("; {what}: {}", names.join(", ")));
                 text.push_str(&more(keys.len()));
@@ -101,7 +101,7 @@ fn range((first, last): &(u64, Option<u64>)) -> String {
 fn more(all: usize) -> String {
     match all.saturating_sub(SHOWN) {
         0 => String::new(),
-        more => format!(" and {} more", grouped(more as u64)),
+        more => format!(" and {} more", format_thousands(more as u64)),
     }
 }
 

@@ -7,7 +7,7 @@ use super::super::bolt::{Database, Writer};
 use super::super::file::content_of;
 use super::super::key_value::{KeyValue, Revision};
 use super::*;
-use crate::base::printable::visible_bytes;
+use crate::base::printable::escape_invalid_utf8;
 
 const PAGE: usize = 4096;
 
@@ -67,7 +67,7 @@ pub(super) fn salvaged_with_logs(wrecks: &[DamagedReplica]) -> (BTreeMap<String,
     let made = salvage(wrecks, tempfile::tempfile().unwrap()).unwrap();
     let bytes = read(made.file);
     let body = &bytes[..bytes.len() - 32];
-    assert_eq!(crate::base::hash::Sha256::of(body), bytes[bytes.len() - 32..]);
+    assert_eq!(crate::base::hash::Sha256::digest(body), bytes[bytes.len() - 32..]);
     let content = content_of(body).unwrap();
     let database = Database::open(body).unwrap();
     let mut visited = database.nothing_visited();
@@ -79,7 +79,7 @@ pub(super) fn salvaged_with_logs(wrecks: &[DamagedReplica]) -> (BTreeMap<String,
             let stored = KeyValue::read(value).unwrap();
             let (revision, is_deletion) = Revision::read(key).unwrap();
             if !is_deletion {
-                found.insert(visible_bytes(stored.key), (visible_bytes(stored.value), revision.main));
+                found.insert(escape_invalid_utf8(stored.key), (escape_invalid_utf8(stored.value), revision.main));
             }
             Ok(())
         })

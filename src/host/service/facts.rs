@@ -24,7 +24,7 @@ pub fn titled(records: &Frame, key: &str) -> Vec<(String, String)> {
         let (title, rest) = text.split_once('\n').unwrap_or((text, ""));
         (title.to_owned(), rest.to_owned())
     };
-    records.all(key).iter().map(split).collect()
+    records.all_texts(key).iter().map(split).collect()
 }
 
 /// Reads the start time of the process and the end of its log.

@@ -12,7 +12,7 @@ pub struct Files(Vec<ConfigText>);
 
 impl Files {
     pub fn of(frame: &Frame) -> Self {
-        let sources = frame.every("source").iter().filter_map(|bytes| source(bytes));
+        let sources = frame.all_bytes("source").iter().filter_map(|bytes| source(bytes));
         let named = [
             ("part", ConfigKind::Unit),
             ("env_file", ConfigKind::EnvFile),

@@ -31,7 +31,7 @@ impl ServiceManager for K3s {
         service.kind = ServiceKind::K3s;
         service.exists = true;
         service.unit_file = records.text("unit");
-        set_state(service, if records.yes("active") { RUNNING } else { STOPPED });
+        set_state(service, if records.is_yes("active") { RUNNING } else { STOPPED });
         service.invocation = records.text("invocation");
         service.main_pid = records.number("process");
         read_run(service, records);

@@ -36,7 +36,7 @@ impl ServiceManager for Process {
         let argv = argv.map(|text| ConfigText::new(&file(host, "argv"), ConfigKind::Unit, Some(text)));
         let env_files = titled(records, "env_file").into_iter();
         let env_files = env_files.map(|(path, _)| files.get(&path, ConfigKind::EnvFile)).collect();
-        let added = records.all("args").join("\n");
+        let added = records.all_texts("args").join("\n");
         reader::read_process(argv, env_files, &added, service.version, &|path, kind| files.get(path, kind))
     }
 

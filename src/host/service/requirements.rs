@@ -81,7 +81,7 @@ pub fn read_unmet(frame: &Frame) -> Vec<UnmetRequirement> {
         let error = error.split_once("eval: ").map_or(error, |(_, rest)| rest);
         Some(UnmetRequirement { requirement, error: error.chars().take(200).collect() })
     };
-    frame.all("unmet_requirement").iter().filter_map(read).collect()
+    frame.all_texts("unmet_requirement").iter().filter_map(read).collect()
 }
 
 /// Merges the hosts that lack the same tool.
@@ -105,7 +105,10 @@ mod tests {
     #[test]
     fn the_manual_has_every_requirement_and_its_actions() {
         for requirement in REQUIREMENTS {
-            assert!(include_str!("../../../docs/platforms/supported-setups.md").contains(requirement.name), "{requirement:?}");
+            assert!(
+                include_str!("../../../docs/platforms/supported-setups.md").contains(requirement.name),
+                "{requirement:?}"
+            );
             for action in requirement.actions {
                 assert!(include_str!("../../../runbooks/schema.json").contains(&format!("\"{action}\"")), "{action}");
             }

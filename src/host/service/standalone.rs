@@ -44,7 +44,7 @@ impl ServiceManager for Standalone {
         set_state(service, STOPPED);
         let json = |key: &str| serde_json::from_slice::<Value>(records.bytes(key)?).ok();
         let Some(container) = json("container") else {
-            return records.filled("engine_error").map(|error| unreachable_engine(&error)).unwrap_or_default();
+            return records.non_empty_text("engine_error").map(|error| unreachable_engine(&error)).unwrap_or_default();
         };
         read_state(service, records, &container);
         let volumes = json("volumes").unwrap_or_default();
@@ -54,7 +54,7 @@ impl ServiceManager for Standalone {
             name: &host.service.unit,
             container: &container,
             volumes: volumes.as_array().map_or(&[][..], Vec::as_slice),
-            has_fixed_policy: records.yes("fixed_policy"),
+            has_fixed_policy: records.is_yes("fixed_policy"),
         };
         let (files, runs) = (Files::of(records), running_version(records));
         let config = standalone::read(&inspected, runs, &|path, kind| files.get(path, kind));
@@ -147,7 +147,8 @@ fn read_state(service: &mut ServiceState, records: &Frame, container: &Value) {
     service.invocation = Some(format!("{}-{}", text("/Id"), text("/State/StartedAt")));
     service.exit_status = code.filter(|_| matches!(status, "exited" | "restarting"));
     // Without a restart policy, there is nothing that etcdops could enable.
-    service.enabled = if records.yes("boots") { Some(true) } else { records.yes("policy_saved").then_some(false) };
+    service.enabled =
+        if records.is_yes("boots") { Some(true) } else { records.is_yes("policy_saved").then_some(false) };
     service.fenced = records.text("fence").is_some();
     read_run(service, records);
 }

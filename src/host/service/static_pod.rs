@@ -30,9 +30,9 @@ impl ServiceManager for StaticPod {
         let file = |path: &str, kind| files.get(path, kind);
         let dir = KubeletState {
             aside: &aside,
-            linked: records.yes("linked"),
-            changed: records.yes("changed"),
-            kubelet: records.yes("kubelet"),
+            linked: records.is_yes("linked"),
+            changed: records.is_yes("changed"),
+            kubelet: records.is_yes("kubelet"),
         };
         let mut config = config(&manifests, dir, service.version, &file);
         if let Some(manifest) = config.manifest() {
@@ -42,7 +42,7 @@ impl ServiceManager for StaticPod {
         } else {
             config.lacks = vec![home(&format!("{aside}/etcd.yaml"), &aside)];
         }
-        service.pod_logs_dir = records.filled("pod_logs_dir");
+        service.pod_logs_dir = records.non_empty_text("pod_logs_dir");
         read_state(service, records, config.live);
         config
     }
@@ -142,8 +142,8 @@ fn read_state(service: &mut ServiceState, records: &Frame, live: bool) {
     service.kind = ServiceKind::StaticPod;
     service.enabled = Some(live);
     // Empty if the process has ended.
-    let running = records.filled("process");
-    let state = match (running.is_some(), live, records.yes("kubelet")) {
+    let running = records.non_empty_text("process");
+    let state = match (running.is_some(), live, records.is_yes("kubelet")) {
         (true, true, _) => RUNNING,
         (true, false, _) => ("deactivating", "stop"),
         (false, true, true) => ("activating", "auto-restart"),

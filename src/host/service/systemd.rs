@@ -123,7 +123,7 @@ fn exit_status(property: &dyn Fn(&str) -> Option<String>) -> Option<i32> {
 /// The settings in the unit, regardless of the running process.
 fn read_files(host: &Host, records: &Frame, properties: &Properties, service: &ServiceState) -> ConfigState {
     let files = Files::of(records);
-    let unit_file = records.filled("behind_mask").or_else(|| service.unit_file.clone());
+    let unit_file = records.non_empty_text("behind_mask").or_else(|| service.unit_file.clone());
     let fragment = unit_file.iter().map(|path| files.get(path, ConfigKind::Unit));
     let on_disk: Option<Vec<String>> = records.text("drop_ins").map(|paths| paths.lines().map(str::to_owned).collect());
     let drop_ins = on_disk.as_ref().unwrap_or(&service.drop_ins).iter().map(|path| files.get(path, ConfigKind::DropIn));

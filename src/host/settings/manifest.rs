@@ -220,7 +220,7 @@ fn set_value(text: &str, key: &str, value: &str) -> Option<String> {
             let variable = container.variables().into_iter().find(|(other, ..)| *other == name);
             match variable {
                 Some((_, _, at)) => edit::set(text, &at, value),
-                None => edit::add_behind(text, &container.argv.last()?.at, &format!("--{key}={value}")),
+                None => edit::insert_after(text, &container.argv.last()?.at, &format!("--{key}={value}")),
             }
         }
     }

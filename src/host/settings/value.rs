@@ -123,7 +123,7 @@ impl Kind {
     /// A value for people: `8 GiB` instead of a number of bytes.
     pub fn display(self, value: &str) -> String {
         match (self, value.parse::<u64>()) {
-            (Self::Size, Ok(bytes)) => size::bytes(bytes),
+            (Self::Size, Ok(bytes)) => size::format_bytes(bytes),
             (Self::Milliseconds, Ok(length)) => format!("{length} ms"),
             _ => value.to_owned(),
         }

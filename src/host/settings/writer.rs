@@ -33,7 +33,7 @@ pub struct Edit {
 
 impl Edit {
     pub fn diff(&self) -> Vec<String> {
-        diff::lines(&self.before, &self.after)
+        diff::diff_lines(&self.before, &self.after)
     }
 }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 pub use edit::{add, comment_above, comment_out, replace, set};
 
-use crate::base::secret::is_name;
+use crate::base::secret::is_variable_name;
 
 /// The variables that an environment file sets, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -252,7 +252,7 @@ impl EnvFile {
 
     fn add(&mut self, open: &mut OpenAssignment, text: &str, at: usize, after: usize) {
         let name = open.name.trim();
-        if !is_name(name) {
+        if !is_variable_name(name) {
             let reason = format!("`{name}` is not a variable name: systemd ignores the line");
             self.doubt(text, open.begin, reason, exported(name));
             return;

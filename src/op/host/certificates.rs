@@ -168,7 +168,7 @@ pub fn values(named: &[NamedFile]) -> Values {
 pub fn read(named: &[NamedFile], settings: &BTreeMap<String, Setting>, frame: &Frame) -> Option<CertificatesState> {
     let now = Timestamp::from_second(frame.number("now")?).ok()?;
     let certificates = titled(frame, "certificates");
-    let (gone, closed) = (frame.all("gone"), frame.all("closed"));
+    let (gone, closed) = (frame.all_texts("gone"), frame.all_texts("closed"));
     // etcd makes its own certificate only when it starts.
     let not_made = |(setting, path): &&NamedFile| setting.ends_with("auto-tls") && gone.contains(path);
     let files = named.iter().filter(|one| !not_made(one)).map(|(setting, path)| {

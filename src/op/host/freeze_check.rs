@@ -27,6 +27,6 @@ impl HostQuery for FreezeCheck {
     type Response = bool;
 
     fn read(records: &Frame) -> Result<bool, String> {
-        Ok(records.yes("frozen"))
+        Ok(records.is_yes("frozen"))
     }
 }

@@ -60,10 +60,10 @@ impl HostQuery for InspectControlPlane {
     fn read(records: &Frame) -> Result<ControlPlaneState, String> {
         Ok(ControlPlaneState {
             held_by: records.text("held"),
-            started_by: records.filled("started"),
-            enabled: records.yes("enabled"),
-            running: records.yes("running"),
-            missing: records.all("missing"),
+            started_by: records.non_empty_text("started"),
+            enabled: records.is_yes("enabled"),
+            running: records.is_yes("running"),
+            missing: records.all_texts("missing"),
             readiness: readiness(records),
         })
     }
@@ -73,7 +73,7 @@ fn readiness(records: &Frame) -> Option<Readiness> {
     if records.text("api_server")? != "yes" {
         return Some(Readiness::ABSENT);
     }
-    if records.yes("no_client") {
+    if records.is_yes("no_client") {
         return Some(Readiness::Unverified("the host has neither curl nor openssl"));
     }
     if let Some(response) = records.text("readyz") {
@@ -81,7 +81,7 @@ fn readiness(records: &Frame) -> Option<Readiness> {
     }
     let mut reason =
         kubelet::not_started("the API server", kubelet::reason(&records.text("kubelet_error")?).as_deref());
-    if let Some(line) = records.filled("last_line") {
+    if let Some(line) = records.non_empty_text("last_line") {
         reason.push_str(&format!(". Last log line: {}", line.trim()));
     }
     Some(Readiness::NotReady(reason))

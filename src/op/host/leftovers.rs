@@ -28,8 +28,8 @@ impl Leftovers {
     pub fn within(records: &Frame) -> Result<LeftoversState, String> {
         let inner = [records.bytes("leftovers").unwrap_or_default(), b"\nend leftovers 0\n"].concat();
         let inner = Frame::parse(&inner, "leftovers").map_err(|error| error.to_string())?;
-        if !inner.yes("complete") {
-            return Err(inner.filled("message").unwrap_or_else(|| "the host reported no result".to_owned()));
+        if !inner.is_yes("complete") {
+            return Err(inner.non_empty_text("message").unwrap_or_else(|| "the host reported no result".to_owned()));
         }
         Self::read(&inner)
     }
@@ -59,13 +59,13 @@ impl HostQuery for Leftovers {
         let lines = records.text("summaries").unwrap_or_default();
         let summaries: Vec<_> = lines.lines().filter(|line| !line.is_empty()).map(RunSummary::parse).collect();
         Ok(LeftoversState {
-            fenced: records.yes("fenced"),
-            departed: records.yes("departed"),
-            no_start_limit: records.yes("no_start_limit"),
+            fenced: records.is_yes("fenced"),
+            departed: records.is_yes("departed"),
+            no_start_limit: records.is_yes("no_start_limit"),
             frozen: records.text("frozen").map(|text| text == "yes"),
             revert_timers: timers,
             abandoned_revert_timers: abandoned_timers,
-            overrides: records.all("override"),
+            overrides: records.all_texts("override"),
             marker: ReadMarker::read(records)?,
             unreadable_runs: summaries.iter().filter(|summary| summary.is_none()).count(),
             runs: summaries.into_iter().flatten().collect(),

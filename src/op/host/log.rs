@@ -60,7 +60,7 @@ pub struct LogState {
 pub(super) fn parse_log(frame: &Frame) -> LogState {
     let zone = frame.text("zone").and_then(|text| zone(&text));
     let (mut found, mut reach) = (Vec::new(), Vec::new());
-    for source in frame.all("searched") {
+    for source in frame.all_texts("searched") {
         let source = source.trim_end();
         let (lines, end) = source.rsplit_once('\n').unwrap_or(("", source));
         let (whole, first) = end.split_once(' ').unwrap_or((end, ""));

@@ -34,11 +34,11 @@ impl HostQuery for OldData {
 
     fn read(records: &Frame) -> Result<OldDataState, String> {
         Ok(OldDataState {
-            holds: records.yes("holds"),
+            holds: records.is_yes("holds"),
             packed: records.number("packed").unwrap_or(0),
             data_used: records.number("data_used").unwrap_or(0),
             log_used: records.number("log_used").unwrap_or(0),
-            refused: records.filled("refused"),
+            refused: records.non_empty_text("refused"),
         })
     }
 }

@@ -36,7 +36,7 @@ impl HostQuery for ListOldDataDirs {
     type Response = OldDataDirList;
 
     fn read(records: &Frame) -> Result<OldDataDirList, String> {
-        let data_dirs = records.all("copy").iter().map(|text| parse_entry(text)).collect::<Option<_>>();
+        let data_dirs = records.all_texts("copy").iter().map(|text| parse_entry(text)).collect::<Option<_>>();
         Ok(OldDataDirList { entries: data_dirs.ok_or("the host returned an invalid list of old data directories")? })
     }
 }

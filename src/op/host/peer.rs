@@ -66,7 +66,7 @@ pub(super) fn read(records: &Frame) -> PeerState {
         Some("intermittent") => PeerVerification::Intermittent,
         _ => PeerVerification::None,
     };
-    let fault = records.yes("leads_here").then(|| LinkFault::OtherMember("this host".to_owned()));
+    let fault = records.is_yes("leads_here").then(|| LinkFault::OtherMember("this host".to_owned()));
     let state = PeerState { verification, fault, error: records.text("trouble") };
     match records.text("probe").as_deref().and_then(Probe::parse) {
         Some(probe) => state.with_reply(probe.reply(verification == PeerVerification::Tls)),

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::host::service::{LinkFault, PeerReply};
 
 /// The most characters of unrecognized output that are reported.
@@ -95,7 +95,7 @@ impl<'a> Probe<'a> {
             (true, false) if tls && self.tool == "bash" => return PeerReply::Connected,
             (true, false) if closed && tls => LinkFault::SourceAddress(self.address("local=")),
             (true, false) if closed => LinkFault::Scheme,
-            _ => return PeerReply::Unknown(one_line(self.output).chars().take(MAX_OUTPUT_CHARS).collect()),
+            _ => return PeerReply::Unknown(escape_line(self.output).chars().take(MAX_OUTPUT_CHARS).collect()),
         })
     }
 }

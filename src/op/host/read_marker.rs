@@ -24,6 +24,6 @@ impl HostQuery for ReadMarker {
     type Response = Option<Marker>;
 
     fn read(records: &Frame) -> Result<Option<Marker>, String> {
-        records.filled("marker").map(|text| Marker::read(&text)).transpose()
+        records.non_empty_text("marker").map(|text| Marker::read(&text)).transpose()
     }
 }

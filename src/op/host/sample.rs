@@ -6,7 +6,7 @@ use super::script::Script;
 use super::{HostQuery, Op, inspect_service};
 use crate::base::duration::Span;
 use crate::base::frame::Frame;
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::cluster::host::Host;
 use crate::cluster::metrics::{OpenFiles, whole};
 use crate::host::service::manager;
@@ -87,7 +87,7 @@ impl HostQuery for Sample {
 
     fn read(records: &Frame) -> Result<HostSample, String> {
         let growth = |key: &str| -> Vec<f64> {
-            let readings = records.all(key);
+            let readings = records.all_texts(key);
             let [before, after] = readings.as_slice() else { return Vec::new() };
             numbers(before).zip(numbers(after)).map(|(old, new)| (new - old).max(0.0)).collect()
         };
@@ -102,7 +102,7 @@ impl HostQuery for Sample {
             // The eighth number of /proc/stat is the steal time.
             stolen: cpu.get(..8).map(|ticks| ticks[7] / ticks.iter().sum::<f64>().max(1.0)),
             open_files: records.text("open_files").as_deref().and_then(OpenFiles::parse),
-            writers: records.all("writer").iter().filter_map(|text| writer(text)).collect(),
+            writers: records.all_texts("writer").iter().filter_map(|text| writer(text)).collect(),
             ..HostSample::default()
         };
         for line in records.text("rounds").unwrap_or_default().lines() {
@@ -133,8 +133,8 @@ fn traffic(line: &str) -> Option<Traffic> {
     let (remote, rest) = rest.split_once(' ')?;
     let mut figures = numbers(rest);
     Some(Traffic {
-        local: one_line(local),
-        remote: one_line(remote),
+        local: escape_line(local),
+        remote: escape_line(remote),
         connections: whole(figures.next()?),
         sent_bytes: figures.next()?,
         received_bytes: figures.next()?,
@@ -148,7 +148,7 @@ fn traffic(line: &str) -> Option<Traffic> {
 fn writer(text: &str) -> Option<Writer> {
     let (pid, rest) = text.split_once(' ')?;
     let (bytes, name) = rest.split_once(' ')?;
-    Some(Writer { pid: pid.parse().ok()?, name: one_line(name), bytes: numbers(bytes).next()? })
+    Some(Writer { pid: pid.parse().ok()?, name: escape_line(name), bytes: numbers(bytes).next()? })
 }
 
 #[cfg(test)]

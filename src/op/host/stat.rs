@@ -35,10 +35,10 @@ impl HostQuery for Stat {
             size: records.number("size").unwrap_or(0),
             mode: records.text("mode").unwrap_or_default(),
             owner: records.text("owner").unwrap_or_default(),
-            is_mount: records.yes("mount"),
-            empty: records.yes("empty"),
+            is_mount: records.is_yes("mount"),
+            empty: records.is_yes("empty"),
             modified: records.text("modified").and_then(|at| at.trim().parse().ok()),
-            sha256: records.filled("sha256"),
+            sha256: records.non_empty_text("sha256"),
             // For binary files, only the digest is reported.
             content: content.and_then(|bytes| String::from_utf8(bytes).ok()),
         })

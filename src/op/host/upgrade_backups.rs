@@ -54,6 +54,6 @@ impl UpgradeBackup {
     /// The name that it gets in the backup store.
     pub fn store_name(&self, host: &str) -> String {
         let directory = self.path.rsplit('/').next().unwrap_or_default();
-        crate::base::files::safe_name(&format!("{directory}-{host}"))
+        crate::base::files::sanitize_file_name(&format!("{directory}-{host}"))
     }
 }

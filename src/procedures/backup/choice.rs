@@ -1,7 +1,7 @@
 //! Warnings about a backup before it is chosen: it may belong to another cluster, or may have been taken after data was lost.
 
 use crate::base::clock::rfc3339;
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
@@ -70,10 +70,10 @@ impl BackupList {
         }
         Some(format!(
             "it holds {}, and backup {} before it (taken {}) {}: more than a fifth is gone, as after a mistake",
-            counted(now, "key", "keys"),
+            format_count(now, "key", "keys"),
             before.manifest.name,
             rfc3339(before.manifest.taken),
-            counted(then, "key", "keys")
+            format_count(then, "key", "keys")
         ))
     }
 

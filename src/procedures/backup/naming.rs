@@ -1,7 +1,7 @@
 //! The names of new backups: `RUN-PURPOSE`.
 
 use super::steps::{backup_copy, backup_fetch, backup_salvage, backup_take};
-use crate::base::files::safe_name;
+use crate::base::files::sanitize_file_name;
 use crate::step::{Named, StepContext};
 
 /// Leaves space for the run ID and for suffixes such as `-db` in a file name.
@@ -11,7 +11,7 @@ const MAX_PURPOSE: usize = 100;
 ///
 /// Plans of 0.2.0 and older have no purpose. Their backups are named after the step.
 pub(super) fn name(context: &StepContext<'_>, purpose: Option<&str>) -> String {
-    format!("{}-{}", context.run, safe_name(purpose.unwrap_or(context.step)))
+    format!("{}-{}", context.run, sanitize_file_name(purpose.unwrap_or(context.step)))
 }
 
 /// The purpose of a backup if the runbook gives none. `None`: the action creates no backup.

@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 
 use super::problems::too_old;
-use crate::base::counted::length;
 use crate::base::hint::etcdops;
+use crate::base::humanize::format_seconds;
 use crate::cluster::host::OffSite;
 use crate::etcd_files::off_site::Sent;
 use crate::findings::problem::{Code, Problem, warning};
@@ -15,7 +15,7 @@ pub fn problems(places: &[OffSite], sent: &Sent, now: Timestamp) -> Vec<Problem>
         let to = &place.to;
         let known = sent.places.get(to).cloned().unwrap_or_default();
         if let Some(failed) = known.failed {
-            let ago = length(now.duration_since(failed.at).as_secs().max(0));
+            let ago = format_seconds(now.duration_since(failed.at).as_secs().max(0));
             return Some((
                 Code::OffSiteSyncFailed,
                 format!("Backups could not be copied to {to} {ago} ago: {}", failed.why),

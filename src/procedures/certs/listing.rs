@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
 
-use crate::base::clock::{days_left, rfc3339};
+use crate::base::clock::{format_days_left, rfc3339};
 use crate::base::hint::{Command, etcdops};
 use crate::cluster::certificate::{Certificate, all, chain};
 use crate::findings::problem::{Code, Problem, warning};
@@ -180,7 +180,7 @@ impl Overview {
                 1 => "expires",
                 _ => "expire",
             };
-            let left = days_left(first.certificate.not_after, now);
+            let left = format_days_left(first.certificate.not_after, now);
             let text = format!("{}: {verb} {left} ({})", names.join(", "), rfc3339(first.certificate.not_after));
             let has_expired = first.certificate.not_after < now;
             Some(warning(if has_expired { Code::CertificateExpired } else { Code::CertificateExpiring }, text, hint))

@@ -18,7 +18,7 @@ pub fn pack(samples: &Samples, report: &Report, screen: &str) -> io::Result<Vec<
     ];
     let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), Compression::default()));
     for (name, mut content) in files {
-        secret::hide(&mut content);
+        secret::redact(&mut content);
         content.push('\n');
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);

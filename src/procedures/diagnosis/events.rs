@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::base::printable::visible_bytes;
+use crate::base::printable::escape_invalid_utf8;
 use crate::cluster::member::Id;
 
 /// The texts by which hosts select the lines for `parse`, in the wording of etcd 3.3 to 3.7 and of systemd.
@@ -179,7 +179,7 @@ pub fn prefix(key: &[u8]) -> String {
     let root = usize::from(key.starts_with(b"/"));
     let directories = (root..key.len()).filter(|at| key[*at] == b'/').take(2).last().map(|at| at + 1);
     let word = root + key[root..].iter().take_while(|byte| byte.is_ascii_alphabetic()).count();
-    visible_bytes(&key[..directories.unwrap_or(word)])
+    escape_invalid_utf8(&key[..directories.unwrap_or(word)])
 }
 
 fn number_after(text: &str, label: &str) -> Option<u64> {

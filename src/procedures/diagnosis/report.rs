@@ -9,8 +9,8 @@ use super::figures::{CLIENT_IN, CLIENT_OUT, COMMIT, Latency};
 use super::judge::{Cause, judge};
 use super::past::{self, Incident, Reason};
 use super::samples::{MemberSamples, Samples, Source};
-use crate::base::counted::{and_list, counted, length};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::{and_list, format_count, format_seconds};
 use crate::cluster::member::Id;
 use crate::cluster::metrics::{OpenFiles, WAL_FSYNC, milliseconds, whole};
 use crate::cluster::observed::Role;
@@ -129,14 +129,14 @@ fn row(samples: &Samples, member: &MemberSamples) -> Row {
 }
 
 fn remarks(samples: &Samples, incidents: &[Incident]) -> Vec<String> {
-    let span = length(i64::try_from(samples.log_seconds).unwrap_or(i64::MAX));
+    let span = format_seconds(i64::try_from(samples.log_seconds).unwrap_or(i64::MAX));
     let period = format!("the last {}", span.strip_prefix("1 ").unwrap_or(&span));
     let mut remarks = past::sentences(incidents, &period);
     let members = || samples.members.iter();
     if incidents.is_empty() && samples.new_terms > 0 {
         remarks.push(format!(
             "The cluster held {} during the sample.",
-            counted(samples.new_terms, "election", "elections")
+            format_count(samples.new_terms, "election", "elections")
         ));
     } else if incidents.is_empty() && members().any(|member| member.events.is_some()) {
         remarks.push(format!("The logs show no leader change and no restart in {period}."));

@@ -8,7 +8,7 @@ use rustls::pki_types::CertificateDer;
 use super::draft::ClusterDraft;
 use super::tls_search::{CertificateFile, Trust};
 use super::{Connect, DiscoveryError, hosts};
-use crate::base::files::{create_private_dir, safe_name, write_private};
+use crate::base::files::{create_private_dir, sanitize_file_name, write_private};
 use crate::base::memory_file::MemoryFile;
 use crate::cluster::certificate::pem;
 use crate::cluster::host::TlsFiles;
@@ -150,7 +150,7 @@ impl Borrowed {
         let paths: Vec<&mut PathBuf> = [ca, cert, key].into_iter().flatten().collect();
         // The operator may have entered other files.
         self.files.retain(|file| paths.iter().any(|path| **path == file.path()));
-        self.directory = free_directory(parent, &safe_name(&self.host), &self.files);
+        self.directory = free_directory(parent, &sanitize_file_name(&self.host), &self.files);
         for path in paths {
             if let Some(file) = self.files.iter().find(|file| file.path() == *path) {
                 *path = self.directory.join(file.name);

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use crate::base::printable::one_line;
-use crate::base::text::fill;
+use crate::base::printable::escape_line;
+use crate::base::text::wrap_text;
 use crate::base::yaml::SourceFile;
-use crate::base::yaml::line::scalar;
+use crate::base::yaml::line::format_scalar;
 use crate::cluster::host::{AuthUser, Become, ClusterConfig, Discovery, TlsFiles};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::inventory::{Inventory, Origin};
@@ -66,7 +66,7 @@ pub(crate) struct HostLine {
 impl ClusterDraft {
     /// The lines below `clusters:`.
     pub(crate) fn text(&self) -> String {
-        let mut out = format!("  {}:\n", scalar(&self.name));
+        let mut out = format!("  {}:\n", format_scalar(&self.name));
         let mut line = |key: &str, value: String| {
             let _ = writeln!(out, "    {key}: {value}");
         };
@@ -104,7 +104,7 @@ impl ClusterDraft {
             line("service", service(unit));
         }
         let comments = self.comments.iter().flat_map(|comment| comment.lines());
-        for comment in comments.flat_map(|comment| fill(&one_line(comment), COMMENT_WIDTH)) {
+        for comment in comments.flat_map(|comment| wrap_text(&escape_line(comment), COMMENT_WIDTH)) {
             let _ = writeln!(out, "    # {comment}");
         }
         if !self.hosts.is_empty() {
@@ -117,12 +117,12 @@ impl ClusterDraft {
                 Become::Sudo => "ssh: {local: true, become: sudo}".to_owned(),
             });
             let keys = host.keys.iter().filter(|(key, _)| local.is_none() || *key != "ssh");
-            let keys = shell.into_iter().chain(keys.map(|(key, value)| format!("{key}: {}", scalar(value))));
+            let keys = shell.into_iter().chain(keys.map(|(key, value)| format!("{key}: {}", format_scalar(value))));
             let unit = host.unit.iter().map(|unit| format!("service: {}", service(unit)));
             let keys: Vec<String> = keys.chain(unit).collect();
             let unsure = host.unsure.as_ref();
             let unsure = unsure.map_or_else(String::new, |reason| format!("      # {reason}"));
-            let _ = writeln!(out, "      {}: {{{}}}{unsure}", scalar(&host.name), keys.join(", "));
+            let _ = writeln!(out, "      {}: {{{}}}{unsure}", format_scalar(&host.name), keys.join(", "));
         }
         out
     }
@@ -177,7 +177,7 @@ fn service(name: &ServiceName) -> String {
 }
 
 fn list(items: &[String]) -> String {
-    let items: Vec<String> = items.iter().map(|item| scalar(item)).collect();
+    let items: Vec<String> = items.iter().map(|item| format_scalar(item)).collect();
     let line = format!("[{}]", items.join(", "));
     if line.len() <= WIDEST {
         return line;
@@ -187,7 +187,7 @@ fn list(items: &[String]) -> String {
 
 fn map(pairs: impl IntoIterator<Item = Option<(&'static str, String)>>) -> String {
     let pairs = pairs.into_iter().flatten();
-    let pairs: Vec<String> = pairs.map(|(key, value)| format!("{key}: {}", scalar(&value))).collect();
+    let pairs: Vec<String> = pairs.map(|(key, value)| format!("{key}: {}", format_scalar(&value))).collect();
     format!("{{{}}}", pairs.join(", "))
 }
 

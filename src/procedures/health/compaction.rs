@@ -1,8 +1,8 @@
 //! Finds a growing database whose key history nobody compacts.
 
-use crate::base::counted::grouped;
 use crate::base::hint::{Hint, etcdops};
-use crate::base::size::bytes;
+use crate::base::humanize::format_thousands;
+use crate::base::size::format_bytes;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::metrics::whole;
 use crate::findings::CheckResult;
@@ -68,8 +68,8 @@ pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceState)]) -> Op
     let history = history.filter(|history| history.keeps_growing())?;
     let text = format!(
         "The key history is never compacted. The database keeps {} revisions in {}, and grows until it is full.",
-        grouped(history.retained()),
-        bytes(history.in_use)
+        format_thousands(history.retained()),
+        format_bytes(history.in_use)
     );
     let hint = Hint::when("To keep one hour of history", etcdops("settings set").arg("auto-compaction-retention=1h"));
     Some(CheckResult::failed(Vec::new(), warning(Code::NeverCompacted, text, hint)))

@@ -1,7 +1,7 @@
 //! The disks of the members' data: nearly full, or with what a failed defragmentation has left there.
 
 use super::next_start::{UnitOnHost, own_units, results};
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::findings::problem::{Code, Problem, warning};
@@ -48,7 +48,7 @@ fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
     let about = |(host, service): &UnitOnHost| {
         let left = (!service.defrag_left.is_empty()).then(|| remove_left(host, &service.defrag_left));
         let Some((name, disk)) = nearly_full(service) else {
-            let size = bytes(service.defrag_left.values().sum());
+            let size = format_bytes(service.defrag_left.values().sum());
             return Some(warning(
                 Code::DefragLeftover,
                 format!("A failed defragmentation left {size} of temporary files on {host}."),
@@ -57,8 +57,8 @@ fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
         };
         let text = format!(
             "The {name} disk of {host} is nearly full, with {} of {} free. etcd exits when it cannot write its WAL.",
-            bytes(disk.free),
-            bytes(disk.total)
+            format_bytes(disk.free),
+            format_bytes(disk.total)
         );
         Some(warning(Code::DiskNearlyFull, text, left.unwrap_or_else(|| format!("Free disk space on {host}."))))
     };

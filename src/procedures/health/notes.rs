@@ -5,7 +5,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::verdict::{ClusterVerdict, Health};
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::BackupList;
@@ -36,7 +36,7 @@ pub fn no_backup(cluster: &ClusterConfig, health: &Health, backups: &BackupList,
 pub fn backup_elsewhere(runs: &KnownRuns) -> Option<String> {
     let mut others = runs.all().iter().filter(|run| run.from.is_some()).map(|run| &run.summary);
     let (run, backup) = others.find_map(|run| Some((run, run.changes.backup.as_ref()?)))?;
-    Some(one_line(&format!("{} saved one at {} as {}.", run.operator.who, rfc3339(run.began), backup.path)))
+    Some(escape_line(&format!("{} saved one at {} as {}.", run.operator.who, rfc3339(run.began), backup.path)))
 }
 
 /// The last recovery, if another account has finished it within a day.

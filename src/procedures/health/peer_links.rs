@@ -5,7 +5,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberState, Observed, Standing};

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::examine::HostResponse;
 use super::notes::Note;
 use super::problems::name;
-use crate::base::counted::{and_list, counted, grouped, length};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::{and_list, format_count, format_seconds, format_thousands};
 use crate::cluster::member::Id;
 use crate::cluster::metrics::{Metrics, START_TIME, Timings, WAL_FSYNC, is_same_start, milliseconds};
 use crate::cluster::observed::{MemberState, Standing};
@@ -175,8 +175,8 @@ fn few_files(reading: &Reading<'_>, state: &MemberState) -> Option<Problem> {
     let text = format!(
         "{} has {} of {} file descriptors open, and {effect}.",
         name(state),
-        grouped(files.open),
-        grouped(files.limit)
+        format_thousands(files.open),
+        format_thousands(files.limit)
     );
     let hint = Hint::when("To find the client that holds them", etcdops("diagnose")).line(format!(
         "To raise the limit in a systemd unit, set LimitNOFILE={}.",
@@ -204,7 +204,7 @@ fn slow_member(reading: &Reading<'_>) -> Option<Problem> {
 /// The elections and restarts between two checks.
 fn changes(reading: &Reading<'_>, before: &Checkpoint, now: &Checkpoint) -> (Vec<Problem>, Vec<Note>) {
     let seconds = now.at.duration_since(before.at).as_secs().max(1);
-    let since = format!("since the last check, {} ago", length(seconds));
+    let since = format!("since the last check, {} ago", format_seconds(seconds));
     let hours = seconds.unsigned_abs().div_ceil(3600);
     let hint = Hint::from(if hours > 1 {
         etcdops("diagnose").arg("--since").arg(format!("{hours}h"))
@@ -220,7 +220,7 @@ fn changes(reading: &Reading<'_>, before: &Checkpoint, now: &Checkpoint) -> (Vec
             let text = format!(
                 "{} crashed or was killed, and restarted {} {since}.",
                 name(state),
-                counted(crashes, "time", "times")
+                format_count(crashes, "time", "times")
             );
             problems.push(notice(Code::MemberRestarted, text, hint.clone()));
         } else if old.started.zip(new.started).is_some_and(|(old, new)| !is_same_start(old, new)) {
@@ -228,7 +228,7 @@ fn changes(reading: &Reading<'_>, before: &Checkpoint, now: &Checkpoint) -> (Vec
         }
     }
     let elections = now.term.zip(before.term).map_or(0, |(now, before)| now.saturating_sub(before));
-    let held = format!("The cluster held {} {since}.", counted(elections, "election", "elections"));
+    let held = format!("The cluster held {} {since}.", format_count(elections, "election", "elections"));
     if elections >= MANY_ELECTIONS.max(hours) {
         let is_34 = |state: &MemberState| state.version.is_some_and(|version| (version.major, version.minor) == (3, 4));
         let lacks_pre_vote = |state: &MemberState| {

@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 
 use super::lookup::Among;
-use crate::base::printable::{key_text, literal_bytes, shown_bytes};
+use crate::base::printable::{escape_key, unescape_key, unescape_non_ascii};
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, Keys, Selection};
 
@@ -20,7 +20,7 @@ pub struct Resolved {
 /// Uses the literal reading if it matches a key in one of the sources, and otherwise the escapes. `escaped` rules out
 /// the literal reading. The sources are read only if the readings differ.
 pub fn resolve(given: &Selection, escaped: bool, sources: &[&DatabasePart], among: Among) -> Result<Resolved, Damage> {
-    let (literal, decoded) = (read_as(given, literal_bytes), read_as(given, shown_bytes));
+    let (literal, decoded) = (read_as(given, unescape_non_ascii), read_as(given, unescape_key));
     if escaped || literal == decoded || !matches_key(&literal, sources, among)? {
         return Ok(Resolved { selection: decoded, warning: None });
     }
@@ -31,7 +31,7 @@ pub fn resolve(given: &Selection, escaped: bool, sources: &[&DatabasePart], amon
 }
 
 fn read_as(given: &Selection, decode: fn(&str) -> Cow<'_, [u8]>) -> Selection {
-    let read = |text: &str| key_text(&decode(text));
+    let read = |text: &str| escape_key(&decode(text));
     Selection {
         prefix: given.prefix.as_deref().map(read),
         namespace: given.namespace.clone(),

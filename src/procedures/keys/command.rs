@@ -1,12 +1,12 @@
 //! Builds suggested commands that select keys.
 
 use crate::base::hint::{Command, etcdops};
-use crate::base::printable::{key_text, literal_bytes, shown_bytes};
+use crate::base::printable::{escape_key, unescape_key, unescape_non_ascii};
 use crate::etcd_files::keys::Selection;
 
 /// The command with exactly this selection and these flags. The argument parser takes no key for a flag.
 pub fn selecting(name: &'static str, keys: &Selection, flags: impl IntoIterator<Item = impl AsRef<str>>) -> Command {
-    let is_ambiguous = keys.key.iter().chain(&keys.prefix).any(|text| literal_bytes(text) != shown_bytes(text));
+    let is_ambiguous = keys.key.iter().chain(&keys.prefix).any(|text| unescape_non_ascii(text) != unescape_key(text));
     with_arguments(etcdops(name).args(is_ambiguous.then_some("--escaped")), keys, flags)
 }
 
@@ -31,7 +31,7 @@ pub fn with_arguments(
 
 /// Like [`selecting`], for one key.
 pub fn for_key(name: &'static str, key: &[u8], flags: impl IntoIterator<Item = impl AsRef<str>>) -> Command {
-    selecting(name, &Selection { key: Some(key_text(key)), ..Selection::default() }, flags)
+    selecting(name, &Selection { key: Some(escape_key(key)), ..Selection::default() }, flags)
 }
 
 /// The flags that name a backup and, optionally, one of its revisions.

@@ -1,6 +1,6 @@
 //! Finds the key that an operator means by a key or by `TYPE/NAME`.
 
-use crate::base::printable::shown_bytes;
+use crate::base::printable::unescape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, Keys, Selection, entries};
 use crate::etcd_files::kubernetes::{KeyPath, Likeness, ObjectName, REGISTRY};
@@ -28,7 +28,7 @@ pub enum Found {
 
 /// A key that exists is taken literally, unless a namespace is given. A wrong key is never replaced with a similar one.
 pub fn find(source: &DatabasePart, text: &str, namespace: Option<&str>, among: Among) -> Result<Found, Damage> {
-    let literal = shown_bytes(text);
+    let literal = unescape_key(text);
     if namespace.is_none() && exists(source, &literal, among)? {
         return Ok(Found::Key(literal.into_owned()));
     }

@@ -1,6 +1,6 @@
 //! Classifies objects by their keys, which are readable even if the values are encrypted.
 
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::etcd_files::kubernetes::{KeyPath, Value};
 
 const EXTENSIONS: &str = "apiextensions.k8s.io";
@@ -104,7 +104,7 @@ pub(super) fn containers_of(key: &[u8]) -> Vec<String> {
 
 /// The object as kubectl takes it: `secrets/token`, `namespace/shop`.
 pub(super) fn kubectl_name(key: &[u8]) -> String {
-    let Some(path) = KeyPath::parse(key) else { return key_text(key) };
+    let Some(path) = KeyPath::parse(key) else { return escape_key(key) };
     let resource = match Role::of(key) {
         Role::Namespace => "namespace".to_owned(),
         Role::Definition => "crd".to_owned(),
@@ -112,13 +112,13 @@ pub(super) fn kubectl_name(key: &[u8]) -> String {
         Role::Claim => "pvc".to_owned(),
         _ => path.qualified_resource(),
     };
-    key_text(format!("{resource}/{}", path.name).as_bytes())
+    escape_key(format!("{resource}/{}", path.name).as_bytes())
 }
 
 /// `secrets/token in shop`
 pub(super) fn describe(key: &[u8]) -> String {
     match KeyPath::parse(key).and_then(|path| path.namespace) {
-        Some(namespace) => format!("{} in {}", kubectl_name(key), key_text(namespace.as_bytes())),
+        Some(namespace) => format!("{} in {}", kubectl_name(key), escape_key(namespace.as_bytes())),
         None => kubectl_name(key),
     }
 }

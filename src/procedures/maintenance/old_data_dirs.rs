@@ -36,10 +36,12 @@ pub fn problems(found: &[OldDataOnHost]) -> Vec<Problem> {
     let problems = found.iter().filter_map(|(host, state)| {
         let data_dirs = &state.as_ref().ok()?.entries;
         let total = data_dirs.iter().map(|data_dir| data_dir.size).sum();
-        let paths: Vec<String> =
-            data_dirs.iter().map(|data_dir| format!("{} ({})", data_dir.path, size::bytes(data_dir.size))).collect();
+        let paths: Vec<String> = data_dirs
+            .iter()
+            .map(|data_dir| format!("{} ({})", data_dir.path, size::format_bytes(data_dir.size)))
+            .collect();
         (!paths.is_empty()).then(|| {
-            let (total, paths) = (size::bytes(total), paths.join(", "));
+            let (total, paths) = (size::format_bytes(total), paths.join(", "));
             notice(
                 Code::OldData,
                 format!("{host}: old data of earlier runs takes {total}: {paths}"),

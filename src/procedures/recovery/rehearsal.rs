@@ -5,10 +5,10 @@ use std::path::Path;
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use crate::base::counted::length;
-use crate::base::duration::in_seconds;
-use crate::base::files::{FileError, create_private_dir, safe_name, write_private};
+use crate::base::duration::format_elapsed;
+use crate::base::files::{FileError, create_private_dir, sanitize_file_name, write_private};
 use crate::base::hint::etcdops;
+use crate::base::humanize::format_seconds;
 use crate::cluster::version::Version;
 use crate::findings::problem::{Code, Problem, notice, warning};
 
@@ -39,7 +39,7 @@ pub struct Rehearsal {
 }
 
 fn seconds(milliseconds: u64) -> String {
-    in_seconds(std::time::Duration::from_millis(milliseconds))
+    format_elapsed(std::time::Duration::from_millis(milliseconds))
 }
 
 impl Rehearsal {
@@ -53,7 +53,7 @@ impl Rehearsal {
     }
 
     fn age(&self, now: Timestamp) -> String {
-        length(now.duration_since(self.at).as_secs().max(0))
+        format_seconds(now.duration_since(self.at).as_secs().max(0))
     }
 
     /// When it was, for `health`.
@@ -100,7 +100,7 @@ impl Rehearsal {
 }
 
 fn file_name(cluster: &str) -> String {
-    format!("{}.json", safe_name(cluster))
+    format!("{}.json", sanitize_file_name(cluster))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::base::files::safe_name;
+use crate::base::files::sanitize_file_name;
 use crate::etcd_files::{BackupList, Form, Manifest, Rewound, StoredBackup};
 use crate::op::BackupStoreOp;
 use crate::op::host::upgrade_backups::NAME;
@@ -79,7 +79,7 @@ impl Conversion {
     }
 
     pub fn name(self, from: &str) -> String {
-        safe_name(&match self {
+        sanitize_file_name(&match self {
             Self::Extract => format!("{from}-db"),
             Self::Rewind(revision) => format!("{from}-rev-{revision}"),
             Self::Logical => format!("{from}-logical"),

@@ -2,8 +2,8 @@
 
 use super::change::{Change, Rejection};
 use super::member::{MODE, MemberChange, RETENTION};
-use crate::base::nearest::nearest;
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
+use crate::base::suggest::closest_match;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::version::Version;
@@ -46,7 +46,7 @@ pub(super) fn validate(member: &MemberChange<'_>, report: Option<&FlagReport>) -
 }
 
 pub(super) fn unknown_name(name: &str) -> Rejection {
-    let near = nearest(name, catalog::ALL.iter().map(|known| known.name));
+    let near = closest_match(name, catalog::ALL.iter().map(|known| known.name));
     let hint = near.map_or_else(|| "etcdops settings --all".to_owned(), |near| format!("did you mean `{near}`?"));
     Rejection::new(format!("unknown setting `{name}`"), hint)
 }
@@ -173,8 +173,8 @@ fn above_database(member: &MemberChange<'_>) -> Checked {
             format!(
                 "the database of {} has {}, so a quota of {} would block all writes",
                 member.host,
-                bytes(size),
-                bytes(quota)
+                format_bytes(size),
+                format_bytes(quota)
             ),
             "choose a larger quota, or shrink the database first: etcdops defrag --compact",
         )),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::inventory_trust::Trusted;
 use super::overrides::GivenEndpoints;
 use super::{ClusterEntry, GlobalOptions, Inventory, Surroundings, control_plane};
-use crate::base::text::plain;
+use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, SourceFile, render};
 use crate::cluster::inventory::address;
 use crate::host::systemd::write::unescape_name_part;
@@ -108,7 +108,7 @@ fn parse(path: &Path, bytes: &[u8], surroundings: &Surroundings) -> Result<Loade
         ))
     };
     let source = SourceFile::from_bytes(name, bytes).map_err(|problem| {
-        let shown = plain(bytes);
+        let shown = decode_with_bom(bytes);
         let kept = shown.get(..problem.span.start).unwrap_or_default();
         wrong(&SourceFile::new(name, String::from_utf8_lossy(kept)), &[*problem])
     })?;

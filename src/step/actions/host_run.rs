@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::secret::{SecretSource, is_name};
+use crate::base::secret::{SecretSource, is_variable_name};
 use crate::cluster::model::Model;
 use crate::op::host::{Command, DetachedState, RunOutput};
 use crate::op::{self, Call, Observations};
@@ -74,8 +74,8 @@ pub fn with_secrets(secrets: &BTreeMap<String, String>) -> String {
 
 /// Checks the names of the variables, and the sources of their values.
 pub(super) fn check_secrets(secrets: &BTreeMap<String, String>) -> Result<(), String> {
-    match secrets.iter().find(|(name, from)| !is_name(name) || from.parse::<SecretSource>().is_err()) {
-        Some((name, _)) if !is_name(name) => {
+    match secrets.iter().find(|(name, from)| !is_variable_name(name) || from.parse::<SecretSource>().is_err()) {
+        Some((name, _)) if !is_variable_name(name) => {
             Err(format!("`{name}` cannot name a variable: only letters, digits and _"))
         }
         Some((name, _)) => {

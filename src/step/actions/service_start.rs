@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
@@ -138,7 +138,7 @@ pub(crate) fn check_not_ended(
         return match dropped.filter(|_| observation::last_call_succeeded(context, latest)) {
             Some(line) => Err(Undone::Conflict(format!(
                 "systemd did not start etcd. Log: {}\nTo fix it: on {host}, meet the dependencies and conditions of the unit",
-                one_line(line)
+                escape_line(line)
             ))),
             None => Ok(()),
         };

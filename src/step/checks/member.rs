@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::cluster::upgrade::WantedVersion;
@@ -158,7 +158,7 @@ impl MemberIs {
             };
             let applied = found.raft_applied_index.or(found.raft_index).unwrap_or(0);
             if applied < goal {
-                let size = found.db_size.map(|size| format!(", its database has {}", bytes(size)));
+                let size = found.db_size.map(|size| format!(", its database has {}", format_bytes(size)));
                 return Some(format!("{who} has applied {applied} of {goal} entries{}", size.unwrap_or_default()));
             }
         }

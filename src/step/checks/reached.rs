@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::cluster::observed::{MemberState, Standing};
 use crate::findings::Outcome;
 use crate::op::{self, Observations};

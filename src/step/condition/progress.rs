@@ -3,7 +3,7 @@
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::quote::quote;
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberState, Observed, Standing, Symptom};
 use crate::host::service::{self, ServiceState};
@@ -85,7 +85,7 @@ impl WaitProgress {
                 _ => SILENCE,
             }),
             obstacle: unit.and_then(|unit| watch.obstacle(host, unit)),
-            message: on_disk.filter(|_| !responds).map(|size| format!("{} in its data directory", bytes(size))),
+            message: on_disk.filter(|_| !responds).map(|size| format!("{} in its data directory", format_bytes(size))),
         }
     }
 

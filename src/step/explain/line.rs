@@ -1,6 +1,6 @@
 //! Reads single lines of etcd's log.
 
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::host::service::signs::{SIGNS, Side, Sign, When, contains_all};
 
 /// The longest quote from a log, in characters.
@@ -55,7 +55,7 @@ pub(super) fn is_warning(line: &str) -> bool {
 
 /// The message of a line, safe to print.
 pub(super) fn plain(line: &str) -> String {
-    let message = one_line(&message_in_json(line).unwrap_or_else(|| line.replace('\t', " ")));
+    let message = escape_line(&message_in_json(line).unwrap_or_else(|| line.replace('\t', " ")));
     match message.char_indices().nth(MAX_QUOTE_CHARS) {
         Some((end, _)) => format!("{}…", &message[..end]),
         None => message,

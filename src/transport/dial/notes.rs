@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::base::duration::in_seconds;
+use crate::base::duration::format_elapsed;
 use crate::cluster::certificate::Certificate;
 use crate::op::Fault;
 use crate::transport::lock;
@@ -67,7 +67,7 @@ pub fn with_notes<T>(notes: &SharedNotes, change: impl FnOnce(&mut Notes) -> T) 
 
 /// The error of a call that got no response within `timeout`, depending on how far the connection came.
 pub fn timeout_error(notes: &SharedNotes, timeout: Duration) -> DialError {
-    let length = in_seconds(timeout);
+    let length = format_elapsed(timeout);
     with_notes(notes, |notes| match notes.stage {
         Stage::Nothing | Stage::Resolving => {
             DialError::new(Fault::Name, format!("DNS lookup timed out after {length}"))

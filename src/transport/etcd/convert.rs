@@ -2,7 +2,7 @@
 
 use etcd_client::{GetResponse, HashKvResponse, MemberListResponse, ResponseHeader, StatusResponse};
 
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
 use crate::op::EtcdResponse;
@@ -51,10 +51,10 @@ pub(super) fn status(response: &StatusResponse, notes: &SharedNotes) -> EtcdResp
 }
 
 fn member(member: &etcd_client::Member) -> Member {
-    let urls = |urls: &[String]| urls.iter().map(|url| one_line(url)).collect();
+    let urls = |urls: &[String]| urls.iter().map(|url| escape_line(url)).collect();
     Member {
         id: Id(member.id()),
-        name: one_line(member.name()),
+        name: escape_line(member.name()),
         peer_urls: urls(member.peer_urls()),
         client_urls: urls(member.client_urls()),
         learner: member.is_learner(),

@@ -87,10 +87,10 @@ mod tests {
     #[test]
     fn only_a_complete_snapshot_with_its_digest_is_accepted() {
         let content = vec![7_u8; 1024];
-        let trailer = Sha256::of(&content);
+        let trailer = Sha256::digest(&content);
         for step in [1, 31, 33, 512, 5000] {
             let whole = [content.as_slice(), &trailer].concat();
-            let expected = (hex(&Sha256::of(&whole)), blake3::hash(&whole).to_hex().to_string());
+            let expected = (hex(&Sha256::digest(&whole)), blake3::hash(&whole).to_hex().to_string());
             assert_eq!(digests(&content, &trailer, step).unwrap(), expected);
         }
         assert!(digests(&content, &[0; 32], 100).unwrap_err().contains("does not match"));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use crate::base::duration::in_seconds;
+use crate::base::duration::format_elapsed;
 use crate::op::{Fault, Watch};
 use crate::transport::dial::{SharedNotes, timeout_error};
 use crate::transport::target::DialError;
@@ -51,7 +51,7 @@ impl<'a> StallDetector<'a> {
     /// The error of a call that was given up.
     pub(super) fn stall_error(&self, notes: &SharedNotes, limit: Duration) -> DialError {
         if self.begun.load(Ordering::Relaxed) {
-            let text = format!("the stream stalled: nothing came for {}", in_seconds(limit));
+            let text = format!("the stream stalled: nothing came for {}", format_elapsed(limit));
             return DialError::new(Fault::Timeout, text);
         }
         timeout_error(notes, limit)

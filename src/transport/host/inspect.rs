@@ -43,15 +43,15 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     });
     service.overrides = overrides.collect();
     (service.revert_timers, service.abandoned_revert_timers) = parse_revert_timers(frame);
-    service.starts_again = frame.yes("starts_again");
+    service.starts_again = frame.is_yes("starts_again");
     // k3s and rke2 start and stop their control plane themselves.
-    if let Some(urls) = frame.filled("api_server_endpoints").filter(|_| service.kind != ServiceKind::K3s) {
+    if let Some(urls) = frame.non_empty_text("api_server_endpoints").filter(|_| service.kind != ServiceKind::K3s) {
         service.api_server_endpoints = urls.split(',').map(str::to_owned).collect();
     }
     service.traces = Traces {
-        kubeadm: frame.yes("kubeadm"),
-        usual_data: frame.yes("usual_data"),
-        api_server_certificate: frame.filled("api_server_certificate"),
+        kubeadm: frame.is_yes("kubeadm"),
+        usual_data: frame.is_yes("usual_data"),
+        api_server_certificate: frame.non_empty_text("api_server_certificate"),
         certificates: needs::pem_files(&frame.text("nearby_pem").unwrap_or_default()),
     };
     service
@@ -73,7 +73,7 @@ pub(super) fn find_uninspected_paths(
     frame: &Frame,
     asked: &[String],
 ) -> Vec<String> {
-    let inspected: BTreeSet<String> = frame.all("dir").into_iter().chain(asked.iter().cloned()).collect();
+    let inspected: BTreeSet<String> = frame.all_texts("dir").into_iter().chain(asked.iter().cloned()).collect();
     let ground = &service.ground;
     let next = [&ground.data, &ground.log].into_iter().flatten().map(|dir| &dir.path);
     let now = [&service.data_dir, &service.wal_dir].into_iter().flatten();
@@ -141,11 +141,11 @@ fn installed(files: &str) -> BTreeMap<String, u64> {
 
 fn read_versions(service: &mut ServiceState, frame: &Frame) {
     service.unmet_requirements = service::requirements::read_unmet(frame);
-    service.utilities = frame.all("program");
+    service.utilities = frame.all_texts("program");
     service.tool_paths = titled(frame, "tool_path").into_iter().collect();
     let is_noexec =
         frame.text("state_mount").is_some_and(|options| options.split([',', '\n']).any(|one| one == "noexec"));
-    let is_foreign = frame.filled("machine").is_some_and(|machine| (OS, ARCH) != ("linux", machine.trim()));
+    let is_foreign = frame.non_empty_text("machine").is_some_and(|machine| (OS, ARCH) != ("linux", machine.trim()));
     service.cannot_run_uploads = is_noexec || is_foreign;
     service.installed = installed(&frame.text("programs_now").unwrap_or_default());
     for line in frame.text("versions").unwrap_or_default().lines() {

@@ -89,7 +89,7 @@ impl HostCall<'_> {
                 None => inspect,
             };
             let frame = self.run_query(&inspect).await?;
-            if !frame.yes("inspected") {
+            if !frame.is_yes("inspected") {
                 let reason = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
                 return Err(self.error(Fault::Missing, reason));
             }

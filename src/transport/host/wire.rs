@@ -333,10 +333,10 @@ impl Exchange<'_> {
                     return match Frame::parse(&output[start..], &self.nonce) {
                         Ok(frame) => Ok((frame, waits)),
                         // The script has ended, so the connection did not break.
-                        Err(FrameError::Torn) if ended.is_some() => {
+                        Err(FrameError::Truncated) if ended.is_some() => {
                             Err(ExchangeError::Incomplete("not all of it could be read".to_owned()))
                         }
-                        Err(FrameError::Torn) => Err(ExchangeError::Disconnected),
+                        Err(FrameError::Truncated) => Err(ExchangeError::Disconnected),
                         Err(error) => Err(ExchangeError::Malformed(error.to_string())),
                     };
                 }

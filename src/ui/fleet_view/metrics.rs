@@ -10,7 +10,7 @@ use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::findings::problem::Severity;
 use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
-use crate::ui::text::one_line;
+use crate::ui::text::escape_line;
 
 /// A metric with its values.
 struct Metric {
@@ -141,7 +141,7 @@ fn unique_name(observed: &Observed, state: &MemberState) -> String {
 }
 
 fn labels(pairs: &[(&str, &str)]) -> String {
-    let escaped = |value: &str| one_line(value).replace('\\', "\\\\").replace('"', "\\\"");
+    let escaped = |value: &str| escape_line(value).replace('\\', "\\\\").replace('"', "\\\"");
     let pairs: Vec<String> = pairs.iter().map(|(name, value)| format!("{name}=\"{}\"", escaped(value))).collect();
     format!("{{{}}}", pairs.join(","))
 }

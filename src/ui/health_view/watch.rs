@@ -58,7 +58,7 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         frame.overdue.map_or_else(String::new, |overdue| overdue_line(ui, overdue)),
         overview(ui, frame.cluster, &check.observed, &check.health)
     )];
-    parts.extend(check.run.iter().map(|title| text::wrap("Run in progress: ", &text::one_line(title), columns)));
+    parts.extend(check.run.iter().map(|title| text::wrap("Run in progress: ", &text::escape_line(title), columns)));
     parts.extend(not_checked_lines(ui, &unchecked::phrases(&check.health, &check.observed)));
     // Each part is followed by an empty row. That of the last part holds the cursor.
     let free =
@@ -78,7 +78,7 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
     let count = free(&parts).saturating_sub(2).min(EVENTS.1).min(frame.events.len());
     if count > 0 {
         let line = |event: &Event| {
-            text::cut(&format!("\n{}  {}", event.at.strftime("%H:%M:%S"), text::one_line(&event.text)), columns)
+            text::cut(&format!("\n{}  {}", event.at.strftime("%H:%M:%S"), text::escape_line(&event.text)), columns)
         };
         let lines: String = frame.events[frame.events.len() - count..].iter().map(line).collect();
         parts.push(format!("{}{lines}", paint.dim("Events (UTC):")));
@@ -91,7 +91,7 @@ fn overdue_line(ui: &Ui, overdue: &Overdue) -> String {
     let line = if overdue.silent.is_empty() {
         ui.paint().yellow(&format!("Waiting for responses ({seconds}s). The state below may be outdated."))
     } else {
-        let names = text::one_line(&and_list(&overdue.silent));
+        let names = text::escape_line(&and_list(&overdue.silent));
         ui.paint().red(&format!("No response from {names} ({seconds}s). The state below is outdated."))
     };
     text::cut(&line, ui.screen.data_width())

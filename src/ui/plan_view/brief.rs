@@ -1,7 +1,7 @@
 //! Short descriptions of steps, for the short plan.
 
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
-use crate::ui::text::one_line;
+use crate::ui::text::escape_line;
 
 /// A description of each action that changes something. For the missing ones, the text in the runbook is used.
 const DESCRIPTIONS: &[(&str, &str)] = &[
@@ -71,20 +71,20 @@ pub(super) fn brief(step: &PlannedStep, call: &PlannedCall) -> String {
     }
     // Backups that are deleted are always shown by name.
     if deletes_backups(call) {
-        return one_line(&call.describe);
+        return escape_line(&call.describe);
     }
     match (name, text("version"), text("for_version")) {
-        ("etcd.upgrade", Some(version), _) => return one_line(&format!("install etcd {version}")),
+        ("etcd.upgrade", Some(version), _) => return escape_line(&format!("install etcd {version}")),
         ("etcd.configure", _, Some(version)) => {
-            return one_line(&format!("rename settings that etcd {version} does not support"));
+            return escape_line(&format!("rename settings that etcd {version} does not support"));
         }
         _ => {}
     }
     match DESCRIPTIONS.iter().find(|(known, _)| *known == name) {
         Some((_, description)) => (*description).to_owned(),
         // A title of these is about a whole group, or repeats the host.
-        None if matches!(name, "member.remove" | "leader.move" | "keys.restore") => one_line(&call.describe),
-        None => one_line(step.title.as_ref().unwrap_or(&call.describe)),
+        None if matches!(name, "member.remove" | "leader.move" | "keys.restore") => escape_line(&call.describe),
+        None => escape_line(step.title.as_ref().unwrap_or(&call.describe)),
     }
 }
 

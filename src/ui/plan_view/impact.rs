@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::short::{tone, voters};
 use super::{View, during};
-use crate::base::counted::and_list;
 use crate::base::duration::Span;
+use crate::base::humanize::and_list;
 use crate::cluster::model::Model;
 use crate::engine::plan::impact::{DataLoss, Downtime, OpenStep, downtime};
 use crate::engine::plan::types::Plan;
 use crate::ui::paint::{Paint, Tone};
-use crate::ui::text::{self, one_line};
+use crate::ui::text::{self, escape_line};
 
 /// Longer time limits are those of copies, and do not show how long the interruption will be.
 const LONGEST_INTERRUPTION: Duration = Duration::from_mins(30);
@@ -24,11 +24,11 @@ pub(super) fn render(plan: &Plan, open: &[OpenStep<'_>], view: &View<'_>, number
     let now = view.now.or(first).unwrap_or(&plan.baseline.model);
     let touches_cluster = plan.locks_hosts();
     let derived = || touches_cluster.then(|| derived_downtime(plan, now, open, number));
-    let downtime = plan.summary.downtime.as_deref().map(one_line).or_else(derived);
+    let downtime = plan.summary.downtime.as_deref().map(escape_line).or_else(derived);
     let (loss_tone, loss) = match plan.data_loss(open) {
         DataLoss::None => (Tone::Plain, touches_cluster.then(|| "none".to_owned())),
         DataLoss::Unknown(steps) => (Tone::Warning, Some(format!("unknown, depends on {}", numbers(&steps, number)))),
-        DataLoss::Lost(writes) => (Tone::Bad, Some(one_line(&writes))),
+        DataLoss::Lost(writes) => (Tone::Bad, Some(escape_line(&writes))),
     };
     let quorum = touches_cluster.then(|| quorum(now, open, view.paint)).flatten();
     let rows = [("Downtime", Tone::Plain, downtime), ("Data loss", loss_tone, loss), ("Quorum", Tone::Plain, quorum)];

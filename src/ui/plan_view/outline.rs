@@ -7,7 +7,7 @@ use crate::engine::plan::types::Plan;
 use crate::engine::runbook::types::MAX_PHASES;
 use crate::step::Risk;
 use crate::ui::step_description::in_one_line;
-use crate::ui::text::{self, one_line};
+use crate::ui::text::{self, escape_line};
 
 pub(super) struct Outline {
     items: Vec<Item>,
@@ -41,7 +41,7 @@ impl Outline {
     pub(super) fn render(&self, view: &View<'_>) -> String {
         let lines = self.items.iter().zip(1_usize..).map(|(item, number)| {
             let head = if item.is_done { format!("  {}  ", view.paint.green("✓")) } else { format!("  {number}. ") };
-            text::wrap(&head, &one_line(&item.text), view.columns)
+            text::wrap(&head, &escape_line(&item.text), view.columns)
         });
         lines.collect::<Vec<_>>().join("\n")
     }

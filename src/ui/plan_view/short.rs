@@ -38,7 +38,7 @@ fn title(plan: &Plan) -> String {
 /// The lines of `plan.diff`.
 pub(super) fn diff(plan: &Plan, view: &View<'_>) -> String {
     let line = |line: &String| {
-        let line = text::one_line(line);
+        let line = text::escape_line(line);
         match (line.strip_prefix('-'), line.strip_prefix('+')) {
             (Some(old), _) => text::wrap(&format!("  {} ", view.paint.red("-")), old.trim_start(), view.columns),
             (_, Some(new)) => text::wrap(&format!("  {} ", view.paint.green("+")), new.trim_start(), view.columns),

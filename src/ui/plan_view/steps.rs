@@ -6,7 +6,7 @@ use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::step::{ReleaseWhen, Risk};
 use crate::ui::paint::Tone;
 use crate::ui::step_description::{in_one_line, only_waits, wording};
-use crate::ui::text::{self, harmless};
+use crate::ui::text::{self, escape_controls};
 
 /// The commands to type for a call of a step; empty if there are none.
 pub type Commands<'a> = dyn Fn(&PlannedStep, &PlannedCall) -> Vec<String> + 'a;
@@ -22,7 +22,7 @@ pub(super) fn render(plan: &Plan, view: &View<'_>) -> String {
             if index > 0 {
                 lines.push(String::new());
             }
-            lines.push(view.paint.cyan(&text::wrap("  ", &text::one_line(&phase.title), view.columns)));
+            lines.push(view.paint.cyan(&text::wrap("  ", &text::escape_line(&phase.title), view.columns)));
         }
         lines.extend(one(plan, index, step, view));
     }
@@ -33,7 +33,7 @@ fn one(plan: &Plan, index: usize, step: &PlannedStep, view: &View<'_>) -> Vec<St
     if view.done.contains(&step.path) {
         let what = in_one_line(plan, step);
         let head = format!("{:>4} done     ", index + 1);
-        let lines = text::wrap(&head, &harmless(&what), view.columns);
+        let lines = text::wrap(&head, &escape_controls(&what), view.columns);
         return lines.lines().map(|line| view.paint.dim(line)).collect();
     }
     let mut drawn = Drawn::new(index, step, view);
@@ -91,9 +91,9 @@ impl<'a> Drawn<'a> {
         let at_once = at_once(step);
         let same = step.calls.windows(2).all(|pair| pair[0].describe == pair[1].describe);
         let hosts: Vec<&str> = step.calls.iter().filter_map(|call| call.host.as_deref()).collect();
-        let what = harmless(step.calls.first().map_or("", |call| call.describe.as_str()));
+        let what = escape_controls(step.calls.first().map_or("", |call| call.describe.as_str()));
         match &step.title {
-            Some(title) => self.first(&harmless(title)),
+            Some(title) => self.first(&escape_controls(title)),
             None if same && hosts.is_empty() => self.first(&what),
             None if same => self.first(&format!("{}: {what}{at_once}", hosts.join(", "))),
             None => self.first(&format!("on {}{at_once}", text::count(step.calls.len(), "host"))),
@@ -105,7 +105,7 @@ impl<'a> Drawn<'a> {
         } else if !same && !title_says_all {
             for call in &step.calls {
                 let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
-                self.under("·", &format!("{place}{}", harmless(&call.describe)));
+                self.under("·", &format!("{place}{}", escape_controls(&call.describe)));
             }
         }
     }
@@ -113,7 +113,7 @@ impl<'a> Drawn<'a> {
     fn conditions(&mut self, plan: &Plan, step: &PlannedStep, call: &PlannedCall) {
         if let Some(loses) = &call.loses {
             let label = self.view.paint.red("loses:");
-            self.under(&label, &harmless(loses));
+            self.under(&label, &escape_controls(loses));
         }
         for condition in &call.done_when {
             self.under("skipped if:", &wording(plan, step, call, condition));
@@ -138,7 +138,7 @@ impl<'a> Drawn<'a> {
         }
         // Commands are copied: they are neither wrapped nor coloured.
         for line in commands.iter().flat_map(|command| command.lines()) {
-            self.lines.push(format!("{}{}", " ".repeat(UNDER), harmless(line)).trim_end().to_owned());
+            self.lines.push(format!("{}{}", " ".repeat(UNDER), escape_controls(line)).trim_end().to_owned());
         }
     }
 

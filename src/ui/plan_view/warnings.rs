@@ -3,12 +3,12 @@
 use super::View;
 use super::brief::deletes_backups;
 use super::short::is_worth_showing;
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::engine::plan::impact::{DataLoss, OpenStep};
 use crate::engine::plan::types::{DECLARED_DEAD, Plan};
 use crate::step::Risk;
 use crate::ui::step_description::{in_one_line, note, warning};
-use crate::ui::text::{self, one_line};
+use crate::ui::text::{self, escape_line};
 
 /// Replaces the host's name where sentences are compared. No text contains this character.
 const HOST: &str = "\u{1}";
@@ -39,7 +39,7 @@ pub(super) fn lines(plan: &Plan, open: &[OpenStep<'_>], view: &View<'_>, asked: 
     let head = format!("  {} ", view.paint.yellow("!"));
     let mut lines: Vec<String> = Vec::new();
     for text in all {
-        let line = text::wrap(&head, &one_line(&text.replace('\n', " ")), view.columns);
+        let line = text::wrap(&head, &escape_line(&text.replace('\n', " ")), view.columns);
         if !lines.contains(&line) {
             lines.push(line);
         }
@@ -59,7 +59,7 @@ fn destructive(plan: &Plan, open: &[OpenStep<'_>]) -> Vec<String> {
         if step.risk == Risk::Destroy && step.calls.iter().all(|call| call.loses.is_none()) {
             // A stop loses nothing if etcd is started again.
             if !step.calls.iter().all(|call| call.action.name == "service.stop") {
-                losses.push((format!("Destructive step: {}", one_line(&in_one_line(plan, step))), Vec::new()));
+                losses.push((format!("Destructive step: {}", escape_line(&in_one_line(plan, step))), Vec::new()));
             }
             continue;
         }
@@ -67,7 +67,7 @@ fn destructive(plan: &Plan, open: &[OpenStep<'_>]) -> Vec<String> {
             let Some(loss) = call.loses.as_ref().filter(|loss| in_row != DataLoss::Lost((*loss).clone())) else {
                 continue;
             };
-            let (loss, host) = (one_line(loss), call.host.as_deref().unwrap_or_default());
+            let (loss, host) = (escape_line(loss), call.host.as_deref().unwrap_or_default());
             let pattern = if host.is_empty() { loss } else { loss.replace(host, HOST) };
             match losses.iter_mut().find(|(known, _)| *known == pattern) {
                 Some((_, hosts)) if !hosts.contains(&host) => hosts.push(host),

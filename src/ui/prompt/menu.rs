@@ -25,7 +25,7 @@ pub(super) struct Menu {
 impl Menu {
     /// `options`: name and description. Rows are cut to `columns`, but names are not.
     pub(super) fn new(question: &str, options: &[(String, String)], columns: usize) -> Self {
-        let names = options.iter().map(|(name, _)| text::one_line(name).to_lowercase()).collect();
+        let names = options.iter().map(|(name, _)| text::escape_line(name).to_lowercase()).collect();
         let rows = rows(options, columns.saturating_sub(MARKER));
         Self { question: question.to_owned(), columns, names, rows, typed: String::new(), selected: 0 }
     }
@@ -81,7 +81,7 @@ impl Menu {
     fn head(&self) -> Vec<String> {
         let columns = self.columns.saturating_sub(1);
         let head = if self.typed.is_empty() {
-            let question = text::wrap("? ", &text::one_line(&self.question), columns);
+            let question = text::wrap("? ", &text::escape_line(&self.question), columns);
             let used = question.lines().last().map_or(0, text::width);
             let gap = if used + 2 + KEYS.len() <= columns { "" } else { "\n" };
             format!("{question}{gap}  {KEYS}")
@@ -111,7 +111,7 @@ impl Menu {
 /// The line that remains on the screen after a choice.
 pub(super) fn render_answer(question: &str, answer: &str, columns: usize) -> String {
     let separator = if question.ends_with(['?', ':']) { "" } else { ":" };
-    text::wrap("? ", &text::one_line(&format!("{question}{separator} {answer}")), columns)
+    text::wrap("? ", &text::escape_line(&format!("{question}{separator} {answer}")), columns)
 }
 
 /// Where a name contains the typed text, from the best match to the worst.
@@ -149,12 +149,12 @@ impl Match {
 
 /// The rows of a menu. Descriptions are cut so that a row fits in `room` columns.
 pub(in crate::ui) fn rows(options: &[(String, String)], max_width: usize) -> Vec<String> {
-    let names: Vec<String> = options.iter().map(|(name, _)| text::one_line(name)).collect();
+    let names: Vec<String> = options.iter().map(|(name, _)| text::escape_line(name)).collect();
     let widest = names.iter().map(|name| text::width(name)).max().unwrap_or(0);
     let rows = names.iter().zip(options).map(|(name, (_, description))| {
         let head = format!("{}  ", text::pad(name, widest));
         let left = max_width.saturating_sub(text::width(&head));
-        let row = format!("{head}{}", text::cut(&text::one_line(description), left));
+        let row = format!("{head}{}", text::cut(&text::escape_line(description), left));
         row.trim_end().to_owned()
     });
     rows.collect()

@@ -20,7 +20,7 @@ pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
     data_dirs.sort_by_key(|(host, _)| natural_order(host));
     let mut lines = Vec::new();
     for (host, data_dir) in data_dirs {
-        let host = text::one_line(host);
+        let host = text::escape_line(host);
         let mut row = vec![Cell::new(host.as_str())];
         match data_dir {
             Ok(data_dir) => row.extend(cells(data_dir, verbose)),

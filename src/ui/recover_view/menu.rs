@@ -41,7 +41,7 @@ pub fn menu_rows(choices: &Choices) -> Vec<(String, String)> {
 /// The hosts, the advice and the options.
 pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) -> String {
     let width = ui.screen.prose_width();
-    let wrap = |line: &str| text::wrap("", &text::one_line(line), width);
+    let wrap = |line: &str| text::wrap("", &text::escape_line(line), width);
     let has_option = choices.offered().next().is_some();
     let mut lines: Vec<String> = Vec::new();
     let is_advised = choices.better.is_some() && has_option && listing == Listing::Menu;
@@ -89,7 +89,7 @@ fn impossible(choice: &Choice, obstacle: &Obstacle, in_full: bool, width: usize)
     let action: String = letters.next().into_iter().flat_map(char::to_lowercase).chain(letters).collect();
     let reason = if in_full { obstacle.to_string() } else { format!("{}.", obstacle.brief()) };
     let mut lines = vec![text::wrap("Cannot ", &format!("{action}: {reason}"), width)];
-    lines.extend(choice.anyway.as_ref().map(|command| format!("  To use it anyway: {}", text::one_line(command))));
+    lines.extend(choice.anyway.as_ref().map(|command| format!("  To use it anyway: {}", text::escape_line(command))));
     lines
 }
 
@@ -99,7 +99,7 @@ fn option(number: usize, choice: &Choice, choices: &Choices, width: usize) -> St
         text::wrap("     loses: ", &choice.loss.to_string(), width),
     ];
     lines.extend(choice.failed.as_ref().map(|failed| text::wrap("     warning: ", failed, width)));
-    lines.push(format!("     {}", text::one_line(&choice.command)));
+    lines.push(format!("     {}", text::escape_line(&choice.command)));
     lines.join("\n")
 }
 

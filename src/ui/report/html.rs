@@ -4,14 +4,14 @@ use minijinja::HtmlEscape;
 
 use super::rows::CallRow;
 use super::{ReportPart, RunSummary, code_spans};
-use crate::base::duration::in_seconds;
-use crate::base::printable::harmless;
+use crate::base::duration::format_elapsed;
+use crate::base::printable::escape_controls;
 
 const STYLE: &str = include_str!("style.css");
 
 /// Text between tags and in attributes.
 fn escaped(text: &str) -> String {
-    HtmlEscape(&harmless(text)).to_string()
+    HtmlEscape(&escape_controls(text)).to_string()
 }
 
 /// The same, with words in backticks marked as code.
@@ -89,7 +89,7 @@ fn step(call: &CallRow) -> String {
         prose(&call.what),
         call.outcome(),
         call.began.strftime("%H:%M:%S"),
-        in_seconds(call.took),
+        format_elapsed(call.took),
         call.bar.0,
         call.bar.1
     )

@@ -2,13 +2,13 @@
 
 use super::rows::CallRow;
 use super::{ReportPart, RunSummary, code_spans};
-use crate::base::duration::in_seconds;
-use crate::base::printable::harmless;
+use crate::base::duration::format_elapsed;
+use crate::base::printable::escape_controls;
 
 /// Text on one line in which nothing has a meaning for Markdown or HTML.
 fn literal(text: &str) -> String {
     let mut out = String::new();
-    for letter in harmless(text).replace('\n', " / ").chars() {
+    for letter in escape_controls(text).replace('\n', " / ").chars() {
         match letter {
             '<' => out.push_str("&lt;"),
             '&' => out.push_str("&amp;"),
@@ -24,7 +24,11 @@ fn escaped(text: &str) -> String {
     let is_safe = |code: &str| !code.is_empty() && !code.contains(['|', '<', '\\', '\n', '[']);
     let parts = code_spans(text).into_iter();
     parts
-        .map(|(part, is_code)| if is_code && is_safe(part) { format!("`{}`", harmless(part)) } else { literal(part) })
+        .map(
+            |(part, is_code)| {
+                if is_code && is_safe(part) { format!("`{}`", escape_controls(part)) } else { literal(part) }
+            },
+        )
         .collect()
 }
 
@@ -55,7 +59,7 @@ fn write(out: &mut String, part: &ReportPart) {
             table(out, &["Step", "Action", "Result", "Output", "Started", "Duration"], &rows);
         }
         // No line of the text can end the block.
-        ReportPart::Verbatim(text) => out.extend(text.lines().map(|line| format!("    {}\n", harmless(line)))),
+        ReportPart::Verbatim(text) => out.extend(text.lines().map(|line| format!("    {}\n", escape_controls(line)))),
     }
 }
 
@@ -75,6 +79,6 @@ fn row(call: &CallRow) -> Vec<String> {
         call.outcome().to_owned(),
         call.output(),
         call.began.strftime("%H:%M:%S").to_string(),
-        in_seconds(call.took),
+        format_elapsed(call.took),
     ]
 }

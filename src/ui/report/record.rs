@@ -6,7 +6,7 @@ use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::types::Plan;
 use crate::engine::run::store::Stored;
 use crate::ui::step_description::{in_one_line, note};
-use crate::ui::text::{self, harmless};
+use crate::ui::text::{self, escape_controls};
 use crate::ui::{Ui, closing, runs_view, step_output};
 
 /// The indentation of a step's output.
@@ -17,7 +17,7 @@ pub fn render(stored: &Stored, ui: &Ui) -> String {
     let (plan, paint) = (&stored.plan, ui.paint());
     let mut page = Page { ui, plan, lines: Vec::new() };
     let (state, tone) = runs_view::standing(&stored.state).label();
-    page.lines.push(format!("{}: {}\n", paint.bold(&harmless(&plan.title)), paint.tone(tone, state)));
+    page.lines.push(format!("{}: {}\n", paint.bold(&escape_controls(&plan.title)), paint.tone(tone, state)));
     let facts = facts(stored);
     let widest = facts.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
     for (name, value) in &facts {
@@ -54,7 +54,7 @@ struct Page<'a> {
 
 impl Page<'_> {
     fn add(&mut self, head: &str, body: &str) {
-        let body = self.ui.with_cluster_flags(&harmless(&self.plan.in_names(body)));
+        let body = self.ui.with_cluster_flags(&escape_controls(&self.plan.in_names(body)));
         self.lines.push(text::wrap(head, &body, self.ui.screen.data_columns.unwrap_or(usize::MAX)));
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Builder;
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::engine::plan::types::PlannedCall;
 use crate::procedures::recovery::steps::control_plane_stop;
 use crate::step::api_server::ApiServer;

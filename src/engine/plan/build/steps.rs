@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::base::counted::grouped;
+use crate::base::humanize::format_thousands;
 use crate::engine::plan::bind::{self, Scope};
 use crate::engine::plan::types::HoldRole;
 use crate::engine::registry;
@@ -39,7 +39,7 @@ impl<'a> Builder<'a> {
     fn step(&mut self, step: &Step, path: &str, inherited: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
         self.expanded += 1;
         if self.expanded > MAX_STEPS {
-            return Err(format!("the runbook expands to more than {} steps", grouped(MAX_STEPS as u64)));
+            return Err(format!("the runbook expands to more than {} steps", format_thousands(MAX_STEPS as u64)));
         }
         scope.follow(self.expression_cache());
         if let Some(list) = &step.for_each {

@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use serde_json::json;
 
 use super::{Driver, Ending, Halt};
-use crate::base::counted::and_list;
 use crate::base::duration::Span;
+use crate::base::humanize::and_list;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::targets::Touch;
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};

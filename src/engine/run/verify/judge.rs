@@ -1,8 +1,8 @@
 //! Compares the observed cluster with the plan's promises. It does no I/O and does not diagnose causes.
 
-use crate::base::counted::and_list;
 use crate::base::duration::Span;
-use crate::base::size::bytes;
+use crate::base::humanize::and_list;
+use crate::base::size::format_bytes;
 use crate::cluster::member::Id;
 use crate::cluster::metrics::whole;
 use crate::cluster::model::{Model, ModelMember};
@@ -313,7 +313,11 @@ impl<'p> Expected<'p> {
             issue(
                 &member,
                 NOSPACE,
-                format!("The database of {member} ({}) exceeds its quota of {}.", bytes(size), bytes(quota)),
+                format!(
+                    "The database of {member} ({}) exceeds its quota of {}.",
+                    format_bytes(size),
+                    format_bytes(quota)
+                ),
             )
         });
         raised.chain(full).collect()

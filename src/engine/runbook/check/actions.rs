@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::Checker;
 use super::resolve::VisibleNames;
 use super::texts::Timing;
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 use crate::engine::registry::{
     ACTIONS, CONDITIONS, action, action_kind, asks_steps_host, condition, condition_kind, convert_sizes, is_literal,
 };
@@ -98,7 +98,7 @@ impl<'a> Checker<'a> {
     }
 
     fn unknown(&mut self, pointer: &str, what: &str, name: &str, known: &[&'static str], is_other: bool) {
-        let hint = match (nearest(name, known.iter().copied()), is_other, what) {
+        let hint = match (closest_match(name, known.iter().copied()), is_other, what) {
             (_, true, "action") => {
                 format!("`{name}` is a condition: use it under requires, guard, done_when or expect")
             }

@@ -8,7 +8,7 @@ use super::Checker;
 use super::parameters::schema_of;
 use super::resolve::VisibleNames;
 use super::texts::Timing;
-use crate::base::counted::grouped;
+use crate::base::humanize::format_thousands;
 use crate::engine::runbook::catalogue::{Catalogue, CatalogueError};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::place::child;
@@ -40,7 +40,7 @@ impl<'a> Checker<'a> {
             Err(chain) => return self.wrong_value(at, "includes form a cycle", chain),
         }
         if before <= MAX_STEPS && self.included.total > MAX_STEPS {
-            let message = format!("the includes expand to more than {} steps", grouped(MAX_STEPS as u64));
+            let message = format!("the includes expand to more than {} steps", format_thousands(MAX_STEPS as u64));
             self.wrong_value(at, message, "split the work into several runbooks");
         }
         self.given(with, included, with_at, scope);

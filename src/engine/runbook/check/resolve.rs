@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::expr::{Expr, Template};
-use crate::base::nearest::nearest;
+use crate::base::suggest::closest_match;
 use crate::engine::runbook::place::CheckedFile;
 use crate::engine::runbook::scope::{Field, ROOTS, Type};
 use crate::engine::runbook::types::Runbook;
@@ -63,14 +63,14 @@ impl NoReference {
 
     /// Always lists the fields, because the closest spelling may have another meaning.
     fn near_field(self, name: &str, known: &[&str]) -> Self {
-        match nearest(name, known.iter().copied()) {
+        match closest_match(name, known.iter().copied()) {
             Some(near) => self.hint(format!("did you mean `{near}`? Fields: {}", known.join(", "))),
             None => self.near(name, known),
         }
     }
 
     fn near(self, name: &str, known: &[&str]) -> Self {
-        match nearest(name, known.iter().copied()) {
+        match closest_match(name, known.iter().copied()) {
             Some(near) => self.hint(format!("did you mean `{near}`?")),
             None if known.is_empty() => self,
             None => Self { hint_is_generic: true, ..self.hint(format!("expected one of: {}", known.join(", "))) },

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::resolve::{VisibleNames, is_path, single};
-use crate::base::expr::{Expr, ExprError, Template, unwrapped};
+use crate::base::expr::{Expr, ExprError, Template, strip_delimiters};
 use crate::base::yaml::Diagnostic;
 use crate::engine::runbook::scope::Type;
 use crate::engine::runbook::shape::Given;
@@ -53,7 +53,7 @@ impl VisibleNames<'_> {
 
     /// Checks a field such as `when`, in which the braces are optional, and returns its type.
     pub(super) fn bare(&self, pointer: &str, text: &str, found: &mut Vec<Diagnostic>) -> Type {
-        let (inner, start) = unwrapped(text);
+        let (inner, start) = strip_delimiters(text);
         if inner.trim_start().starts_with("${{") {
             let one = self.place.within(pointer, text, 0..text.len(), "expected a single expression");
             found.push(one.hint("put the whole value inside one `${{ }}`, and concatenate text with `~`"));

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::host::service::cold_copy::copies_v2_data;
 use crate::op::{self, Call, Observations};
 use crate::procedures::backup::naming::name;
@@ -52,7 +52,7 @@ impl Action for BackupCopy {
         let (service, stat) =
             (observations.service(context.host_name()), observations.stat(context.host_name(), &path)?);
         if stat.kind.as_deref() == Some("file") {
-            let message = format!("{} in {path}", bytes(stat.size));
+            let message = format!("{} in {path}", format_bytes(stat.size));
             return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SUMMARY_KEY: message }));
         }
         let service = service?;

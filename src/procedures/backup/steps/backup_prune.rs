@@ -96,7 +96,7 @@ fn expired_in(backup_list: &BackupList, run: &RunId, keep: &Keep) -> Vec<String>
         let all = backup_list.backups.iter().map(|kept| &kept.manifest);
         all.filter(|manifest| manifest.run.as_ref() == Some(run))
     };
-    let now = own().map(|manifest| manifest.taken).max().or(run.begun_by());
+    let now = own().map(|manifest| manifest.taken).max().or(run.latest_start_time());
     let mut names = retention::leaving(&backup_list.backups, keep, now.unwrap_or_default());
     names.retain(|name| own().all(|manifest| manifest.name != *name));
     names

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::etcd_files::backup_list::Upcoming;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
 use crate::etcd_files::{BackupList, StoredBackup};
@@ -84,7 +84,7 @@ impl Action for BackupSend {
         let count = |place: &str| record.places.get(place).map_or(0, |known| known.backups.len() as u64);
         let (mut deleted, mut summaries) = (Deletions::new(), Vec::new());
         for place in places(context) {
-            let mut text = format!("{} in {place}", counted(count(place), "copy", "copies"));
+            let mut text = format!("{} in {place}", format_count(count(place), "copy", "copies"));
             // Before the first call, the record describes the deletions of another run.
             if let Some(known) =
                 record.places.get(place).filter(|known| context.attempts > 0 && !known.deleted.is_empty())

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::cluster::version::Version;
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
@@ -61,7 +61,7 @@ pub(super) fn output(kept: &StoredBackup) -> Value {
         SUMMARY_KEY: manifest.damage_warning().unwrap_or_else(|| format!(
             "{}: {}, revision {}, keys {}{}",
             manifest.name,
-            bytes(manifest.size),
+            format_bytes(manifest.size),
             manifest.content.revision,
             manifest.content.keys,
             alarm_note(manifest)

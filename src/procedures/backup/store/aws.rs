@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::base::secret::{Secret, keep};
+use crate::base::secret::{Secret, register};
 use crate::cluster::host::OffSite;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::transport::process;
@@ -171,9 +171,9 @@ fn service_endpoint(config: Option<&(String, String)>, name: &str) -> Result<Opt
 
 /// Hides the secrets of the key in everything that is shown or recorded from now on.
 fn registered(key: Key) -> Key {
-    keep(None, &key.secret);
+    register(None, &key.secret);
     if let Some(token) = &key.token {
-        keep(None, token);
+        register(None, token);
     }
     key
 }

@@ -123,7 +123,7 @@ fn read(dir: &Path, name: &str) -> Result<Option<StoredBackup>, String> {
 pub(super) fn parse(text: &[u8], name: &str, place: &str) -> Result<Manifest, String> {
     let wrong = |error: serde_json::Error| format!("{place}: {error}");
     let header: ManifestHeader = serde_json::from_slice(text).map_err(wrong)?;
-    format::known(Some(&header.schema), manifest::FORMAT, header.made_by.as_deref())
+    format::parse_format_version(Some(&header.schema), manifest::FORMAT, header.made_by.as_deref())
         .map_err(|reason| format!("{place}: {reason}"))?;
     let manifest: Manifest = serde_json::from_slice(text).map_err(wrong)?;
     if manifest.name != name || !is_name(name) || !is_name(&manifest.file) {

@@ -66,7 +66,7 @@ impl BackupStore {
         // etcd's binaries can open the file by its path as long as `plain` exists.
         let plain = self.plain(kept).map_err(BootFailure::Failed)?;
         let parent = workspace(&self.dir);
-        draft::sweep(&parent);
+        draft::remove_stale_drafts(&parent);
         let draft = DirDraft::begin(&parent, &format!("boot-{}", RunId::new(clock::now())))
             .map_err(|error| BootFailure::Failed(on_disk(WHAT, &error)))?;
         let mut file = plain.path().to_owned();

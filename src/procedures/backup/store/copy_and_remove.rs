@@ -104,11 +104,11 @@ impl BackupStore {
                 continue;
             }
             // A new backup of this name may be in the making.
-            match owned.rename(&format!(".{name}{}", draft::DELETED)) {
+            match owned.rename(&format!(".{name}{}", draft::DELETED_SUFFIX)) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 moved => moved.map_err(|error| failed(name, &error))?,
             }
-            draft::throw_away(&owned).map_err(|error| failed(name, &error))?;
+            draft::mark_and_delete(&owned).map_err(|error| failed(name, &error))?;
         }
         used.map_or(Ok(()), Err)
     }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, Weak};
 use super::take::check_written;
 use super::{BackupStore, backup_list, disk_error, refused, unnamed_file};
 use crate::base::directory;
-use crate::base::encryption::{NotDecrypted, PrivateKeys, Recipients, decrypt, encrypt, given};
+use crate::base::encryption::{DecryptionError, PrivateKeys, Recipients, decrypt, encrypt, key_override};
 use crate::base::files::nearest_existing_dir;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::etcd_files::kubernetes::has_kubernetes;
@@ -51,7 +51,7 @@ impl Plain {
 impl BackupStore {
     /// The private keys that were given to this command, or those of the configured file.
     pub(super) fn private_keys(&self) -> Result<Arc<PrivateKeys>, String> {
-        if let Some(keys) = given() {
+        if let Some(keys) = key_override() {
             return Ok(keys);
         }
         let path = self.encryption.identity.as_ref().ok_or("no private key is configured")?;
@@ -147,7 +147,7 @@ impl BackupStore {
         let keys = self.private_keys().map_err(|reason| failed(kept, Fault::Auth, &reason))?;
         decrypt(file, &keys).map_err(|reason| {
             let fault = match reason {
-                NotDecrypted::Damaged(_) => Fault::Garbage,
+                DecryptionError::Damaged(_) => Fault::Garbage,
                 _ => Fault::Auth,
             };
             failed(kept, fault, &reason.to_string())

@@ -136,7 +136,7 @@ impl BackupStore {
         let done = |()| BackupStoreResponse::Done;
         match op {
             BackupStoreOp::List => {
-                draft::sweep(&self.dir);
+                draft::remove_stale_drafts(&self.dir);
                 let mut found = self.list_protected()?;
                 for kept in found.backups.iter_mut().filter(|_| self.keep != Keep::default()) {
                     if kept.protection.is_none() && in_use::by_others(&self.dir.join(&kept.manifest.name)) {
@@ -202,7 +202,7 @@ impl BackupStore {
 
     /// Creates the hidden directory to which a new backup is written.
     fn draft(&self, name: &str, what: &str) -> Result<DirDraft, CallError> {
-        draft::sweep(&self.dir);
+        draft::remove_stale_drafts(&self.dir);
         let group = self.create(what)?;
         DirDraft::begin(&self.dir, name).map(|draft| draft.shared_with(group)).map_err(|error| on_disk(what, &error))
     }

@@ -283,7 +283,7 @@ impl BackupStore {
 pub fn sent(dir: &Path) -> Sent {
     let text = read_limited(&dir.join(RECORD), MAX_TEXT_FILE_SIZE).unwrap_or_default();
     let found: Sent = serde_json::from_slice(&text).unwrap_or_default();
-    match format::known(Some(&found.schema), SENT_FORMAT, None) {
+    match format::parse_format_version(Some(&found.schema), SENT_FORMAT, None) {
         Ok(_) => found,
         Err(_) => Sent::default(),
     }

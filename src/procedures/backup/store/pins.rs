@@ -57,7 +57,7 @@ impl Pin {
 impl BackupStore {
     pub fn pins(&self) -> Vec<Pin> {
         let read = |name: String| Pin::parse(&name, &read_limited(&self.dir.join(&name), backup_list::LONGEST).ok()?);
-        directory::names_in(&self.dir).into_iter().filter(|name| name.starts_with(PREFIX)).filter_map(read).collect()
+        directory::list_names(&self.dir).into_iter().filter(|name| name.starts_with(PREFIX)).filter_map(read).collect()
     }
 
     /// The unfinished run that needs this backup.

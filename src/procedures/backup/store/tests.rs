@@ -28,7 +28,7 @@ fn put(dir: &Path, name: &str, second: i64) {
     let content = vec![u8::try_from(second).unwrap(); 544];
     let mut manifest = sample(name, Timestamp::from_second(second).unwrap()).manifest;
     manifest.size = 544;
-    manifest.sha256 = hex(&Sha256::of(&content));
+    manifest.sha256 = hex(&Sha256::digest(&content));
     manifest.blake3 = Some(blake3::hash(&content).to_hex().to_string());
     manifest.reader = Some(READER);
     std::fs::create_dir_all(dir.join(name)).unwrap();

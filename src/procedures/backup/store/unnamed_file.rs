@@ -19,7 +19,7 @@ pub(super) fn create(dir: &Path) -> io::Result<File> {
         return Ok(file);
     }
     // Not every file system supports `O_TMPFILE`. Dropping the draft removes its name.
-    FileDraft::beside(&Directory::open(dir)?.entry("unnamed"))?.file().try_clone()
+    FileDraft::create_next_to(&Directory::open(dir)?.entry("unnamed"))?.file().try_clone()
 }
 
 /// On macOS, all readers of `/dev/fd/N` would share one offset, and a file with a name would leave plaintext after a crash.

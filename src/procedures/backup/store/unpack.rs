@@ -12,8 +12,8 @@ use zip::ZipArchive;
 use super::encrypted::HOW;
 use super::pack::Packer;
 use super::{STRIDE, unnamed_file};
-use crate::base::encryption::{NotDecrypted, PrivateKeys, decrypt};
-use crate::base::size::bytes;
+use crate::base::encryption::{DecryptionError, PrivateKeys, decrypt};
+use crate::base::size::format_bytes;
 use crate::etcd_files::archive;
 use crate::etcd_files::bolt::Database;
 use crate::etcd_files::packing::Packing;
@@ -96,8 +96,8 @@ impl<'a> Unpacker<'a> {
             Packing::Age => {
                 let keys = self.keys.as_ref().map_err(|reason| format!("{reason}; {HOW}"))?;
                 let mut plain = decrypt(packed, keys).map_err(|reason| match reason {
-                    NotDecrypted::NoKey => format!("{reason}; {HOW}"),
-                    NotDecrypted::ByPassphrase => format!("{reason}: age -d FILE >NAME.db opens it"),
+                    DecryptionError::NoKey => format!("{reason}; {HOW}"),
+                    DecryptionError::ByPassphrase => format!("{reason}: age -d FILE >NAME.db opens it"),
                     reason => reason.to_string(),
                 })?;
                 self.write_out(&mut plain, None).map(Some)
@@ -165,10 +165,10 @@ impl<'a> Unpacker<'a> {
     }
 
     fn too_large(&self) -> String {
-        let (max_size, dir) = (bytes(self.max_size), self.dir.display());
+        let (max_size, dir) = (format_bytes(self.max_size), self.dir.display());
         format!(
             "it unpacks to more than {max_size}: not enough disk space in {dir}, because {} must stay free",
-            bytes(SPARE)
+            format_bytes(SPARE)
         )
     }
 
@@ -201,7 +201,10 @@ impl<'a> Unpacker<'a> {
             }
         }
         if done > useful && useful > 0 {
-            return Err(format!("it unpacks to more than {}, far more than the database at its start", bytes(useful)));
+            return Err(format!(
+                "it unpacks to more than {}, far more than the database at its start",
+                format_bytes(useful)
+            ));
         }
         let file = goal.into_inner().map_err(|error| error.to_string())?;
         Ok(Unpacked::of(file, modified))

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::cluster::certificate::{Certificate, all, chains_to, pem};
 use crate::op::host::{CaKey, CertificateState};
 use crate::op::{self, Observations};

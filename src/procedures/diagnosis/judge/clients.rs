@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::{Case, Cause, Finding};
-use crate::base::counted::{counted, grouped};
 use crate::base::hint::{Hint, etcdops};
-use crate::base::size::bytes;
+use crate::base::humanize::{format_count, format_thousands};
+use crate::base::size::format_bytes;
 use crate::cluster::metrics::{START_TIME, whole};
 use crate::op::host::sample::Traffic;
 use crate::procedures::diagnosis::events::Kind;
@@ -74,10 +74,10 @@ pub(super) fn heavy(case: &Case<'_>, index: usize) -> Option<Finding> {
         Some(prefix) => format!(" under {prefix}"),
     };
     let does = match load {
-        Load::Reads => format!("reads {}/s{under}", bytes(whole(rate))),
-        Load::Writes => format!("writes {}/s{under}", bytes(whole(rate))),
+        Load::Reads => format!("reads {}/s{under}", format_bytes(whole(rate))),
+        Load::Writes => format!("writes {}/s{under}", format_bytes(whole(rate))),
         Load::Logins => format!("logs in {rate:.0} times a second"),
-        Load::Calls => format!("sends {} requests a second", grouped(whole(rate))),
+        Load::Calls => format!("sends {} requests a second", format_thousands(whole(rate))),
     };
     let mut finding =
         Finding::new(Cause::HeavyClient, index, format!("{} is overloaded because {client} {does}.", member.name));
@@ -143,12 +143,19 @@ pub(super) fn slow_watchers(case: &Case<'_>, index: usize) -> Option<Finding> {
     if least < FEWEST_SLOW_WATCHERS {
         return None;
     }
-    let summary =
-        format!("Watch events are late on {} because {} watchers do not keep up.", member.name, grouped(whole(most)));
+    let summary = format!(
+        "Watch events are late on {} because {} watchers do not keep up.",
+        member.name,
+        format_thousands(whole(most))
+    );
     let all = member.range("etcd_debugging_mvcc_watcher_total");
     let finding = Finding::new(Cause::SlowWatchers, index, summary)
         .shown_by(all.map(|(_, all)| {
-            format!("{} has {} watchers. etcd does not report their clients.", member.name, grouped(whole(all)))
+            format!(
+                "{} has {} watchers. etcd does not report their clients.",
+                member.name,
+                format_thousands(whole(all))
+            )
         }))
         .shown_by(most_connections(member));
     Some(finding.advise("Restart the client that has stopped reading its watches, or narrow the keys that it watches."))
@@ -158,7 +165,7 @@ pub(super) fn file_descriptors(case: &Case<'_>, index: usize) -> Option<Finding>
     let member = case.member(index);
     let files = member.open_files().filter(|files| files.is_near_limit())?;
     let effect = if member.after.is_some() { "will soon refuse clients" } else { "accepts no more clients" };
-    let (name, open, limit) = (&member.name, grouped(files.open), grouped(files.limit));
+    let (name, open, limit) = (&member.name, format_thousands(files.open), format_thousands(files.limit));
     let summary = format!("{name} {effect} because it has {open} of {limit} file descriptors open.");
     let higher = files.limit.saturating_mul(2).max(65_536);
     let raise = format!("Raise the limit, with LimitNOFILE={higher} in a systemd unit, and restart the member");
@@ -173,5 +180,9 @@ pub(super) fn file_descriptors(case: &Case<'_>, index: usize) -> Option<Finding>
 fn most_connections(member: &MemberSamples) -> Option<String> {
     let clients = member.on_host.iter().flat_map(|host| &host.clients);
     let most = clients.max_by_key(|traffic| traffic.connections).filter(|traffic| traffic.connections >= 20)?;
-    Some(format!("The client at {} has {} open.", most.remote, counted(most.connections, "connection", "connections")))
+    Some(format!(
+        "The client at {} has {} open.",
+        most.remote,
+        format_count(most.connections, "connection", "connections")
+    ))
 }

@@ -1,9 +1,9 @@
 //! Disks that are slow or hang. Means count, not percentiles: the buckets are coarse, and sound disks have outliers.
 
 use super::{Case, Cause, Finding, percent};
-use crate::base::counted::and_list;
 use crate::base::hint::{Hint, etcdops};
-use crate::base::size::bytes;
+use crate::base::humanize::and_list;
+use crate::base::size::format_bytes;
 use crate::cluster::metrics::{Timings, WAL_FSYNC, milliseconds, whole};
 use crate::procedures::diagnosis::figures::{COMMIT, Latency, has_responded};
 use crate::procedures::diagnosis::samples::{MemberSamples, Outcome, Probe};
@@ -156,7 +156,7 @@ fn slow(case: &Case<'_>, index: usize, evidence: String) -> Finding {
 fn other_writers(member: &MemberSamples) -> Vec<String> {
     let Some(host) = &member.on_host else { return Vec::new() };
     let described = host.writers.iter().map(|writer| {
-        let (name, rate) = (&member.name, bytes(whole(writer.bytes / host.seconds)));
+        let (name, rate) = (&member.name, format_bytes(whole(writer.bytes / host.seconds)));
         format!("Another process writes to the disk of {name}: {} (pid {}, {rate}/s).", writer.name, writer.pid)
     });
     described.collect()

@@ -3,8 +3,8 @@
 use super::space::disarm;
 use super::{Evidence, and_list, sides};
 use crate::base::clock::rfc3339;
-use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::humanize::format_count;
 use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, critical, notice, warning};
 use crate::observe::compare::{Comparison, EqualMembers};
@@ -69,7 +69,7 @@ fn point(found: &Comparison) -> String {
 }
 
 fn held(found: &Comparison, group: &EqualMembers) -> String {
-    let keys = counted(group.store.keys, "key", "keys");
+    let keys = format_count(group.store.keys, "key", "keys");
     let places = group.places.join(", ");
     if found.by_revision {
         return format!("{places} ({keys}, revision {})", group.store.revision);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::{Timestamp, ToSpan};
 
 use super::{and_list, host_or_name, name};
-use crate::base::clock::{days_left, rfc3339};
+use crate::base::clock::{format_days_left, rfc3339};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberState, Symptom};
@@ -44,7 +44,7 @@ pub(super) fn certificates(members: &[MemberState], now: Timestamp) -> Vec<Check
             1 => "expires",
             _ => "expire",
         };
-        let left = days_left(first, now);
+        let left = format_days_left(first, now);
         let code = if first < now { Code::CertificateExpired } else { Code::CertificateExpiring };
         let (names, date) = (and_list(&names), rfc3339(first));
         let problem = match ca.map(|subject| subject.escape_debug()) {

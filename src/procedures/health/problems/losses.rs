@@ -1,8 +1,8 @@
 //! Reports previously observed data that is gone, and the hosts that may still have it.
 
 use super::{Evidence, and_list, difference, from_backup, sides, subject};
-use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberState;
 use crate::etcd_files::BackupList;
@@ -57,7 +57,7 @@ fn keys_may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
 
 fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, finding: &UnexplainedLoss) -> Problem {
     let (at, revision) = (&record.at, record.revision.unwrap_or_default());
-    let keys = record.keys.map(|keys| format!(" with {}", counted(keys, "key", "keys")));
+    let keys = record.keys.map(|keys| format!(" with {}", format_count(keys, "key", "keys")));
     let keys = keys.unwrap_or_default();
     match &finding.lost {
         Lost::Revision { to } if may_be_back(evidence, record) => warning(
@@ -66,7 +66,7 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
                 "Lost data may have been restored. The cluster was at revision {revision}{keys} on {at} and fell to revision {to} on {}. It is now at revision {} with {}.",
                 finding.found,
                 evidence.observed.read_revision.unwrap_or_default(),
-                counted(evidence.keys().unwrap_or_default(), "key", "keys")
+                format_count(evidence.keys().unwrap_or_default(), "key", "keys")
             ),
             Hint::when("If the data is complete", accept_state())
                 .line(Hint::when("If data is still missing", etcdops("recover"))),
@@ -99,7 +99,7 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
             format!(
                 "Deleted keys may have been restored. The cluster was at revision {revision}{keys} on {at}, and nearly empty on {}. It now has {}.",
                 finding.found,
-                counted(evidence.keys().unwrap_or_default(), "key", "keys")
+                format_count(evidence.keys().unwrap_or_default(), "key", "keys")
             ),
             Hint::when("If the data is complete", accept_state()).line(from_backup(None)),
         ),

@@ -1,8 +1,8 @@
 //! Reports members that have formed a separate cluster, with a hint for rejoining them.
 
 use super::{Evidence, and_list};
-use crate::base::counted::counted;
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberState;
 use crate::cluster::side::ServingSide;
@@ -74,7 +74,7 @@ fn place(separate: &SeparateCluster) -> String {
 }
 
 fn holds(keys: Option<u64>, revision: u64) -> String {
-    let keys = keys.map_or_else(String::new, |keys| format!("{}, ", counted(keys, "key", "keys")));
+    let keys = keys.map_or_else(String::new, |keys| format!("{}, ", format_count(keys, "key", "keys")));
     format!("{keys}revision {revision}")
 }
 

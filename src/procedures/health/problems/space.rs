@@ -2,7 +2,7 @@
 
 use super::{and_list, name};
 use crate::base::hint::{Command, Hint, etcdops};
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::observed::MemberState;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::host::settings::quota::{self, DEFAULT};
@@ -53,7 +53,7 @@ impl<'a> QuotaUse<'a> {
     }
 
     fn describe_quota(&self) -> String {
-        let quota = bytes(self.quota);
+        let quota = format_bytes(self.quota);
         if self.assumed { format!("an assumed default quota of {quota}") } else { format!("the quota of {quota}") }
     }
 }
@@ -102,7 +102,7 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
             free_space_hint(),
         ));
     };
-    let sizes = format!("{} of {}", bytes(usage.size), usage.describe_quota());
+    let sizes = format!("{} of {}", format_bytes(usage.size), usage.describe_quota());
     if raised_by.is_some() && !usage.assumed && usage.percent(usage.size) <= NEARLY {
         return Some(critical(
             Code::AlarmStale,
@@ -143,8 +143,8 @@ pub(super) fn nearly_full(evidence: &Evidence) -> Option<Problem> {
         format!(
             "The database of {} is {percent}% full. It takes {} ({} in use) of {}. A full database refuses all writes.",
             and_list(&names),
-            bytes(fullest.size),
-            bytes(fullest.in_use),
+            format_bytes(fullest.size),
+            format_bytes(fullest.in_use),
             fullest.describe_quota(),
         ),
         hint,

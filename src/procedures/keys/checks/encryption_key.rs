@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::op::Observations;
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};

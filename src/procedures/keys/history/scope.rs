@@ -1,6 +1,6 @@
 //! Decides which keys are related, and describes a set of keys.
 
-use crate::base::printable::visible_bytes;
+use crate::base::printable::escape_invalid_utf8;
 use crate::etcd_files::keys::namespace_of;
 use crate::etcd_files::kubernetes::REGISTRY;
 
@@ -33,7 +33,7 @@ impl Extent {
         let is_of_one_resource = namespace_of(&[self.prefix.as_slice(), b"x"].concat()).is_some();
         match &self.group {
             _ if keys == 1 => Scope::Key(self.prefix.clone()),
-            Some(Group::Namespace(name)) if !is_of_one_resource => Scope::Namespace(visible_bytes(name)),
+            Some(Group::Namespace(name)) if !is_of_one_resource => Scope::Namespace(escape_invalid_utf8(name)),
             _ => {
                 // The prefix may end within a character.
                 let partial = std::str::from_utf8(&self.prefix).err().filter(|error| error.error_len().is_none());

@@ -7,7 +7,7 @@ use super::bursts::Repetitions;
 use super::change::{Change, ChangeKind};
 use super::rows::Assigned;
 use super::scope::{Extent, Scope, namespace_named};
-use crate::base::printable::{key_text, visible_bytes};
+use crate::base::printable::{escape_invalid_utf8, escape_key};
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, KeyValues};
 use crate::etcd_files::kubernetes::{KeyPath, Object};
@@ -194,7 +194,8 @@ impl Draft {
             deleted,
             overwritten,
             created,
-            scope: namespace.map_or_else(|| self.extent.scope(keys), |name| Scope::Namespace(visible_bytes(name))),
+            scope: namespace
+                .map_or_else(|| self.extent.scope(keys), |name| Scope::Namespace(escape_invalid_utf8(name))),
             subject: place.is_action.then(|| Subject { name: String::new(), others, dependents }),
             first: self.revisions.0,
             last: self.revisions.1.max(self.revisions.0),
@@ -269,7 +270,7 @@ pub(super) fn rank(
 
 /// `deployment shop/web`
 fn object_name(change: &Change, values: &KeyValues<'_, DatabasePart>) -> Result<String, Damage> {
-    let Some(path) = KeyPath::parse(&change.key) else { return Ok(format!("key {}", key_text(&change.key))) };
+    let Some(path) = KeyPath::parse(&change.key) else { return Ok(format!("key {}", escape_key(&change.key))) };
     let value = change.before.map(|before| values.at(before, &change.key)).transpose()?;
     let kind = match value.and_then(|value| Object::parse(&value)) {
         Some(object) if object.custom_resource().is_some() => "crd".to_owned(),
@@ -277,5 +278,5 @@ fn object_name(change: &Change, values: &KeyValues<'_, DatabasePart>) -> Result<
         None => path.resource.strip_suffix('s').unwrap_or(path.resource).to_owned(),
     };
     let namespace = path.namespace.map_or_else(String::new, |namespace| format!("{namespace}/"));
-    Ok(key_text(format!("{kind} {namespace}{}", path.name).as_bytes()))
+    Ok(escape_key(format!("{kind} {namespace}{}", path.name).as_bytes()))
 }

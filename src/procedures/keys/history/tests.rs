@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::etcd_files::bolt::Writer;
 use crate::etcd_files::key_value::{KeyValue, Revision};
 
@@ -92,7 +92,8 @@ impl Store {
     /// The keys of the row at a revision, each with the revision of the value to restore.
     fn members(&self, selection: &Selection, revision: u64) -> Vec<String> {
         let (_, mut members) = self.read(selection, |source, query| row_at(source, query, revision).unwrap().unwrap());
-        let named = |change: Change| format!("{}@{}", key_text(&change.key), change.restored.unwrap_or_default().main);
+        let named =
+            |change: Change| format!("{}@{}", escape_key(&change.key), change.restored.unwrap_or_default().main);
         std::iter::from_fn(|| members.next_change().unwrap()).map(named).collect()
     }
 }
@@ -100,8 +101,8 @@ impl Store {
 fn text(row: &Row) -> String {
     let name = match (&row.subject, &row.scope) {
         (Some(Subject { name, others, dependents }), _) => format!("{name} +{others} +{dependents}"),
-        (None, Scope::Key(key)) => key_text(key),
-        (None, Scope::Prefix(prefix)) => format!("{}*", key_text(prefix)),
+        (None, Scope::Key(key)) => escape_key(key),
+        (None, Scope::Prefix(prefix)) => format!("{}*", escape_key(prefix)),
         (None, Scope::Namespace(name)) => format!("in {name}"),
     };
     let state = if row.state == State::Open { String::new() } else { format!(" {:?}", row.state) };

@@ -11,7 +11,7 @@ use super::handling::Handling;
 use super::refused;
 use crate::base::directory::{self, Directory, Entry};
 use crate::base::file_draft::FileDraft;
-use crate::base::files::{create_private_dir, read_start, write_cache};
+use crate::base::files::{create_private_dir, read_prefix, write_cache};
 use crate::base::format;
 use crate::base::hash::Blake3Writer;
 use crate::base::ownership::{self, Kind};
@@ -117,7 +117,8 @@ impl ListDraft {
                 // Without the marker, the only consequence is that the directory is not deleted later.
                 let _ = ownership::mark_new_directory(dir, SCHEMA.as_bytes());
             }
-            let mut out = Blake3Writer::new(BufWriter::new(FileDraft::beside(&Directory::open(dir)?.entry("list"))?));
+            let mut out =
+                Blake3Writer::new(BufWriter::new(FileDraft::create_next_to(&Directory::open(dir)?.entry("list"))?));
             writeln!(out, "{schema}")?;
             Ok(out)
         };
@@ -167,7 +168,7 @@ impl KeyChangeList {
         };
         let mut opened = Self { path, file: BufReader::new(file), place: 0, line: String::new() };
         opened.next_line()?;
-        format::known(Some(opened.line.trim()), FORMAT, None)
+        format::parse_format_version(Some(opened.line.trim()), FORMAT, None)
             .map_err(|reason| refused("read a list of keys", reason))?;
         Ok(Some(opened))
     }
@@ -188,7 +189,7 @@ impl KeyChangeList {
     }
 
     pub(super) fn progress(dir: &Path) -> WrittenKeys {
-        let text = read_start(&dir.join(PROGRESS), u64::MAX).unwrap_or_default();
+        let text = read_prefix(&dir.join(PROGRESS), u64::MAX).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
     }
 

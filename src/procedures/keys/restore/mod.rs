@@ -22,7 +22,7 @@ use std::collections::HashSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::base::files::safe_name;
+use crate::base::files::sanitize_file_name;
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::base::{clock, directory};
@@ -66,7 +66,7 @@ impl KeyRestorer<'_> {
 
     /// Opens the run's list whose BLAKE3 digest is `list`, if it exists.
     pub fn listed(self, run: &RunId, list: &str) -> Result<Option<KeyChangeList>, CallError> {
-        KeyChangeList::open(self.list_dir(run).join(safe_name(list)))
+        KeyChangeList::open(self.list_dir(run).join(sanitize_file_name(list)))
     }
 
     /// The progress of a run's restore.
@@ -81,7 +81,7 @@ impl KeyRestorer<'_> {
     }
 
     fn forget_old_lists(self) {
-        for name in directory::names_in(self.0.directory()) {
+        for name in directory::list_names(self.0.directory()) {
             let Some(Ok(run)) = name.strip_prefix(KEY_LIST_PREFIX).map(str::parse::<RunId>) else { continue };
             let path = self.0.directory().join(name);
             let changed = directory::open(&path).and_then(|list| list.metadata()?.modified()).ok();

@@ -9,7 +9,7 @@ use super::leased::LeasedKeys;
 use super::list::{Difference, ListDraft};
 use super::tally::{Names, Tally};
 use super::{AskedMember, MAX_TXN_OPS, NAMES, refused};
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, KeyValues};
 use crate::etcd_files::kubernetes::{Edition, Object, REGISTRY};
@@ -94,7 +94,7 @@ pub(super) async fn compare(
         }
     }
     let Reversal { mut tally, leased, written_since, .. } = reversal;
-    let keys = counted(written_since.count, "key that was", "keys that were");
+    let keys = format_count(written_since.count, "key that was", "keys that were");
     let subject = format!("The undo {} {keys} written since", if compare.overwrite { "overwrites" } else { "skips" });
     tally.found.written_since = if compare.overwrite { 0 } else { written_since.count };
     tally.finish(member, None, written_since.warning(&subject).into_iter().chain(leased.warnings()).collect()).await

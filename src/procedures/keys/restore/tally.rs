@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::AskedMember;
 use super::list::{Difference, ListDraft};
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::etcd_files::keys::{Selection, namespace_of};
 use crate::etcd_files::kubernetes::REGISTRY;
 use crate::op::CallError;
@@ -62,7 +62,7 @@ impl Tally {
             needed.filter(|key| !compared.is_some_and(|keys| keys.has(key))).cloned().collect();
         let existing = member.existing(missing.clone()).await?;
         missing.retain(|key| !existing.contains(key));
-        let without_namespace = missing.iter().map(|key| key_text(&key[NAMESPACES.len()..])).collect();
+        let without_namespace = missing.iter().map(|key| escape_key(&key[NAMESPACES.len()..])).collect();
         Ok(KeysCompared { without_namespace, list, warnings, ..self.found })
     }
 }
@@ -80,7 +80,7 @@ impl Names {
     }
 
     pub(super) fn add(&mut self, key: &[u8]) {
-        self.first.extend((self.first.len() < self.limit).then(|| key_text(key)));
+        self.first.extend((self.first.len() < self.limit).then(|| escape_key(key)));
         self.count += 1;
     }
 

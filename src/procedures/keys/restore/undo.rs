@@ -13,8 +13,8 @@ use super::handling::{Handling, uid_of};
 use super::list::{Difference, KeyChangeList, ListDraft};
 use super::tally::{Names, Tally};
 use super::{AskedMember, BackupStore, MAX_TXN_OPS, refused};
-use crate::base::counted::counted;
 use crate::base::format;
+use crate::base::humanize::format_count;
 use crate::base::id::RunId;
 use crate::etcd_files::Damage;
 use crate::etcd_files::bolt::Writer;
@@ -204,7 +204,7 @@ impl Undo {
         let read = |revision| values.at(revision, &key).map_err(|damage| refused(COMPARE, damage));
         let note: Note =
             serde_json::from_slice(&read(Revision::first_of(last.main))?).map_err(|error| refused(COMPARE, error))?;
-        format::known(Some(&note.schema), 1, None).map_err(|reason| refused(COMPARE, reason))?;
+        format::parse_format_version(Some(&note.schema), 1, None).map_err(|reason| refused(COMPARE, reason))?;
         let previous = (last.sub > 0).then(|| read(last)).transpose()?;
         let value = live.map(|(_, content)| content.value.expose().as_slice());
         let is_leased = live.is_some_and(|(_, content)| content.leased);
@@ -231,11 +231,11 @@ impl Undo {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let keys = counted(self.kept.count, "key", "keys");
+        let keys = format_count(self.kept.count, "key", "keys");
         let skipped = self.kept.warning(&format!("The undo skips {keys} that other clients changed after the run"));
         let mut warnings = Vec::from_iter(skipped);
         if self.updated > 0 {
-            let objects = counted(self.updated, "Kubernetes object", "Kubernetes objects");
+            let objects = format_count(self.updated, "Kubernetes object", "Kubernetes objects");
             warnings.push(format!("The undo also discards later updates of {objects}."));
         }
         warnings

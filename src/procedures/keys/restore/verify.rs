@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::handling::uid_of;
 use super::list::{Difference, KeyChangeList, WrittenKeys};
 use super::{AskedMember, MAX_TXN_OPS, NAMES, refused};
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::etcd_files::keys::{DatabasePart, KeyValues};
 use crate::etcd_files::kubernetes::Object;
 use crate::op::CallError;
@@ -43,7 +43,7 @@ pub(super) async fn deleted_again(
         for (difference, _) in expected.into_values() {
             found.count += 1;
             if found.names.len() < NAMES {
-                found.names.push(key_text(&difference.key));
+                found.names.push(escape_key(&difference.key));
             }
             let owner = difference.object.missing_owner.filter(|owner| !found.missing_owners.contains(owner));
             if found.missing_owners.len() < NAMES {

@@ -9,7 +9,7 @@ use super::batch::{self, ListedWrite};
 use super::handling::{OnChange, uid_of};
 use super::list::{KeyChangeList, WrittenKeys};
 use super::{AskedMember, KeyRestorer, NAMES, is_too_large, refused, undo, verify};
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::etcd_files::keys::KeyValues;
 use crate::etcd_files::kubernetes::Edition;
 use crate::op::keys::{KeysRestored, RestoreKeys};
@@ -108,7 +108,7 @@ async fn write(member: AskedMember<'_>, writes: Vec<ListedWrite>, progress: &mut
                 let reason = format!(
                     "{}: the value of {} is longer than what this cluster takes (--max-request-bytes)",
                     error.message,
-                    key_text(&writes[0].write.key)
+                    escape_key(&writes[0].write.key)
                 );
                 return Err(CallError { message: reason, ..error });
             }
@@ -214,7 +214,7 @@ fn remaining(
 }
 
 fn skip(listed: &ListedWrite, progress: &mut WrittenKeys) {
-    let (restored, key) = (&mut progress.restored, key_text(&listed.write.key));
+    let (restored, key) = (&mut progress.restored, escape_key(&listed.write.key));
     progress.unwritten.extend(listed.object.verify.then_some(listed.place));
     match listed.object.on_change {
         OnChange::Stop => restored.stopped_at = Some(key.clone()),
@@ -304,7 +304,7 @@ mod tests {
         let mut progress = WrittenKeys::default();
         let (remaining, stops) = remaining(writes, now.into(), true, &mut progress);
         let sent: Vec<_> =
-            remaining.iter().map(|listed| (key_text(&listed.write.key), listed.write.expected_revision)).collect();
+            remaining.iter().map(|listed| (escape_key(&listed.write.key), listed.write.expected_revision)).collect();
         assert_eq!(sent, [("free".to_owned(), 0), ("default".to_owned(), 9)]);
         assert!(stops);
         assert_eq!(progress.restored.names, ["secret", "owner"]);

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::op::keys::{KeysRestored, RestoreKeys};
 use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallError, EtcdOp, Observations, Reply, To};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, not_yet, unknown};
@@ -116,7 +116,7 @@ impl Action for KeysRestore {
 }
 
 fn keys(count: u64) -> String {
-    counted(count, "key", "keys")
+    format_count(count, "key", "keys")
 }
 
 fn output(restored: &KeysRestored) -> Value {

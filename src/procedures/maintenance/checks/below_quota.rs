@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::observed::MemberState;
 use crate::host::settings::quota::{self, DEFAULT};
 use crate::op::Observations;
@@ -90,8 +90,8 @@ impl Condition for BelowQuota {
                     format!(
                         "the database of {name} has {} and its quota is {}{assumed}: etcd would raise the alarm again at the \
                          next write",
-                        bytes(taken),
-                        bytes(quota)
+                        format_bytes(taken),
+                        format_bytes(quota)
                     ),
                     // Another member may not have been among those that were defragmented.
                     if self.defragmented && member.db_size_in_use.is_none_or(|in_use| in_use >= quota) {
@@ -104,7 +104,7 @@ impl Condition for BelowQuota {
             fullest = fullest.max((taken * 100 / quota, taken, quota, assumed));
         }
         let (_, taken, quota, assumed) = fullest;
-        Ok(format!("{} of {} at most{assumed}", bytes(taken), bytes(quota)))
+        Ok(format!("{} of {} at most{assumed}", format_bytes(taken), format_bytes(quota)))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::observed::MemberState;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
@@ -59,10 +59,10 @@ impl Condition for DefragSpace {
             let Some(needed) = observed.on_host(host).and_then(needed) else {
                 return Err(Unmet::Unknown(format!("the member on {host} does not report the size of its database")));
             };
-            let free = bytes(disk.free);
+            let free = format_bytes(disk.free);
             if disk.free < needed {
                 let path = service.data_dir.as_deref().unwrap_or("etcd's data");
-                short.push(format!("{host} has only {free} free for {path}, {} needed", bytes(needed)));
+                short.push(format!("{host} has only {free} free for {path}, {} needed", format_bytes(needed)));
             } else {
                 known.push(format!("{host} has {free} free"));
             }

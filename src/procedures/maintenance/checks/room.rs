@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::below_quota::Quotas;
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::observed::MemberState;
 use crate::host::settings::quota::{DEFAULT, doubled};
 use crate::op::Observations;
@@ -33,7 +33,7 @@ impl QuotaHeadroom {
 
 impl Condition for QuotaHeadroom {
     fn text(&self, _context: &StepContext<'_>) -> String {
-        format!("the databases have space for {} more", bytes(self.more))
+        format!("the databases have space for {} more", format_bytes(self.more))
     }
 
     fn judge(
@@ -60,8 +60,8 @@ impl Condition for QuotaHeadroom {
                     format!(
                         "the database of {} would grow to {}, and its quota is {}{assumed}: etcd would refuse every write (NOSPACE)",
                         member.member.as_ref().map_or("a member", |member| member.name.as_str()),
-                        bytes(after),
-                        bytes(quota)
+                        format_bytes(after),
+                        format_bytes(quota)
                     ),
                     format!(
                         "write fewer keys, or free space: etcdops defrag --compact\nor raise quota-backend-bytes: etcdops settings set {}",
@@ -73,7 +73,7 @@ impl Condition for QuotaHeadroom {
         }
         Ok(least.map_or_else(
             || "no member reports its size".to_owned(),
-            |least| format!("{} are left afterwards", bytes(least)),
+            |least| format!("{} are left afterwards", format_bytes(least)),
         ))
     }
 }

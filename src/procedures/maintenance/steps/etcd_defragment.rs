@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::base::quote::join;
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::findings::Change;
 use crate::host::service::ServiceState;
@@ -50,7 +50,7 @@ impl Action for EtcdDefragment {
         let member = member?;
         match member.free_percent() {
             Some(free) if free < self.min_gain => Ok(json!({ SUMMARY_KEY: format!("skipped: {free}% of it is free") })),
-            Some(free) => not_yet(format!("{free}% of {} is free", bytes(member.db_size.unwrap_or_default()))),
+            Some(free) => not_yet(format!("{free}% of {} is free", format_bytes(member.db_size.unwrap_or_default()))),
             None => not_yet("this version does not report how much is free"),
         }
     }
@@ -76,7 +76,7 @@ impl Action for EtcdDefragment {
         let Reply::Etcd(EtcdResponse::Defragmented { before, after }) = reply else {
             return None;
         };
-        Some(json!({ SUMMARY_KEY: format!("{} -> {}", bytes(*before), bytes(*after)) }))
+        Some(json!({ SUMMARY_KEY: format!("{} -> {}", format_bytes(*before), format_bytes(*after)) }))
     }
 
     fn repeatable(&self) -> bool {
@@ -140,7 +140,7 @@ pub fn remove_left(host: &str, left: &BTreeMap<String, u64>) -> String {
     let paths = left.keys().map(String::as_str);
     format!(
         "a failed defragmentation has left {} that nothing needs; on {host}, while no defragmentation runs there: {}",
-        bytes(left.values().sum()),
+        format_bytes(left.values().sum()),
         join(std::iter::once("rm").chain(paths))
     )
 }

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::loss::{BackupGap, Loss, OtherLoss};
 use super::text::list;
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::op::data_dir::MIN_BUMP;
 
 impl Loss {
@@ -15,7 +15,7 @@ impl Loss {
             parts.push(self.lost_revisions());
         }
         if self.entries > 0 {
-            parts.push(format!("{} (possibly acknowledged)", counted(self.entries, "log entry", "log entries")));
+            parts.push(format!("{} (possibly acknowledged)", format_count(self.entries, "log entry", "log entries")));
         }
         parts.extend(self.other.iter().filter_map(|other| self.describe(other)));
         if parts.is_empty() && !self.is_nothing() {
@@ -59,7 +59,7 @@ impl Loss {
         if self.revisions >= MIN_BUMP {
             return "all later writes".to_owned();
         }
-        format!("at least {}", counted(self.revisions, "revision", "revisions"))
+        format!("at least {}", format_count(self.revisions, "revision", "revisions"))
     }
 
     fn is_of_backup(&self) -> bool {
@@ -75,12 +75,15 @@ impl Loss {
             }
             OtherLoss::UnverifiedPages => "keys on database pages that were not verified, if any is corrupt".to_owned(),
             OtherLoss::InDamagedDataDir { host, entries } => {
-                format!("{} in the corrupt data on {host}", counted(*entries, "log entry", "log entries"))
+                format!("{} in the corrupt data on {host}", format_count(*entries, "log entry", "log entries"))
             }
             OtherLoss::UnreadablePages => "keys on pages that no host can read (counted before the restore)".to_owned(),
             OtherLoss::OnUnreachableHosts(hosts) => format!("any intact data on {} (unreachable)", list(hosts)),
             OtherLoss::SinceBootstrap { revisions } => {
-                format!("{} written since the cluster restarted empty", counted(*revisions, "revision", "revisions"))
+                format!(
+                    "{} written since the cluster restarted empty",
+                    format_count(*revisions, "revision", "revisions")
+                )
             }
             OtherLoss::SinceRollback(hosts) => format!("any writes to {} since they lost data", list(hosts)),
             OtherLoss::OtherHistory(hosts) => format!("the writes of another history on {}", list(hosts)),

@@ -190,7 +190,7 @@ impl DiskSpace {
 /// Bytes for people. Expressions may give fractions of a byte.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "sizes are positive, and far below 2^64")]
 fn readable(bytes: f64) -> String {
-    size::bytes(bytes as u64)
+    size::format_bytes(bytes as u64)
 }
 
 impl Condition for DiskSpace {

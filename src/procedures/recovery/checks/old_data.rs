@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::op::host::{OldDataState, PathState};
 use crate::op::{self, Observations, QueryResult};
 use crate::step::StepContext;
@@ -123,7 +123,7 @@ impl Condition for OldDataMovable {
             };
             match &old.refused {
                 Some(reason) => refused.push(format!("{host}: {reason}")),
-                None => held.push(format!("{host}: {}", bytes(old.packed))),
+                None => held.push(format!("{host}: {}", format_bytes(old.packed))),
             }
         }
         if refused.is_empty() {

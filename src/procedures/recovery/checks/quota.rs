@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::size::bytes;
+use crate::base::size::format_bytes;
 use crate::host::service::ServiceState;
 use crate::host::settings::quota::{SETTING, in_force};
 use crate::op::{self, Observations};
@@ -37,7 +37,7 @@ fn quota(service: &ServiceState) -> u64 {
 impl Condition for Quota {
     fn text(&self, context: &StepContext<'_>) -> String {
         let of = hosts(&self.of, context).join(", ");
-        format!("the quota of {of} is above {}", bytes(self.above))
+        format!("the quota of {of} is above {}", format_bytes(self.above))
     }
 
     fn judge(
@@ -54,15 +54,15 @@ impl Condition for Quota {
                 return refuse(
                     format!(
                         "the quota of {host} is {}, and the database has {}: etcd would refuse every write (NOSPACE)",
-                        bytes(quota),
-                        bytes(self.above)
+                        format_bytes(quota),
+                        format_bytes(self.above)
                     ),
                     format!("raise quota-backend-bytes on {host}, then try again"),
                 );
             }
             least = least.min(quota);
         }
-        Ok(if least == u64::MAX { "no quota".to_owned() } else { format!("at least {}", bytes(least)) })
+        Ok(if least == u64::MAX { "no quota".to_owned() } else { format!("at least {}", format_bytes(least)) })
     }
 }
 

@@ -1,7 +1,7 @@
 //! The sentences about a [`Sequence`] and an [`Impasse`]. No code reads them.
 
 use super::{Basis, Gap, Goal, HostFault, Impasse, Sequence};
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::base::quote::join;
 use crate::procedures::recovery::assess::text::{Explanation, MENU_HINT, dead_flags, list, without_flags};
 use crate::procedures::recovery::method::Method;
@@ -143,7 +143,7 @@ impl Gap {
             Self::Unhealthy(hosts) => (format!("Find the fault on {}", list(hosts)), "etcdops health".to_owned()),
             Self::Faulty(faults) => (format!("Repair {}, then run", list_hosts(faults)), again),
             Self::Hosts(count) => {
-                let hosts = counted(*count as u64, "host", "hosts");
+                let hosts = format_count(*count as u64, "host", "hosts");
                 (
                     format!("Install etcd on {hosts}, list each under `hosts:` in the inventory, then run"),
                     format!("etcdops converge --members {size}"),

@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use jiff::Timestamp;
 
 use super::{BackupFound, Choices, Findings};
-use crate::base::counted::length;
+use crate::base::humanize::format_seconds;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::lineage::Whose as _;
@@ -46,7 +46,7 @@ impl Findings {
             data: backup.data_dir.clone(),
             name: format!("{host}:{}", backup.path),
             taken: backup.taken,
-            age: length(now.duration_since(backup.taken).as_secs().max(0)),
+            age: format_seconds(now.duration_since(backup.taken).as_secs().max(0)),
             revision: BackupRevision {
                 cluster: data_dir.cluster,
                 revision: data_dir.revision,

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::enable_auth::etcdctl_argv;
 use super::remains::Remains;
-use crate::base::counted::{counted, grouped};
+use crate::base::humanize::{format_count, format_thousands};
 use crate::base::quote::{join, quote};
 use crate::cluster::observed::{Authentication, Remembered};
 use crate::etcd_files::{ClientData, Lineage, StoredBackup};
@@ -153,7 +153,7 @@ impl<'a> Briefing<'a> {
     pub(super) fn kubernetes_caches(&mut self, raised: Option<u64>) {
         self.warn(match raised {
             Some(revision) => {
-                format!("The revision is raised to {}, so Kubernetes reloads its caches.", grouped(revision))
+                format!("The revision is raised to {}, so Kubernetes reloads its caches.", format_thousands(revision))
             }
             None => "The revision is not raised. A kube-apiserver that keeps running serves stale data.".to_owned(),
         });
@@ -201,7 +201,7 @@ impl<'a> Briefing<'a> {
         let (advice, command) = match fenced.first().filter(|_| members.len() >= before) {
             Some(host) => ("To lift a fence, add the host".to_owned(), format!("etcdops add-member {}", quote(host))),
             None => {
-                let grow = format!("Grow back to {}", counted(before as u64, "member", "members"));
+                let grow = format!("Grow back to {}", format_count(before as u64, "member", "members"));
                 (grow, format!("etcdops converge --members {before}"))
             }
         };

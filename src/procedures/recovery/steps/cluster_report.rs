@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::cluster::observed::Observed;
 use crate::op::{Observations, StoreState};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, observation};
@@ -38,7 +38,7 @@ fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) 
     let equal = known.len() == stores.len() && known.windows(2).all(|pair| pair[0].hash == pair[1].hash);
     let first = known.first().copied().copied().unwrap_or_default();
     let held = if equal && !known.is_empty() {
-        let keys = counted(first.keys, "key", "keys");
+        let keys = format_count(first.keys, "key", "keys");
         format!("each holds the same: hash {:08x}, revision {}, {keys}", first.hash, first.revision)
     } else {
         // A member that is still behind the others reports no hash. An earlier step has already waited for equal content.
@@ -54,7 +54,7 @@ fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) 
         "hash": format!("{:08x}", first.hash),
         "revision": first.revision,
         "keys": first.keys,
-        SUMMARY_KEY: format!("{}: {}\n{held}", counted(members.len() as u64, "member", "members"), members.join("; ")),
+        SUMMARY_KEY: format!("{}: {}\n{held}", format_count(members.len() as u64, "member", "members"), members.join("; ")),
     })
 }
 

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::counted::and_list;
 use crate::base::duration::Span;
+use crate::base::humanize::and_list;
 use crate::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use crate::op::{self, Call, Observations, QueryResult};
 use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};

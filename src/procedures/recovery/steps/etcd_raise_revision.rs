@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::counted::grouped;
 use crate::base::duration::Span;
+use crate::base::humanize::format_thousands;
 use crate::op::{self, Call, CallError, Observations, Reply};
 use crate::step::{Action, ActionKind, Probe, StepContext, conflict, not_yet, observation};
 
@@ -23,7 +23,7 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRaiseRevision>("etcd.rai
 
 impl Action for EtcdRaiseRevision {
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        format!("raise the revision to {}", grouped(self.to))
+        format!("raise the revision to {}", format_thousands(self.to))
     }
 
     /// The call reads the revision before and after its change, so the probe need not read the whole database.

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::etcd_restore::{bump_text, fitting, restore_call, restore_probe, token};
 use crate::base::duration::Span;
-use crate::base::files::safe_name;
+use crate::base::files::sanitize_file_name;
 use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::host::Restore;
@@ -44,7 +44,7 @@ const OUTPUT: &[Output] = &[
 
 impl EtcdRestoreFor {
     fn archive(&self, context: &StepContext<'_>) -> String {
-        let name = format!("{}.etcdops-data.tar", safe_name(&self.host));
+        let name = format!("{}.etcdops-data.tar", sanitize_file_name(&self.host));
         context.own_file(&name).unwrap_or_default()
     }
 

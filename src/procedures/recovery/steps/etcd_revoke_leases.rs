@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::revocation::Revocation;
 use crate::etcd_files::wal::{Appendix, HardState};
@@ -84,7 +84,7 @@ impl EtcdRevokeLeases {
 impl Action for EtcdRevokeLeases {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let Some(revoke) = self.revoke.known() else { return "revoke leases in the WAL".to_owned() };
-        let leases = counted(revoke.leases.len() as u64, "lease", "leases");
+        let leases = format_count(revoke.leases.len() as u64, "lease", "leases");
         let patroni = if revoke.patroni.is_empty() { "" } else { " and reset Patroni's election" };
         format!("revoke {leases}{patroni} in the WAL")
     }

@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
-use crate::base::files::safe_name;
-use crate::base::size::bytes;
+use crate::base::files::sanitize_file_name;
+use crate::base::size::format_bytes;
 use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::host::HostOp;
@@ -63,7 +63,7 @@ pub(super) fn dirs(data_dir: &str, wal_dir: Option<&str>) -> String {
 
 impl EtcdSendData {
     fn path(&self, context: &StepContext<'_>) -> String {
-        let name = [context.cluster.name.as_str(), context.host_name()].map(safe_name).join("-");
+        let name = [context.cluster.name.as_str(), context.host_name()].map(sanitize_file_name).join("-");
         format!("{}/{name}-{}.tar", self.dir.trim_end_matches('/'), context.run)
     }
 
@@ -102,7 +102,7 @@ impl Action for EtcdSendData {
         match stat.kind.as_deref() {
             Some("file") => {
                 let sha256 = stat.sha256.as_deref().unwrap_or_default();
-                let message = format!("{} in {}:{path}, SHA-256 {sha256}", bytes(stat.size), self.to);
+                let message = format!("{} in {}:{path}, SHA-256 {sha256}", format_bytes(stat.size), self.to);
                 return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SUMMARY_KEY: message }));
             }
             Some(_) => return conflict(format!("{path} already exists on {}, and is not a file", self.to)),

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::briefing::Briefing;
 use super::patroni::{self, Decision, LastState};
-use crate::base::counted::{counted, grouped};
-use crate::base::printable::one_line;
+use crate::base::humanize::{format_count, format_thousands};
+use crate::base::printable::escape_line;
 use crate::etcd_files::StoredBackup;
 use crate::etcd_files::leased::{KeyList, Leased, Lock};
 use crate::etcd_files::revocation::Revocation;
@@ -129,7 +129,7 @@ fn warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
                        promoted replica lacks.";
         warnings.push(warning.to_owned());
     }
-    let (count, keys) = (counted(leased.others.count, "leased key", "leased keys"), key_names(&leased.others));
+    let (count, keys) = (format_count(leased.others.count, "leased key", "leased keys"), key_names(&leased.others));
     match (revoke, leased.others.count) {
         (Revoke::All, 0) if !leased.leases.is_empty() => warnings.push("All leases are revoked.".to_owned()),
         (_, 0) => {}
@@ -154,15 +154,15 @@ fn lock_names(locks: &[Lock]) -> String {
 fn key_names(keys: &KeyList) -> String {
     let names = keys.names.iter().map(|(name, count)| match count {
         1 => name.clone(),
-        _ => format!("{name}* ({})", grouped(*count)),
+        _ => format!("{name}* ({})", format_thousands(*count)),
     });
     let listed = keys.names.iter().fold(0_u64, |sum, (_, count)| sum.saturating_add(*count));
     with_rest(names, keys.count.saturating_sub(listed))
 }
 
 fn with_rest(names: impl Iterator<Item = String>, rest: u64) -> String {
-    let names = names.map(|name| one_line(&name)).collect::<Vec<_>>().join(", ");
-    if rest == 0 { names } else { format!("{names} and {} more", grouped(rest)) }
+    let names = names.map(|name| escape_line(&name)).collect::<Vec<_>>().join(", ");
+    if rest == 0 { names } else { format!("{names} and {} more", format_thousands(rest)) }
 }
 
 #[cfg(test)]

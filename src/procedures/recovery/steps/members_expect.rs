@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::counted::counted;
+use crate::base::humanize::format_count;
 use crate::cluster::member::Member;
 use crate::cluster::model::{Model, ModelMember};
 use crate::op::Observations;
@@ -28,7 +28,11 @@ pub const KIND: ActionKind = ActionKind::of::<MembersExpect>("members.expect");
 
 impl Action for MembersExpect {
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        format!("expect the {} of cluster {}", counted(self.members.len() as u64, "member", "members"), self.cluster)
+        format!(
+            "expect the {} of cluster {}",
+            format_count(self.members.len() as u64, "member", "members"),
+            self.cluster
+        )
     }
 
     fn ignores_cluster_state(&self) -> bool {

@@ -5,7 +5,7 @@
 use serde_json::Value;
 
 use super::briefing::Briefing;
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::etcd_files::leased::{Leased, Patroni};
 use crate::etcd_files::revocation::{Election, Rules};
 use crate::op::DataDirState;
@@ -149,7 +149,7 @@ fn synchronous_nodes(cluster: &Patroni) -> Vec<String> {
     fields
         .flat_map(|names| names.split(','))
         .filter(|name| !name.is_empty())
-        .map(|name| one_line(name.trim()))
+        .map(|name| escape_line(name.trim()))
         .collect()
 }
 
@@ -175,7 +175,7 @@ pub(super) struct Decision {
 
 impl Decision {
     fn warning(&self) -> String {
-        let (name, ttl) = (one_line(self.election.prefix.trim_end_matches('/')), self.election.ttl);
+        let (name, ttl) = (escape_line(self.election.prefix.trim_end_matches('/')), self.election.ttl);
         let manual = |state: &str| {
             format!(
                 "Patroni {name} will {state}, because its latest primary is not known. Unless a primary is still running, \

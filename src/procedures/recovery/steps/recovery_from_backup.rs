@@ -10,7 +10,7 @@ use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
 use super::{enable_auth, recovery_dead};
-use crate::base::counted::{counted, grouped};
+use crate::base::humanize::{format_count, format_thousands};
 use crate::cluster::observed::Remembered;
 use crate::etcd_files::{ClientData, StoredBackup};
 use crate::host::service::ServiceState;
@@ -267,7 +267,7 @@ impl Restoration<'_> {
         briefing.replaces_data(self.backup, &self.wanted.known);
         // `--from-copy` applies the log, and its loss counts what remains.
         if self.revisions.in_logs > 0 && self.wanted.copy_of.is_none() {
-            let count = counted(self.revisions.in_logs, "revision", "revisions");
+            let count = format_count(self.revisions.in_logs, "revision", "revisions");
             briefing.warn(format!("The WAL on a host may hold up to {count} more, which would also be lost."));
         }
         if let Some(v2) = self.remains.v2_backup(self.context, &self.wanted.known) {
@@ -307,7 +307,7 @@ impl Restoration<'_> {
 
     fn watching_clients(&self) -> Option<String> {
         if self.revisions.bump > 0 {
-            let bump = grouped(self.revisions.bump);
+            let bump = format_thousands(self.revisions.bump);
             let missed =
                 format!("A bump of {bump} stays below the highest known revision, so watchers will miss changes.");
             return (!self.revisions.passes_clients()).then_some(missed);

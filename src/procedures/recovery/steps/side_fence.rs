@@ -3,9 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::base::counted::and_list;
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
+use crate::base::humanize::and_list;
 use crate::cluster::model::Model;
 use crate::cluster::side::ServingSide;
 use crate::op::{Call, Observations};

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::base::counted::and_list;
-use crate::base::size::bytes;
+use crate::base::humanize::and_list;
+use crate::base::size::format_bytes;
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::writer::Edit;
 use crate::host::settings::{Setting, SettingFrom, catalog, quota};
@@ -142,11 +142,11 @@ fn warnings(member: &MemberChange<'_>) -> Vec<String> {
     if raises_quota(member) {
         let quota = quota::in_force(member.next(quota::SETTING).as_deref());
         if quota > RECOMMENDED_QUOTA {
-            found.push(format!("etcd recommends a quota of at most {}.", bytes(RECOMMENDED_QUOTA)));
+            found.push(format!("etcd recommends a quota of at most {}.", format_bytes(RECOMMENDED_QUOTA)));
         }
         let growth = quota.saturating_sub(member.status.and_then(|status| status.db_size).unwrap_or(0));
         if member.service.data_disk.as_ref().is_some_and(|disk| disk.free < growth) {
-            found.push(format!("The disk of {HOSTS} has no space for a database of {}.", bytes(quota)));
+            found.push(format!("The disk of {HOSTS} has no space for a database of {}.", format_bytes(quota)));
         }
     }
     if let Some(retention) = member.next(RETENTION).filter(|retention| changes(RETENTION) && retention != "0") {

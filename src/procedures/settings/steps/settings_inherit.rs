@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::settings_compare::diff;
-use crate::base::counted::and_list;
+use crate::base::humanize::and_list;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
 use crate::host::settings::understood::Known;

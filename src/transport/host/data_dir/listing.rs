@@ -39,9 +39,9 @@ impl Listing {
             log_state: frame.text("log_state").unwrap_or_default(),
             changed: frame.number("changed"),
             ended: frame.number("ended"),
-            exit_message: frame.filled("why_ended"),
-            other_log: frame.filled("other_log"),
-            newest_snap: frame.every("newest_snap").first().cloned(),
+            exit_message: frame.non_empty_text("why_ended"),
+            other_log: frame.non_empty_text("other_log"),
+            newest_snap: frame.all_bytes("newest_snap").first().cloned(),
             ..Self::default()
         };
         for (size, name) in files(frame, "log_files") {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::HostCall;
-use crate::base::printable::one_line;
+use crate::base::printable::escape_line;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{ServiceState, titled};
 use crate::op::CallError;
@@ -55,7 +55,7 @@ impl Old {
 
 /// The reported directories, the newest first.
 fn all(frame: &Frame) -> Vec<Old> {
-    let mut found: Vec<Old> = frame.all("old").iter().filter_map(|text| Old::read(text)).collect();
+    let mut found: Vec<Old> = frame.all_texts("old").iter().filter_map(|text| Old::read(text)).collect();
     found.sort_by_key(|old| std::cmp::Reverse(old.changed));
     found.truncate(MOST);
     found
@@ -65,7 +65,7 @@ fn all(frame: &Frame) -> Vec<Old> {
 fn ignored(frame: &Frame, data: &str) -> Vec<String> {
     let found = |key| {
         let records = titled(frame, key).into_iter().collect::<BTreeSet<_>>().into_iter().take(MOST);
-        records.map(|(owner, path)| (owner, one_line(&path)))
+        records.map(|(owner, path)| (owner, escape_line(&path)))
     };
     let owned = found("foreign").map(|(owner, path)| {
         format!("Ignored {path}: it contains data owned by {owner}, not by root or etcd's account.")
@@ -95,7 +95,7 @@ impl HostCall<'_> {
             .with("user", service.user.as_deref().unwrap_or_default());
         let frame = self.run_query(&query).await?;
         data_dir.notes.extend(ignored(&frame, data));
-        let old_logs = frame.all("old_log");
+        let old_logs = frame.all_texts("old_log");
         for old in all(&frame) {
             let member = old.member();
             let logs: Vec<String> = match (service.log_inside(), separate) {

@@ -28,7 +28,7 @@ impl HostCall<'_> {
     ) -> Result<Vec<UpgradeBackup>, CallError> {
         let functions = [OWNER, read_data_dir::FUNCTIONS, upgrade_backups::FUNCTIONS];
         let frame = self.run_query(&Script::new(&functions, "op_upgrade_backups").with("prefix", prefix)).await?;
-        let mut listed: Vec<_> = frame.all("backup").iter().filter_map(|record| parse(record)).collect();
+        let mut listed: Vec<_> = frame.all_texts("backup").iter().filter_map(|record| parse(record)).collect();
         listed.sort_by_cached_key(|(taken, path, _)| Reverse((*taken, path.clone())));
         let mut found = Vec::new();
         for (taken, path, member) in listed.into_iter().take(MOST) {

@@ -6,10 +6,10 @@ use crate::host::service::boot::{BootFault, StorageFault};
 use crate::host::service::{ServiceState, titled};
 
 pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
-    service.boot.extend(frame.filled("not_at_boot").map(BootFault::UnitDisabled));
-    service.boot.extend(frame.yes("no_restart_policy").then_some(BootFault::NoRestartPolicy));
+    service.boot.extend(frame.non_empty_text("not_at_boot").map(BootFault::UnitDisabled));
+    service.boot.extend(frame.is_yes("no_restart_policy").then_some(BootFault::NoRestartPolicy));
     // The data files of such a unit are reported as not checked.
-    if frame.yes("private_paths") {
+    if frame.is_yes("private_paths") {
         return;
     }
     let own = [service.data_dir.as_ref(), service.wal_dir.as_ref()];

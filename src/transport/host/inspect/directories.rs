@@ -20,7 +20,7 @@ fn unit_paths(host: &Host, service: &ServiceState, frame: &Frame) -> Option<Unit
     let has_unit = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container) && service.exists;
     let machine = frame.text("hostname").unwrap_or_default();
     let specifiers = Specifiers { unit: host.service.unit.trim_end_matches(".service"), machine: machine.trim() };
-    (has_unit && !frame.yes("private_paths")).then(|| UnitPaths::read(&service.config, specifiers))
+    (has_unit && !frame.is_yes("private_paths")).then(|| UnitPaths::read(&service.config, specifiers))
 }
 
 /// The directory against which etcd resolves relative paths, if it is certain.
@@ -79,7 +79,7 @@ struct Needed<'a> {
 
 impl<'a> Needed<'a> {
     fn of(host: &Host, service: &'a ServiceState, frame: &'a Frame) -> Option<Self> {
-        let unit = unit_paths(host, service, frame).filter(|_| frame.yes("places_tested"))?;
+        let unit = unit_paths(host, service, frame).filter(|_| frame.is_yes("places_tested"))?;
         let data = service.data_dir_link.as_deref().or(service.data_dir.as_deref());
         Some(Self { service, frame, unit, data, is_instance: host.service.unit.contains('@') })
     }
@@ -99,7 +99,8 @@ impl<'a> Needed<'a> {
     /// Whether etcd is known to be able to create this directory.
     fn etcd_creates(&self, path: &str) -> bool {
         let is_root = self.service.user.as_deref().is_none_or(|user| matches!(user, "root" | "0"));
-        let is_open = self.frame.yes("access_tested") && !self.frame.all("closed").iter().any(|one| one == path);
+        let is_open =
+            self.frame.is_yes("access_tested") && !self.frame.all_texts("closed").iter().any(|one| one == path);
         self.service.config.container.is_none() && (is_root || is_open)
     }
 
@@ -150,7 +151,7 @@ impl<'a> Needed<'a> {
             // A restore creates the target of a linked data directory, and a join is refused without it.
             let is_data_link = self.service.data_dir_link.as_ref() == Some(&place.existing);
             let exists = place.dangling.is_none() && place.existing.len() >= path.len();
-            let is_left_to_unit = self.frame.yes("prepared") && self.may_be_file(path);
+            let is_left_to_unit = self.frame.is_yes("prepared") && self.may_be_file(path);
             if exists || is_left_to_unit || is_data_link && place.dangling.is_some() {
                 continue;
             }

@@ -61,16 +61,16 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
     let usual = service.data_dir.as_ref().map(|data| format!("{data}/member/wal"));
     service.wal_dir = log.as_ref().map(|path| without_links(path, frame)).filter(|log| Some(log) != usual.as_ref());
     if let Some(path) = &service.data_dir {
-        service.data_dir_exists = frame.all("dir").contains(path);
-        service.data_dir_empty = frame.all("dir_empty").contains(path);
-        service.data_dir_is_mount = frame.all("dir_mount").contains(path);
+        service.data_dir_exists = frame.all_texts("dir").contains(path);
+        service.data_dir_empty = frame.all_texts("dir_empty").contains(path);
+        service.data_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
     service.data_size = data_size(service, frame);
     service.data_disk = service.data_dir.as_ref().and_then(|path| disk(path, frame));
     service.wal_disk = service.wal_dir.as_ref().and_then(|path| disk(path, frame));
     service.defrag_left = defrag_left(service, frame);
     if let Some(path) = &service.wal_dir {
-        service.wal_dir_is_mount = frame.all("dir_mount").contains(path);
+        service.wal_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
     let log = log.filter(|_| service.wal_dir.is_some());
     service.directories = directories::read(host, service, frame);
@@ -92,7 +92,7 @@ fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
     let on_disk = || {
         let directory =
             service.wal_dir.clone().or_else(|| Some(format!("{}/member/wal", service.data_dir.as_ref()?)))?;
-        frame.every("wal_head").iter().find_map(|record| record.strip_prefix(format!("{directory}\n").as_bytes()))
+        frame.all_bytes("wal_head").iter().find_map(|record| record.strip_prefix(format!("{directory}\n").as_bytes()))
     };
     let mut reader = SegmentReader::new(0, 0);
     reader.open(SegmentName { seq: 0, index: 0 }, u64::MAX, true);
@@ -102,7 +102,7 @@ fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
 
 /// What the next start will find: its directories for data and log, and those that are in use now.
 fn ground(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&str>) -> Ground {
-    let (there, empty) = (frame.all("dir"), frame.all("dir_empty"));
+    let (there, empty) = (frame.all_texts("dir"), frame.all_texts("dir_empty"));
     let dir = |key: &str, known: &Option<String>| {
         let set = service.config.value(key).map(without_slashes).filter(|path| !path.is_empty());
         // The inventory counts only if there is no setting.
@@ -124,7 +124,7 @@ fn ground(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&s
     Ground {
         runs_on: service.data_dir.clone().filter(|_| runs),
         logs_to: service.wal_dir.clone().filter(|_| runs),
-        elsewhere: frame.all("dir_member").into_iter().filter(|path| !named(path)).collect(),
+        elsewhere: frame.all_texts("dir_member").into_iter().filter(|path| !named(path)).collect(),
         version: service.version,
         addresses: addresses(frame),
         needs: Needs::default(),
@@ -177,7 +177,7 @@ fn defrag_left(service: &ServiceState, frame: &Frame) -> BTreeMap<String, u64> {
 /// new log next to the final place, and then renames it. `log`: its configured path.
 fn cannot_begin(service: &ServiceState, frame: &Frame, log: Option<&String>) -> Option<String> {
     let user = service.user.as_deref().unwrap_or("root");
-    let closed = |key: &str, path: &String| frame.all(key).contains(path);
+    let closed = |key: &str, path: &String| frame.all_texts(key).contains(path);
     if let Some(link) = service.data_dir_link.as_ref().filter(|_| !service.data_dir_exists) {
         let to = service.data_dir.as_deref().unwrap_or_default();
         return Some(format!("{link} is a link to {to}, which does not exist, and etcd does not create it"));

@@ -17,7 +17,7 @@ pub(super) fn read(frame: &Frame) -> Identity {
     let shown = text("show");
     let aliases = shown.lines().find_map(|line| line.strip_prefix("Names=")).unwrap_or_default();
     let mut identity = Identity {
-        servers: frame.all("server").iter().filter_map(|record| server(record, &sockets)).collect(),
+        servers: frame.all_texts("server").iter().filter_map(|record| server(record, &sockets)).collect(),
         units: frame.text("unit_names").map(|names| installed(&names)),
         aliases: aliases.split(' ').filter_map(|name| name.strip_suffix(".service")).map(str::to_owned).collect(),
         ..Identity::default()

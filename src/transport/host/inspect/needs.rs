@@ -21,17 +21,17 @@ const NEEDS_ROOT: &str = "needs root on the host";
 pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
     let mut needs = Needs { unit: unit_fault(unit, service, frame), ..Needs::default() };
     let files = data_files(service, frame);
-    if frame.yes("wrapped") || frame.yes("private_paths") {
+    if frame.is_yes("wrapped") || frame.is_yes("private_paths") {
         needs.open_elsewhere = files.as_ref().ok().and_then(|files| Some(files.displaced()?.path.clone()));
     }
-    let private = || frame.yes("private_paths").then(|| "etcd sees other paths than the host".to_owned());
+    let private = || frame.is_yes("private_paths").then(|| "etcd sees other paths than the host".to_owned());
     if let Some(cause) = service.config.unmapped_data.as_ref().map(|reason| reason.message.clone()).or_else(private) {
         let gap = Gap::Unavailable(cause);
         needs.unchecked = [Check::DataFiles, Check::Certificates].map(|check| (check, gap.clone())).into();
         return needs;
     }
-    needs.unusable = frame.all("unusable").iter().filter_map(|record| unusable(record)).collect();
-    needs.prepared = frame.yes("prepared");
+    needs.unusable = frame.all_texts("unusable").iter().filter_map(|record| unusable(record)).collect();
+    needs.prepared = frame.is_yes("prepared");
     needs.pem = pem_files(&frame.text("pem").unwrap_or_default());
     needs.sockets = sockets(frame).filter(|_| service.config.container.is_none());
     needs.full = full(service, frame);
@@ -66,7 +66,7 @@ pub(super) fn not_tested(service: &ServiceState, frame: &Frame) -> Vec<String> {
 pub(in super::super) fn new_flags(service: &ServiceState, frame: &Frame) -> Vec<String> {
     let flag = |word: &str| Some(format!("--{}", word.strip_prefix("--")?.split('=').next()?));
     let command = frame.text("cmdline").unwrap_or_default();
-    if service.version.is_none() || frame.bytes("binary").is_none() || frame.yes("wrapped") || command.is_empty() {
+    if service.version.is_none() || frame.bytes("binary").is_none() || frame.is_yes("wrapped") || command.is_empty() {
         return Vec::new();
     }
     let running: Vec<String> = command.split('\0').filter_map(flag).collect();

@@ -35,7 +35,7 @@ pub(super) fn before_upgrade(service: &ServiceState, frame: &Frame) -> Option<St
 fn refused_by(version: Version, service: &ServiceState, frame: &Frame) -> Option<String> {
     let usual = format!("{}/member/wal", service.data_dir.as_ref()?);
     let log = service.wal_dir.as_ref().unwrap_or(&usual);
-    let found = frame.every("v2_entries").iter().find_map(|bytes| {
+    let found = frame.all_bytes("v2_entries").iter().find_map(|bytes| {
         let (dir, rest) = line(bytes)?;
         let (snapshot, entries) = line(rest)?;
         (dir == log.as_bytes()).then_some((snapshot, entries))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::set;
 use crate::base::quote::quote;
-use crate::base::secret::{SecretSource, in_command, known};
+use crate::base::secret::{SecretSource, find_in_command, lookup};
 use crate::cluster::host::Host;
 use crate::op;
 use crate::op::host::{Command, HostOp};
@@ -43,7 +43,7 @@ pub(super) fn apart(op: &HostOp, host: &Host) -> Result<Option<String>, String> 
             for (name, value) in op.script(host)?.values {
                 set(&mut text, name, &value)?;
                 // The output of the command is stored on the host, too: its secrets are hidden there.
-                for secret in in_command(&value) {
+                for secret in find_in_command(&value) {
                     let name = format!("etcdops_secret_{}", names.len());
                     set(&mut text, &name, secret.expose())?;
                     names.push(name);
@@ -63,7 +63,7 @@ pub(super) fn apart(op: &HostOp, host: &Host) -> Result<Option<String>, String> 
 fn exported(secrets: &BTreeMap<String, String>) -> Result<String, String> {
     let mut text = String::new();
     for (name, from) in secrets {
-        let secret = from.parse::<SecretSource>().ok().and_then(|source| known(&source));
+        let secret = from.parse::<SecretSource>().ok().and_then(|source| lookup(&source));
         let secret = secret.ok_or_else(|| format!("the secret for ${name} is not known here: it comes from {from}"))?;
         text.push_str(&format!("{name}={}; export {name}\n", quote(secret.expose())));
     }

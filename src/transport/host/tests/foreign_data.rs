@@ -97,7 +97,7 @@ async fn search(world: &World, user: &str, key: &str) -> Vec<String> {
     let functions = read_data_dir::FUNCTIONS;
     let script = format!("{COMMON}{OWNER}{functions}data={data} log={log} user={user}\nop_old_data\necho end N 0");
     let ended = process::run(&["sh", "-c", &script], &[], TIMEOUT).await.unwrap();
-    let records = Frame::parse(ended.stdout.as_bytes(), "N").unwrap().all(key);
+    let records = Frame::parse(ended.stdout.as_bytes(), "N").unwrap().all_texts(key);
     let relative = |record: &String| Some(record.split_once(&world.path("lib/"))?.1.trim_end().to_owned());
     let found: std::collections::BTreeSet<String> = records.iter().filter_map(relative).collect();
     found.into_iter().collect()

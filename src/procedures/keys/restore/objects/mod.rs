@@ -22,7 +22,7 @@ use self::owners::{MAX_TRACKED, parents_of};
 use self::survey::Survey;
 use super::list::{Difference, KeyChangeList, ListDraft};
 use super::{AskedMember, refused};
-use crate::base::counted::{and_list, grouped};
+use crate::base::humanize::{and_list, format_thousands};
 use crate::etcd_files::keys::{DatabasePart, KeyValues, Mark, Sorter, unsorted};
 use crate::etcd_files::kubernetes::{REGISTRY, Value};
 use crate::op::CallError;
@@ -138,7 +138,7 @@ pub(super) async fn prepare(
         }
     }
     if survey.owners.overflow {
-        let limit = grouped(MAX_TRACKED as u64);
+        let limit = format_thousands(MAX_TRACKED as u64);
         warnings.push(format!("Only {limit} owners and volumes are checked. Restore fewer namespaces at a time."));
     }
     findings.warnings.splice(..0, warnings);

@@ -10,7 +10,7 @@
 use super::super::handling::OnChange;
 use super::super::list::Difference;
 use super::owners::{Owners, State, parents_of};
-use crate::base::printable::key_text;
+use crate::base::printable::escape_key;
 use crate::etcd_files::kubernetes::{Object, Value};
 use crate::procedures::keys::role::{Role, built_in, is_default, is_derived};
 
@@ -138,7 +138,7 @@ impl Order<'_> {
         }
         let needed = object.reclaimed_without().map(|claim| claim.uid);
         let missing = parents.iter().chain(&needed).find_map(|uid| self.owners.key_if(uid, State::Missing));
-        difference.object.missing_owner = missing.map(key_text);
+        difference.object.missing_owner = missing.map(escape_key);
         difference.object.verify = (is_stable || missing.is_some()) && object.metadata.deletion_time.is_none();
         difference.object.joined = position.after.is_some();
         writes.push((position, difference));

@@ -9,15 +9,15 @@ use super::ExprError;
 const MAX_ENTRIES: usize = 10_000;
 
 /// Clones of `T` must be cheap.
-pub(super) struct Memory<T>(RwLock<BTreeMap<String, T>>);
+pub(super) struct ParseCache<T>(RwLock<BTreeMap<String, T>>);
 
-impl<T: Clone> Memory<T> {
+impl<T: Clone> ParseCache<T> {
     pub(super) const fn new() -> Self {
         Self(RwLock::new(BTreeMap::new()))
     }
 
     /// Returns the cached value, or calls `make`. Errors are not cached.
-    pub(super) fn or_make(&self, text: &str, make: impl FnOnce() -> Result<T, ExprError>) -> Result<T, ExprError> {
+    pub(super) fn get_or_parse(&self, text: &str, make: impl FnOnce() -> Result<T, ExprError>) -> Result<T, ExprError> {
         if let Some(known) = self.0.read().unwrap_or_else(PoisonError::into_inner).get(text) {
             return Ok(known.clone());
         }

@@ -6,7 +6,7 @@ const ETCD_ALIASES: [(&str, &str); 5] =
 
 /// Returns the candidate most similar to `word`, ignoring case. Up to about a third of the characters may differ. The
 /// first candidate wins a tie.
-pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn closest_match<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let wanted = word.to_lowercase();
     let near = candidates.into_iter().filter_map(|candidate| {
         let letters = candidate.to_lowercase();
@@ -19,12 +19,12 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
 }
 
 /// Like [`closest_match`], for hosts and members. A name with different digits is another machine and not a typo.
-pub fn nearest_host<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn closest_host<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let digits = |name: &str| -> Vec<String> {
         let numbers = name.split(|letter: char| !letter.is_ascii_digit()).filter(|number| !number.is_empty());
         numbers.map(|number| number.trim_start_matches('0').to_owned()).collect()
     };
-    nearest(word, candidates.into_iter().filter(|candidate| digits(candidate) == digits(word)))
+    closest_match(word, candidates.into_iter().filter(|candidate| digits(candidate) == digits(word)))
 }
 
 #[cfg(test)]
@@ -32,24 +32,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn finds_the_near_and_leaves_the_far() {
+    fn suggests_only_similar_names() {
         let known = ["endpoints", "tls", "data_dir", "hosts"];
-        assert_eq!(nearest("endpoint", known), Some("endpoints"));
-        assert_eq!(nearest("enpdoints", known), Some("endpoints"));
-        assert_eq!(nearest("datadir", known), Some("data_dir"));
-        assert_eq!(nearest("Host", known), Some("hosts"));
-        assert_eq!(nearest("colour", known), None);
-        assert_eq!(nearest("cacert", ["cert", "ca", "key"]), Some("ca"));
-        assert_eq!(nearest("", known), None);
-        assert_eq!(nearest("x", []), None);
+        assert_eq!(closest_match("endpoint", known), Some("endpoints"));
+        assert_eq!(closest_match("enpdoints", known), Some("endpoints"));
+        assert_eq!(closest_match("datadir", known), Some("data_dir"));
+        assert_eq!(closest_match("Host", known), Some("hosts"));
+        assert_eq!(closest_match("colour", known), None);
+        assert_eq!(closest_match("cacert", ["cert", "ca", "key"]), Some("ca"));
+        assert_eq!(closest_match("", known), None);
+        assert_eq!(closest_match("x", []), None);
     }
 
     #[test]
     fn a_host_with_another_number_is_never_suggested() {
         let hosts = ["etcd-1", "etcd-2"];
-        assert_eq!(nearest_host("etcd-3", hosts), None);
-        assert_eq!(nearest_host("etcd3", hosts), None);
-        assert_eq!(nearest_host("etcd-01", hosts), Some("etcd-1"));
-        assert_eq!(nearest_host("ectd-2", hosts), Some("etcd-2"));
+        assert_eq!(closest_host("etcd-3", hosts), None);
+        assert_eq!(closest_host("etcd3", hosts), None);
+        assert_eq!(closest_host("etcd-01", hosts), Some("etcd-1"));
+        assert_eq!(closest_host("ectd-2", hosts), Some("etcd-2"));
     }
 }
