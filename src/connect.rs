@@ -12,7 +12,9 @@ use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::observe::services;
 use crate::op::host::RunOutput;
-use crate::op::{self, Call, CallError, Fault, HostOp, HostResponse, Reply, THIS_MACHINE, Tag, To, Watch};
+use crate::op::{
+    self, Call, CallError, CallTarget, Fault, HostOp, HostResponse, ProgressSink, Reply, THIS_MACHINE, Tag,
+};
 use crate::procedures::backup::store::{BackupStore, Plain};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::transport::dial::Dialer;
@@ -123,12 +125,12 @@ impl RealTransport {
 
     /// Only calls to etcd are part of this future. The others are boxed: many futures exist in parallel, and each is as large as its
     /// largest part.
-    async fn carry_out(&self, call: &Call, watch: &dyn Watch) -> Result<Reply, CallError> {
+    async fn carry_out(&self, call: &Call, watch: &dyn ProgressSink) -> Result<Reply, CallError> {
         let timeout = call.timeout.0;
         match &call.to {
-            To::Etcd { endpoint, op } => self.etcd.perform(endpoint, op, timeout, watch).await.map(Reply::Etcd),
-            To::Http(request) => Box::pin(self.http.perform(request, timeout)).await.map(Reply::Http),
-            To::BackupStore(op) => match &self.backup_store {
+            CallTarget::Etcd { endpoint, op } => self.etcd.perform(endpoint, op, timeout, watch).await.map(Reply::Etcd),
+            CallTarget::Http(request) => Box::pin(self.http.perform(request, timeout)).await.map(Reply::Http),
+            CallTarget::BackupStore(op) => match &self.backup_store {
                 Some(backup_store) => {
                     let hosts = self.hosts.as_deref();
                     let done = match Box::pin(KeyRestorer(backup_store).perform(op, &self.etcd, timeout, watch)).await {
@@ -139,11 +141,13 @@ impl RealTransport {
                 }
                 None => {
                     let reason = "the cluster has no backup store: set one with `backups: {store: …}`";
-                    Err(CallError::new(Fault::Missing, op.what(), THIS_MACHINE, reason))
+                    Err(CallError::new(Fault::Missing, op.description(), THIS_MACHINE, reason))
                 }
             },
-            To::Bastion { command, .. } => Box::pin(run_locally(command, timeout)).await.map(Reply::Ran),
-            To::Host { host, op, tag } => {
+            CallTarget::Bastion { command, .. } => {
+                Box::pin(run_locally(command, timeout)).await.map(Reply::CommandOutput)
+            }
+            CallTarget::Host { host, op, tag } => {
                 let mut response = Box::pin(self.on_host(host, op, tag.as_ref(), timeout, watch)).await;
                 if let (Ok(HostResponse::Service(service)), Some(records)) = (&mut response, &self.records) {
                     services::remember(records, &self.cluster, host, service);
@@ -159,7 +163,7 @@ impl RealTransport {
         op: &HostOp,
         tag: Option<&Tag>,
         timeout: Duration,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<HostResponse, CallError> {
         let failed = |fault, reason: &str| CallError::new(fault, "use the shell", host, reason);
         let Some(hosts) = &self.hosts else {
@@ -196,7 +200,7 @@ async fn run_locally(command: &str, timeout: Duration) -> Result<RunOutput, Call
 }
 
 impl Transport for RealTransport {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         if let Some(simulation) = &self.simulation {
             return simulation.perform(call, watch);
         }
@@ -220,13 +224,13 @@ impl Transport for RealTransport {
         }
     }
 
-    fn await_login<'a>(&'a self, to: &To, timeout: Duration) -> Option<FutureLogin<'a>> {
+    fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         let hosts = self.hosts.as_ref().filter(|_| self.simulation.is_none())?;
         let host = match to {
-            To::Host { host, .. } => host,
-            To::Etcd { endpoint, .. } => self.dialer.ssh_host_for(endpoint)?,
-            To::Http(request) => self.dialer.ssh_host_for(&request.url)?,
-            To::BackupStore(_) | To::Bastion { .. } => return None,
+            CallTarget::Host { host, .. } => host,
+            CallTarget::Etcd { endpoint, .. } => self.dialer.ssh_host_for(endpoint)?,
+            CallTarget::Http(request) => self.dialer.ssh_host_for(&request.url)?,
+            CallTarget::BackupStore(_) | CallTarget::Bastion { .. } => return None,
         };
         let host = host.to_owned();
         Some(Box::pin(async move { hosts.await_proxied_login(&host, timeout).await }))

@@ -15,7 +15,7 @@ use crate::cluster::host::Host;
 use crate::connect::RealTransport;
 use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::observe::{Depth, observe};
-use crate::op::{self, Unwatched};
+use crate::op::{self, NoProgress};
 use crate::procedures::maintenance::old_data_dirs::{
     CleanupDecision, ask, decide, find_put_back, mark_other_histories,
 };
@@ -202,7 +202,7 @@ async fn delete(context: &Context, transport: &RealTransport, going: &[&CleanupD
     }
     let removals = on.into_iter().map(async |(host, paths)| {
         let call = on_host(host, op::RemoveOldDataDirs { paths }, REMOVAL);
-        transport.perform(&call, &Unwatched).await
+        transport.perform(&call, &NoProgress).await
     });
     let failures: Vec<String> =
         join_all(removals).await.into_iter().filter_map(|ended| Some(ended.err()?.to_string())).collect();

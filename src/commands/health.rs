@@ -150,10 +150,10 @@ fn advice(context: &Context, settings: &Settings, evidence: &Evidence, health: &
 /// `None`: they differ, or not all could be compared.
 fn same_data(found: &Comparison) -> Option<String> {
     let [group] = found.groups.as_slice() else { return None };
-    (found.unknown.is_empty() && found.by_count.is_empty()).then(|| {
+    (found.unknown.is_empty() && found.matched_by_count.is_empty()).then(|| {
         format!(
             "The data is identical on {} at revision {}: {}, hash {:08x}.",
-            and_list(&group.places),
+            and_list(&group.names),
             found.revision,
             format_count(group.store.keys, "key", "keys"),
             group.store.hash

@@ -14,7 +14,7 @@ use crate::cluster::inventory::address::{self, host_name};
 use crate::cluster::observed::{Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::connect::RealTransport;
-use crate::op::ALLOW_FORWARDING;
+use crate::op::ALLOW_FORWARDING_HINT;
 use crate::procedures::discovery::borrow::Borrowed;
 use crate::procedures::discovery::draft::{ClusterDraft, HostLine, common_name};
 use crate::procedures::discovery::hosts::{self, FoundHost};
@@ -130,7 +130,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
         context
             .ui
             .warn(&format!("cannot reach etcd on {hosts}: the port is closed and sshd does not allow forwarding"));
-        context.ui.hint(ALLOW_FORWARDING);
+        context.ui.hint(ALLOW_FORWARDING_HINT);
     }
     let text = place.text(&draft)?;
     context.ui.data(&format!("\n{text}"));

@@ -204,10 +204,10 @@ impl LogStream {
     /// The message for a host that has logged more than one query reads, with the command that shows the rest.
     fn missed_lines(&self, host: &Host, log: &LogState) -> Option<(String, String)> {
         let read = self.read.get(&host.name).unwrap_or(&self.oldest);
-        let from = log.from.filter(|from| log.cut && from > read)?;
+        let from = log.from.filter(|from| log.truncated && from > read)?;
         let left_out = format!("the log of {} is too long, so lines before {} are omitted", host.name, rfc3339(from));
         let journal = |at: Timestamp| at.strftime("%F %T UTC").to_string();
-        let rest = log.found.map_or_else(|| service::manager(host), service::of_kind).log_command(
+        let rest = log.detected_kind.map_or_else(|| service::manager(host), service::of_kind).log_command(
             host,
             &journal(*read),
             &journal(from),
@@ -326,7 +326,7 @@ mod tests {
         let began: Timestamp = "2026-11-20T12:00:00Z".parse().unwrap();
         let mut stream = LogStream::since(began, Span::seconds(600));
         let host = Host::named("etcd-1");
-        let log = |from: &str, cut| LogState { from: from.parse().ok(), cut, ..LogState::default() };
+        let log = |from: &str, cut| LogState { from: from.parse().ok(), truncated: cut, ..LogState::default() };
         let (told, rest) = stream.missed_lines(&host, &log("2026-11-20T11:58:00Z", true)).unwrap();
         assert_eq!(told, "the log of etcd-1 is too long, so lines before 2026-11-20T11:58:00Z are omitted");
         assert_eq!(

@@ -9,7 +9,7 @@ use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::base::printable::escape_key;
 use crate::etcd_files::keys::{DatabasePart, Selection, SpaceUsage, Weight, Weights, weigh};
-use crate::op::{Call, EtcdOp, To, Unwatched};
+use crate::op::{Call, CallTarget, EtcdOp, NoProgress};
 use crate::procedures::keys::lookup::Among;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -99,10 +99,10 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<DirDraft, Fa
     for endpoint in &settings.cluster.endpoints {
         context.ui.status(Some(&format!("Downloading a snapshot from {endpoint}")));
         let call = Call {
-            to: To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::Snapshot { path: path.clone() } },
+            to: CallTarget::Etcd { endpoint: endpoint.clone(), op: EtcdOp::Snapshot { path: path.clone() } },
             timeout: TIMEOUT,
         };
-        let ended = transport.perform(&call, &Unwatched).await;
+        let ended = transport.perform(&call, &NoProgress).await;
         context.ui.status(None);
         match ended {
             Ok(_) => return Ok(dir),

@@ -9,7 +9,7 @@ use crate::observe::hashes::AgreedHash;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, observe, observe_with_evidence, routine, stores};
 use crate::op::StoreState;
-use crate::op::comparison::{CORRUPT, place_of, votes};
+use crate::op::comparison::{CORRUPT, host_or_endpoint, is_started_voter};
 use crate::transport::Transport;
 
 pub use super::routine::LargeDatabase;
@@ -122,7 +122,8 @@ async fn has_stored_hash(record: &LastKnown, evidence: &Evidence, transport: &dy
     if !may_be_back {
         return false;
     }
-    let then = Comparison::of(stored.revision, stores::all(observed, stored.revision, transport, timeout).await);
+    let then =
+        Comparison::from_stores(stored.revision, stores::all(observed, stored.revision, transport, timeout).await);
     AgreedHash::of(&then, observed) == Some(stored)
 }
 
@@ -142,14 +143,14 @@ async fn by_hash(
         return None;
     }
     let revision = answering(observed).filter_map(|state| state.revision).min()?;
-    let found = Comparison::of(revision, stores::all(observed, revision, transport, timeout).await);
+    let found = Comparison::from_stores(revision, stores::all(observed, revision, transport, timeout).await);
     Some(if apart && !found.differs() { by_revision(found, evidence) } else { found })
 }
 
 /// Compares the voters, for a run that relies on the result. Learners report no hash.
 pub async fn compare_voters(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> Comparison {
     let mut evidence = observe_with_evidence(cluster, transport, timeout, Depth::Brief).await;
-    evidence.observed.members.retain(votes);
+    evidence.observed.members.retain(is_started_voter);
     let found = by_hash(&evidence, cluster, transport, timeout, true).await.unwrap_or_default();
     let found = up_to_latest(found, &evidence.observed, transport, timeout).await;
     remember(&found, &evidence, &mut LastKnown::load(cluster, transport), cluster, transport);
@@ -164,7 +165,7 @@ pub async fn compare_healthy(
     timeout: Span,
 ) -> Option<Comparison> {
     let mut observed = evidence.observed.clone();
-    observed.members.retain(|state| votes(state) && state.standing == Standing::Healthy);
+    observed.members.retain(|state| is_started_voter(state) && state.standing == Standing::Healthy);
     if observed.members.len() < 2 {
         return None;
     }
@@ -178,13 +179,13 @@ async fn up_to_latest(found: Comparison, observed: &Observed, transport: &dyn Tr
     };
     // A lagging member lowers the revision of the comparison, which then says nothing about later writes.
     let mut agreeing = observed.clone();
-    agreeing.members.retain(|state| majority.places.contains(&place_of(state)));
+    agreeing.members.retain(|state| majority.names.contains(&host_or_endpoint(state)));
     let Some(latest) = agreeing.highest_revision().filter(|latest| *latest > found.revision) else {
         return found;
     };
-    let mut later = Comparison::of(latest, stores::all(&agreeing, latest, transport, timeout).await);
+    let mut later = Comparison::from_stores(latest, stores::all(&agreeing, latest, transport, timeout).await);
     later.groups.extend_from_slice(others);
-    later.groups.sort_by_key(|group| std::cmp::Reverse(group.places.len()));
+    later.groups.sort_by_key(|group| std::cmp::Reverse(group.names.len()));
     later.unknown.extend_from_slice(&found.unknown);
     later
 }
@@ -197,20 +198,20 @@ fn by_revision(mut found: Comparison, evidence: &Evidence) -> Comparison {
     let Some(same) = found.groups.pop() else { return found };
     let mut groups: BTreeMap<u64, EqualMembers> = BTreeMap::new();
     for state in answering(&evidence.observed) {
-        let place = place_of(state);
-        let Some(revision) = state.revision.filter(|_| same.places.contains(&place)) else {
+        let place = host_or_endpoint(state);
+        let Some(revision) = state.revision.filter(|_| same.names.contains(&place)) else {
             continue;
         };
         let keys = evidence.counts.get(&state.endpoint).map(|counted| counted.keys);
         let group = groups.entry(revision).or_insert_with(|| EqualMembers {
-            places: Vec::new(),
+            names: Vec::new(),
             store: StoreState { revision, keys: keys.unwrap_or(same.store.keys), ..same.store },
         });
-        group.places.push(place);
+        group.names.push(place);
     }
-    found.by_revision = true;
+    found.grouped_by_revision = true;
     found.groups = groups.into_values().collect();
-    found.groups.sort_by_key(|group| std::cmp::Reverse(group.places.len()));
+    found.groups.sort_by_key(|group| std::cmp::Reverse(group.names.len()));
     found
 }
 
@@ -254,7 +255,7 @@ mod tests {
     fn compared(stores: &[StoreState]) -> Comparison {
         let named = stores.iter().enumerate();
         let named = named.map(|(place, store)| (format!("etcd-{}", place + 1), Ok(*store)));
-        Comparison::of(10, named.collect())
+        Comparison::from_stores(10, named.collect())
     }
 
     #[test]
@@ -262,12 +263,12 @@ mod tests {
         let (good, bad) = (store(1, 5, 0), store(2, 5, 0));
         let found = compared(&[bad, good, good]);
         let (majority, others) = found.majority().unwrap();
-        assert_eq!(majority.places, ["etcd-2", "etcd-3"]);
-        assert_eq!(others[0].places, ["etcd-1"]);
-        assert_eq!(found.with_more(), Vec::<&String>::new());
+        assert_eq!(majority.names, ["etcd-2", "etcd-3"]);
+        assert_eq!(others[0].names, ["etcd-1"]);
+        assert_eq!(found.members_with_extra_keys(), Vec::<&String>::new());
         assert!(compared(&[bad, good]).majority().is_none());
         assert!(!compared(&[good, good, good]).differs());
-        assert_eq!(compared(&[store(2, 9, 0), good, good]).with_more(), ["etcd-1"]);
+        assert_eq!(compared(&[store(2, 9, 0), good, good]).members_with_extra_keys(), ["etcd-1"]);
     }
 
     #[test]
@@ -309,9 +310,9 @@ mod tests {
             ..Evidence::default()
         };
         let stores = (1..=3).map(|number| (format!("http://e{number}"), Ok(store(7, 100, 0))));
-        let found = by_revision(Comparison::of(101, stores.collect()), &evidence);
+        let found = by_revision(Comparison::from_stores(101, stores.collect()), &evidence);
         let (majority, others) = found.majority().unwrap();
-        assert_eq!((majority.store.revision, majority.places.len()), (201, 2));
-        assert_eq!((others[0].store.revision, others[0].places.as_slice()), (101, &["http://e1".to_owned()][..]));
+        assert_eq!((majority.store.revision, majority.names.len()), (201, 2));
+        assert_eq!((others[0].store.revision, others[0].names.as_slice()), (101, &["http://e1".to_owned()][..]));
     }
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::doubt::{Difference, KnownLoss};
 use crate::cluster::observed::{Observed, Standing};
 use crate::op::StoreState;
-use crate::op::comparison::{Comparison, place_of, votes};
+use crate::op::comparison::{Comparison, host_or_endpoint, is_started_voter};
 
 /// The results of earlier comparisons.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,7 +41,7 @@ impl AgreedHash {
 
 /// The names of the voters in a comparison.
 pub fn voters(observed: &Observed) -> Vec<String> {
-    observed.members.iter().filter(|state| votes(state)).map(place_of).collect()
+    observed.members.iter().filter(|state| is_started_voter(state)).map(host_or_endpoint).collect()
 }
 
 impl Hashes {
@@ -64,7 +64,12 @@ impl Hashes {
         let agreed = AgreedHash::of(found, observed).filter(|agreed| agreed.revision >= needed)?;
         self.difference = None;
         // A member that has returned with a longer history agrees with the others up to their revision, but does not follow their leader.
-        if observed.members.iter().filter(|state| votes(state)).all(|state| state.standing == Standing::Healthy) {
+        if observed
+            .members
+            .iter()
+            .filter(|state| is_started_voter(state))
+            .all(|state| state.standing == Standing::Healthy)
+        {
             self.closed_loss = None;
         }
         Some(agreed)
@@ -93,7 +98,7 @@ mod tests {
         let store = |(hash, compacted)| StoreState { hash, keys: 5, revision, compacted };
         let named =
             (1..=3).zip(stores).map(|(number, own)| (format!("e{number}"), own.map(store).ok_or_else(String::new)));
-        Comparison::of(revision, named.collect())
+        Comparison::from_stores(revision, named.collect())
     }
 
     #[test]

@@ -40,7 +40,7 @@ use crate::findings::Links;
 use crate::host::service::ServiceState;
 use crate::op::host::{HostOp, RecentLog};
 use crate::op::query::HOST_QUERY_TIMEOUT;
-use crate::op::{Call, CallError, EtcdOp, Fault, HostQuery, Observation, Query, To, Unwatched};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, Fault, HostQuery, NoProgress, Observation, Query};
 use crate::transport::{Transport, ask_host};
 
 use self::alarms::Alarm;
@@ -298,11 +298,11 @@ pub fn see<'a>(
                     reason,
                 ));
             }
-            Query::Host { host, op } => To::Host { host: host.clone(), op: op.clone(), tag: None },
-            Query::RootRole { endpoint } => To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::CheckRootRole },
-            Query::Http(request) => To::Http(request.clone()),
-            Query::Bastion { command, .. } => To::Bastion { command: command.clone(), change: false },
-            Query::BackupStore(op) => To::BackupStore(op.clone()),
+            Query::Host { host, op } => CallTarget::Host { host: host.clone(), op: op.clone(), tag: None },
+            Query::RootRole { endpoint } => CallTarget::Etcd { endpoint: endpoint.clone(), op: EtcdOp::CheckRootRole },
+            Query::Http(request) => CallTarget::Http(request.clone()),
+            Query::Bastion { command, .. } => CallTarget::Bastion { command: command.clone(), change: false },
+            Query::BackupStore(op) => CallTarget::BackupStore(op.clone()),
         };
         let timeout = match query {
             Query::Host { op: HostOp::ReadDataDir(_), .. } => READ_DATA_DIR_TIMEOUT,
@@ -312,6 +312,6 @@ pub fn see<'a>(
             Query::Host { op: HostOp::PeerListen(_) | HostOp::PeerReach(_), .. } => time_limit.max(HOST_QUERY_TIMEOUT),
             _ => time_limit,
         };
-        transport.perform(&Call { to, timeout }, &Unwatched).await.into()
+        transport.perform(&Call { to, timeout }, &NoProgress).await.into()
     })
 }

@@ -15,7 +15,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Authentication, Earlier, Observed, Remembered, Standing};
 use crate::cluster::runs::summary::RunSummary;
-use crate::op::comparison::votes;
+use crate::op::comparison::is_started_voter;
 use crate::transport::Transport;
 
 /// The format of the file.
@@ -260,13 +260,13 @@ impl LastKnown {
 }
 
 fn all_voters_respond(observed: &Observed) -> bool {
-    observed.members.iter().filter(|state| votes(state)).all(|state| state.standing != Standing::Unreachable)
+    observed.members.iter().filter(|state| is_started_voter(state)).all(|state| state.standing != Standing::Unreachable)
 }
 
 /// The highest revision that a majority of the voters has reached. `None`: too few of them respond.
 fn find_majority_revision(observed: &Observed) -> Option<u64> {
     let mut revisions: Vec<_> =
-        observed.members.iter().filter(|state| votes(state)).map(|state| state.revision).collect();
+        observed.members.iter().filter(|state| is_started_voter(state)).map(|state| state.revision).collect();
     revisions.sort_unstable();
     *revisions.iter().rev().nth(revisions.len() / 2)?
 }

@@ -9,7 +9,7 @@ use super::record::LastKnown;
 use super::{Evidence, stores};
 use crate::base::duration::Span;
 use crate::cluster::observed::{Observed, Standing};
-use crate::op::comparison::{Comparison, place_of, votes};
+use crate::op::comparison::{Comparison, host_or_endpoint, is_started_voter};
 use crate::transport::Transport;
 
 /// A database up to this size in bytes is hashed within about 50 ms.
@@ -40,7 +40,7 @@ pub(super) async fn suggests_difference(
     (limit, large): (Span, LargeDatabase),
 ) -> bool {
     let mut observed = evidence.observed.clone();
-    observed.members.retain(|state| votes(state) && state.standing == Standing::Healthy);
+    observed.members.retain(|state| is_started_voter(state) && state.standing == Standing::Healthy);
     let is_comparable = observed.quorum_verified && observed.members.len() > 1 && observed.doubt.difference.is_none();
     let Some(revision) = observed.members.iter().filter_map(|state| state.revision).min().filter(|_| is_comparable)
     else {
@@ -57,8 +57,8 @@ pub(super) async fn suggests_difference(
         evidence.routine = Some(Err("not enough time; use --deep or --timeout"));
         return false;
     };
-    let places: Vec<String> = observed.members.iter().map(place_of).collect();
-    let found = Comparison::of(revision, found);
+    let places: Vec<String> = observed.members.iter().map(host_or_endpoint).collect();
+    let found = Comparison::from_stores(revision, found);
     if found.differs() {
         transport.pause(PAUSE).await;
         return true;

@@ -22,7 +22,7 @@ pub use self::gathered::evidence;
 /// Whether the client port accepts connections but never responds, although the peer or metrics port does. A TLS error
 /// from the peer port counts as a response.
 pub fn is_mute(endpoint: &EndpointResponses) -> bool {
-    let silent = matches!(endpoint.status_error(), Some(error) if error.fault == Fault::Silent);
+    let silent = matches!(endpoint.status_error(), Some(error) if error.fault == Fault::NoResponse);
     let metrics_live = matches!(&endpoint.metrics, Some(Ok(response)) if response.status == 200);
     silent && (peer_port_responds(endpoint) || metrics_live)
 }

@@ -6,7 +6,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Cause, CauseKind, MemberState, OwnList, Role, Standing};
 use crate::cluster::side::ServingSide;
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 
 /// Groups the serving members by leader. Members that report different leaders during an election count as one side.
 pub(super) fn find(cluster: &ClusterConfig, endpoints: &[EndpointResponses]) -> Vec<ServingSide> {
@@ -79,7 +79,7 @@ pub(super) fn mark_fork(evidence: &mut Evidence) {
     (observed.leader, observed.read_revision) = (Some(shown.leader), Some(shown.revision));
     join_rows(&mut observed.members);
     for state in &mut observed.members {
-        let Some(side) = forks.iter().find(|side| side.places.contains(&place_of(state))) else { continue };
+        let Some(side) = forks.iter().find(|side| side.places.contains(&host_or_endpoint(state))) else { continue };
         if let Some(member) = state.member.as_ref().filter(|member| !member.learner) {
             state.role = Some(if member.id == side.leader { Role::Leader } else { Role::Follower });
         }

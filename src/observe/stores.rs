@@ -6,9 +6,9 @@ use futures_util::future::{join, join_all};
 
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberState, Observed, Standing};
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 use crate::op::etcd::COMPACTED;
-use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Fault, Reply, StoreState, To, Unwatched};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, NoProgress, Reply, StoreState};
 use crate::transport::Transport;
 
 /// The lowest rate at which etcd hashes a database, in bytes per second. A fast host takes 5 s for 8 GB.
@@ -61,7 +61,7 @@ async fn of_member(
     transport: &dyn Transport,
     timeout: Span,
 ) -> (String, Result<StoreState, String>) {
-    let place = place_of(state);
+    let place = host_or_endpoint(state);
     if let (Standing::Unreachable, Some(cause)) = (state.standing, &state.cause) {
         return (place, Err(cause.message.clone()));
     }
@@ -144,11 +144,11 @@ impl<'a> StoreReader<'a> {
     }
 
     async fn query(&self, op: EtcdOp) -> Result<Reply, CallError> {
-        let call = Call { to: To::Etcd { endpoint: self.endpoint.to_owned(), op }, timeout: self.timeout };
-        self.transport.perform(&call, &Unwatched).await
+        let call = Call { to: CallTarget::Etcd { endpoint: self.endpoint.to_owned(), op }, timeout: self.timeout };
+        self.transport.perform(&call, &NoProgress).await
     }
 
     fn unexpected_reply(&self) -> CallError {
-        CallError::new(Fault::Garbage, "read the store", self.endpoint, "unexpected reply")
+        CallError::new(Fault::InvalidResponse, "read the store", self.endpoint, "unexpected reply")
     }
 }

@@ -11,7 +11,7 @@ use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{MemberState, Standing};
 use crate::observe::Evidence;
 use crate::op::SearchLog;
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 use crate::op::host::RecentLog;
 use crate::op::host::search_log::{FAILED_PROBE, STREAM_READER};
 use crate::transport::{Transport, ask_host};
@@ -82,8 +82,8 @@ pub async fn all(evidence: &Evidence, logs: Logs<'_>, transport: &dyn Transport,
             None => RecentLog::default(),
         };
         let streams = peers().map(|(target, peer)| Stream {
-            from: place_of(source),
-            to: place_of(target),
+            from: host_or_endpoint(source),
+            to: host_or_endpoint(target),
             state: StreamState::of(metric(*peer), is_logged_open(&log, *peer)),
         });
         streams.collect::<Vec<_>>()

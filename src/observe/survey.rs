@@ -23,7 +23,7 @@ use crate::base::duration::{Span, format_elapsed};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::Metrics;
-use crate::op::{Call, CallError, EtcdResponse, Fault, Reply, Unwatched, extract_response};
+use crate::op::{Call, CallError, EtcdResponse, Fault, NoProgress, Reply, extract_response};
 use crate::transport::{SUSPICIOUS, Transport};
 
 /// The minimum time that a brief survey gives unresponsive members if the others have confirmed quorum.
@@ -269,7 +269,7 @@ impl<'a> Survey<'a> {
             }
             let call = Call { to, timeout: Span(timeout) };
             let before = transport.now();
-            let reply = transport.perform(&call, &Unwatched).await;
+            let reply = transport.perform(&call, &NoProgress).await;
             let took_ms = transport.now().duration_since(before).as_secs_f64() * 1000.0;
             drop(delayed);
             Response { endpoint, question, took_ms, reply }
@@ -375,5 +375,5 @@ impl<'a> Survey<'a> {
 }
 
 fn unexpected_response(place: &str) -> CallError {
-    CallError::new(Fault::Garbage, "query etcd", place, "unexpected response type")
+    CallError::new(Fault::InvalidResponse, "query etcd", place, "unexpected response type")
 }

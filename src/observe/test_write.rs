@@ -4,8 +4,8 @@ use futures_util::future::join_all;
 
 use crate::base::duration::Span;
 use crate::cluster::observed::{Observed, Standing};
-use crate::op::comparison::{place_of, votes};
-use crate::op::{Call, CallError, EtcdOp, Fault, To, Unwatched};
+use crate::op::comparison::{host_or_endpoint, is_started_voter};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, Fault, NoProgress};
 use crate::transport::Transport;
 
 /// Sends a test write through each healthy voter, and returns the failures by host. Learners accept no writes.
@@ -13,18 +13,19 @@ use crate::transport::Transport;
 /// Do not call this while a database exceeds its quota: older versions of etcd would raise NOSPACE.
 pub async fn find_failures(observed: &Observed, transport: &dyn Transport, timeout: Span) -> Vec<(String, CallError)> {
     let mut writes = Vec::new();
-    for state in observed.members.iter().filter(|state| votes(state) && state.standing == Standing::Healthy) {
-        let call = Call { to: To::Etcd { endpoint: state.endpoint.clone(), op: EtcdOp::TestWrite }, timeout };
-        writes.push(
-            async move { transport.perform(&call, &Unwatched).await.err().map(|error| (place_of(state), error)) },
-        );
+    for state in observed.members.iter().filter(|state| is_started_voter(state) && state.standing == Standing::Healthy)
+    {
+        let call = Call { to: CallTarget::Etcd { endpoint: state.endpoint.clone(), op: EtcdOp::TestWrite }, timeout };
+        writes.push(async move {
+            transport.perform(&call, &NoProgress).await.err().map(|error| (host_or_endpoint(state), error))
+        });
     }
     join_all(writes).await.into_iter().flatten().collect()
 }
 
 /// Whether the error is about the cluster, and not about these credentials or this connection.
 pub fn is_conclusive(error: &CallError) -> bool {
-    matches!(error.fault, Fault::Timeout | Fault::Silent | Fault::Refused)
+    matches!(error.fault, Fault::Timeout | Fault::NoResponse | Fault::Refused)
 }
 
 /// Whether the member's `max-request-bytes` is below the size of the test write.

@@ -32,7 +32,7 @@ pub enum BackupStoreOp {
     /// Finds an etcd binary on this machine, for upload to hosts that lack it.
     Tool { name: String },
     /// This machine's last record of the off-site copies.
-    Sent,
+    UploadRecord,
     /// Lists the current copies in every off-site location.
     OffSiteCopies,
 
@@ -65,12 +65,12 @@ pub enum BackupStoreOp {
     /// Removes backups that the retention rules no longer keep.
     Remove { names: Vec<String> },
     /// Updates the off-site copies: sends missing ones, then removes those that the retention rules no longer keep.
-    Send {
+    SyncOffSite {
         /// The copies that may be deleted. `None` sets no limit.
         only: Option<Deletions>,
     },
     /// Downloads and returns a backup from off-site storage.
-    Bring { name: String },
+    Download { name: String },
     /// Writes the differences that `CompareKeys` found into the cluster. After an interruption, the same call continues.
     RestoreKeys(RestoreKeys),
 }
@@ -109,7 +109,7 @@ pub struct Fetch {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Salvage {
     pub name: String,
-    pub from: Vec<Damaged>,
+    pub from: Vec<DamagedData>,
     /// Only replay the first source's WAL onto the newest intact database or backup that it continues.
     pub replay: bool,
     pub source: BackupSource,
@@ -119,13 +119,13 @@ pub struct Salvage {
 
 /// The location of damaged data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Damaged {
+pub struct DamagedData {
     /// `None`: on this machine.
     pub host: Option<String>,
     /// The data directory; on this machine also a database file or a backup.
     pub data: String,
     /// The WAL directory, if separate.
-    pub log: Option<String>,
+    pub wal_dir: Option<String>,
 }
 
 /// A request to import a file or directory created by another tool.
@@ -154,25 +154,25 @@ impl BackupStoreOp {
                 | Self::FreeSpace
                 | Self::CompareKeys(_)
                 | Self::Tool { .. }
-                | Self::Sent
+                | Self::UploadRecord
                 | Self::OffSiteCopies
         )
     }
 
     /// For errors and traces.
-    pub fn what(&self) -> String {
+    pub fn description(&self) -> String {
         match self {
             Self::List => "list the backups".to_owned(),
             Self::Find { name } => format!("look for backup {name}"),
             Self::Check { name } => format!("check backup {name}"),
-            Self::RecentWrites(kept) => format!("read the last writes of backup {}", kept.manifest.name),
-            Self::LeasedKeys(kept) => format!("read the leased keys of backup {}", kept.manifest.name),
+            Self::RecentWrites(backup) => format!("read the last writes of backup {}", backup.manifest.name),
+            Self::LeasedKeys(backup) => format!("read the leased keys of backup {}", backup.manifest.name),
             Self::FreeSpace => "check the disk space for backups".to_owned(),
             Self::Tool { name } => format!("look for {name} on this machine"),
-            Self::Sent => "read the record of off-site copies".to_owned(),
+            Self::UploadRecord => "read the record of off-site copies".to_owned(),
             Self::OffSiteCopies => "list the copies".to_owned(),
-            Self::Send { .. } => "sync the off-site copies".to_owned(),
-            Self::Bring { name } => format!("fetch backup {name}"),
+            Self::SyncOffSite { .. } => "sync the off-site copies".to_owned(),
+            Self::Download { name } => format!("fetch backup {name}"),
             Self::Take(_) | Self::SaveHistory(_) => "take a snapshot".to_owned(),
             Self::Verify { name, .. } => format!("verify backup {name}"),
             Self::Fetch(fetch) => format!("fetch {}", fetch.path),
@@ -200,7 +200,7 @@ pub enum BackupStoreResponse {
     KeysCompared(Box<KeysCompared>),
     KeysRestored(KeysRestored),
     Tool(Option<LocalTool>),
-    Sent(Sent),
+    UploadRecord(Sent),
     OffSiteCopies(Vec<OffSiteCopies>),
     Done,
 }

@@ -22,13 +22,13 @@ pub struct DataDirState {
     /// The WAL directory, if it is outside the data directory.
     pub wal_dir: Option<String>,
     /// The data directory exists, and is not empty.
-    pub there: bool,
+    pub has_data: bool,
     /// The database is blank, although the cluster had keys. See [`Self::into_reinitialized`].
-    pub began_again: bool,
+    pub was_reinitialized: bool,
     /// etcd is running with this data directory.
     pub running: bool,
     /// The host has a unit for etcd.
-    pub unit: bool,
+    pub has_unit: bool,
     pub fenced: bool,
     /// The installed version of etcd.
     pub version: Option<Version>,
@@ -44,7 +44,7 @@ pub struct DataDirState {
     pub last_term: u64,
     pub last_index: u64,
     pub revision: u64,
-    pub part: MemberRole,
+    pub role: MemberRole,
     /// The voters, according to this data directory.
     pub voters: Vec<Id>,
     pub members: Vec<Member>,
@@ -52,7 +52,7 @@ pub struct DataDirState {
     pub v2_data: bool,
     /// The active alarms, such as `NOSPACE`.
     pub alarms: Vec<String>,
-    pub auth: bool,
+    pub auth_enabled: bool,
     /// Present members that the database also lists as removed: etcd 3.6 would remove them.
     pub wrongly_removed: Vec<Id>,
     /// The size of the database file in bytes.
@@ -62,18 +62,18 @@ pub struct DataDirState {
     /// Remarks other than damage.
     pub notes: Vec<String>,
     /// Why some pages of the database were not read: a start may still find damage there.
-    pub unread: Option<String>,
+    pub unread_reason: Option<String>,
     /// The database can be restored, even if the WAL is damaged.
-    pub sound_database: bool,
+    pub database_intact: bool,
     /// It contains keys of Kubernetes.
     pub kubernetes: bool,
     /// The number of WAL requests that the database has not applied yet.
     pub unapplied: u64,
     /// The peer URL that the other members use for this one, if it no longer leads to this host.
-    pub lost_address: Option<String>,
+    pub stale_peer_url: Option<String>,
     /// Other usable data directories on this host, sorted by [`SetAsideData::sort_newest_first`]. If the current data
     /// is intact, only newer ones are listed.
-    pub beside: Vec<SetAsideData>,
+    pub set_aside: Vec<SetAsideData>,
     /// The leased keys in the database and in the unapplied requests.
     pub leased: Leased,
     pub wal_end: WalEnd,
@@ -116,13 +116,13 @@ pub struct SetAsideData {
     /// The highest revision that it can have after a start.
     pub revision: u64,
     /// When its database was written to last, in seconds since the epoch.
-    pub changed: i64,
+    pub modified: i64,
     /// It depends on the separate WAL directory that etcd currently uses.
-    pub with_log: bool,
+    pub uses_current_wal: bool,
     /// Its separate WAL directory, if that was moved aside too.
-    pub log: Option<String>,
+    pub wal_dir: Option<String>,
     /// `path` is the `member` subdirectory rather than a full data directory.
-    pub only_member: bool,
+    pub is_member_subdir: bool,
     pub leased: Leased,
     pub members: Vec<Member>,
     /// The size of the database file in bytes.
@@ -154,19 +154,19 @@ impl SetAsideData {
     }
 
     /// Sorts by cluster, the most recently written first, and then by descending rank.
-    pub fn newest_first(found: &mut [Self]) {
+    pub fn sort_newest_first(found: &mut [Self]) {
         let mut last: BTreeMap<Option<Id>, i64> = BTreeMap::new();
         for old in &*found {
             let changed = last.entry(old.cluster).or_default();
-            *changed = old.changed.max(*changed);
+            *changed = old.modified.max(*changed);
         }
         found.sort_by_key(|old| Reverse((last[&old.cluster], old.cluster, old.rank())));
     }
 
     /// `cluster 9 (revision 36, last written 2026-11-20 03:00 UTC)`
-    pub fn origin(&self) -> String {
+    pub fn describe_origin(&self) -> String {
         let cluster = self.cluster.map_or_else(|| "an unknown cluster".to_owned(), |id| format!("cluster {id}"));
-        let written = Timestamp::from_second(self.changed).unwrap_or_default();
+        let written = Timestamp::from_second(self.modified).unwrap_or_default();
         format!("{cluster} (revision {}, last written {})", self.revision, written.strftime("%Y-%m-%d %H:%M UTC"))
     }
 }
@@ -185,18 +185,18 @@ pub enum MemberRole {
 
 impl DataDirState {
     /// A database outside a data directory, for [`Self::relation_to`].
-    pub fn of_database(cluster: Option<Id>, revision: u64, recent_writes: Vec<WriteDigest>) -> Self {
-        Self { there: true, sound_database: true, cluster, revision, recent_writes, ..Self::default() }
+    pub fn from_database(cluster: Option<Id>, revision: u64, recent_writes: Vec<WriteDigest>) -> Self {
+        Self { has_data: true, database_intact: true, cluster, revision, recent_writes, ..Self::default() }
     }
 
     /// etcd can start from it.
-    pub fn intact(&self) -> bool {
-        self.there && self.damage.is_empty() && self.member.is_some()
+    pub fn is_intact(&self) -> bool {
+        self.has_data && self.damage.is_empty() && self.member.is_some()
     }
 
     /// Whether the cluster has ever elected a leader. Until then, restored data has only entries of term 1.
     pub fn has_served(&self) -> bool {
-        self.there && self.last_term > 1
+        self.has_data && self.last_term > 1
     }
 
     /// Whether the data was restored without etcdops and has not served yet. etcdops would have kept the host fenced.
@@ -206,15 +206,15 @@ impl DataDirState {
 
     /// Whether the database is intact and has never had a key.
     pub fn is_blank(&self) -> bool {
-        self.there && self.sound_database && self.revision <= 1 && self.unapplied == 0 && !self.v2_data
+        self.has_data && self.database_intact && self.revision <= 1 && self.unapplied == 0 && !self.v2_data
     }
 
     /// Whether a restore also applies the entries that are only in the WAL. It does not if there is an alarm, because
     /// etcd may have rejected them. v2 data is restored by another method.
-    pub fn is_restored_with_log(&self) -> bool {
-        let is_usual = self.intact() && !self.v2_data && self.revision > 0;
+    pub fn restore_replays_wal(&self) -> bool {
+        let is_usual = self.is_intact() && !self.v2_data && self.revision > 0;
         let has_entries = is_usual || self.consistent_index > 0 && self.wal_continues(self.consistent_index);
-        has_entries && self.sound_database && self.unapplied > 0 && self.alarms.is_empty()
+        has_entries && self.database_intact && self.unapplied > 0 && self.alarms.is_empty()
     }
 
     /// Whether [`Self::wal_span`] has every entry that follows this index.
@@ -229,7 +229,7 @@ impl DataDirState {
 
     /// Whether the WAL's commit index is behind the database. `force-new-cluster` truncates the WAL at that index, so
     /// members that join later would miss entries.
-    pub fn log_short(&self) -> bool {
+    pub fn is_wal_commit_behind(&self) -> bool {
         self.commit < self.consistent_index
     }
 
@@ -239,7 +239,7 @@ impl DataDirState {
     }
 
     /// Describes the commit index and any uncommitted entries.
-    pub fn position(&self) -> String {
+    pub fn describe_position(&self) -> String {
         let text = format!("committed up to {}", self.committed());
         match self.uncommitted() {
             0 => text,
@@ -254,61 +254,61 @@ impl DataDirState {
     }
 
     /// The revision after a start, when etcd has applied the committed entries of the log.
-    pub fn reaches(&self) -> u64 {
+    pub fn revision_after_replay(&self) -> u64 {
         let behind = self.committed().saturating_sub(self.consistent_index);
         self.revision + self.unapplied.min(behind)
     }
 
     /// Whether etcd has committed requests to apply at its next start.
     pub fn has_unapplied(&self) -> bool {
-        self.reaches() > self.revision
+        self.revision_after_replay() > self.revision
     }
 
     /// The revision of the database as etcd reports it. An empty database stores 0, and etcd starts it at 1. `None`: it is not known,
     /// because the database could not be read.
     pub fn store_revision(&self) -> Option<u64> {
-        (self.revision > 0 || self.sound_database).then(|| self.revision.max(1))
+        (self.revision > 0 || self.database_intact).then(|| self.revision.max(1))
     }
 
     /// Like [`Self::revision_after_replay`], but based on [`Self::store_revision`].
     pub fn revision_after_start(&self) -> Option<u64> {
-        Some(self.store_revision()? + (self.reaches() - self.revision))
+        Some(self.store_revision()? + (self.revision_after_replay() - self.revision))
     }
 
     /// Treats a blank database as missing data. Use this if the cluster is known to have had keys.
     #[must_use]
-    pub fn discounted(self) -> Self {
+    pub fn into_reinitialized(self) -> Self {
         Self {
-            began_again: true,
+            was_reinitialized: true,
             data_dir: self.data_dir,
             wal_dir: self.wal_dir,
             running: self.running,
-            unit: self.unit,
+            has_unit: self.has_unit,
             fenced: self.fenced,
             version: self.version,
-            beside: self.beside,
+            set_aside: self.set_aside,
             ..Self::default()
         }
     }
 
     /// Neither a unit nor a data directory is known: the host may or may not have etcd.
     pub fn is_unknown(&self) -> bool {
-        !self.unit && self.data_dir.is_none()
+        !self.has_unit && self.data_dir.is_none()
     }
 
     /// Whether this member can be the survivor and counts toward quorum.
-    pub fn eligible(&self) -> bool {
-        self.intact() && self.part == MemberRole::Voter
+    pub fn is_intact_voter(&self) -> bool {
+        self.is_intact() && self.role == MemberRole::Voter
     }
 
     /// Its member is the only voter.
-    pub fn votes_alone(&self) -> bool {
+    pub fn is_sole_voter(&self) -> bool {
         self.member.is_some_and(|own| self.voters == [own])
     }
 
     /// The data directory was searched, and has no data.
     pub fn is_empty(&self) -> bool {
-        self.data_dir.is_some() && !self.there
+        self.data_dir.is_some() && !self.has_data
     }
 
     /// The voters, according to this data directory.
@@ -317,13 +317,13 @@ impl DataDirState {
     }
 
     /// This member's own entry in the stored member list.
-    pub fn own(&self) -> Option<&Member> {
+    pub fn own_member(&self) -> Option<&Member> {
         self.members.iter().find(|member| Some(member.id) == self.member)
     }
 
     /// The peer URL that the other members use for this one.
     pub fn peer_url(&self) -> Option<&str> {
-        self.own()?.peer_urls.first().map(String::as_str)
+        self.own_member()?.peer_urls.first().map(String::as_str)
     }
 }
 
@@ -334,22 +334,22 @@ mod tests {
     /// A restore begins a new cluster, whose log is shorter.
     #[test]
     fn indexes_are_compared_only_within_one_cluster() {
-        let old = |cluster, changed, commit| SetAsideData {
+        let old = |cluster, modified, commit| SetAsideData {
             cluster: Some(Id(cluster)),
-            changed,
+            modified,
             commit,
             ..SetAsideData::default()
         };
         let mut found = [old(1, 10, 900), old(2, 20, 7), old(2, 15, 9)];
-        SetAsideData::newest_first(&mut found);
+        SetAsideData::sort_newest_first(&mut found);
         assert_eq!(found.map(|old| old.commit), [9, 7, 900]);
     }
 
     #[test]
     fn old_data_without_a_cluster_id_is_of_an_unknown_cluster() {
         let old = SetAsideData { revision: 36, ..SetAsideData::default() };
-        assert_eq!(old.origin(), "an unknown cluster (revision 36, last written 1970-01-01 00:00 UTC)");
+        assert_eq!(old.describe_origin(), "an unknown cluster (revision 36, last written 1970-01-01 00:00 UTC)");
         let old = SetAsideData { cluster: Some(Id(9)), ..old };
-        assert!(old.origin().starts_with("cluster 9 (revision 36"));
+        assert!(old.describe_origin().starts_with("cluster 9 (revision 36"));
     }
 }

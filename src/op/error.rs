@@ -10,15 +10,18 @@ use crate::cluster::observed::{Cause, CauseKind, Symptom};
 #[serde(rename_all = "kebab-case")]
 pub enum Fault {
     /// The name does not resolve.
-    Name,
+    #[serde(rename = "name")]
+    Dns,
     /// Connection refused, no route, reset before anything was sent.
     Connect,
     /// The connection attempt timed out.
     Timeout,
     /// The connection was accepted, but the request timed out. The member is waiting for quorum or hangs.
-    Silent,
+    #[serde(rename = "silent")]
+    NoResponse,
     /// The connection was lost during the call: a change may have happened.
-    Lost,
+    #[serde(rename = "lost")]
+    ConnectionLost,
     /// A TLS check failed; the message says which.
     Tls,
     /// etcd or ssh refuses our credentials.
@@ -36,14 +39,15 @@ pub enum Fault {
     /// The unit is masked: it cannot be started, and its content cannot be read.
     Masked,
     /// The response is malformed or uses another protocol.
-    Garbage,
+    #[serde(rename = "garbage")]
+    InvalidResponse,
     /// Not possible with this transport, service kind or version.
     Unsupported,
 }
 
 impl Fault {
     /// The fault for an error of this machine's disk.
-    pub fn of_disk(error: &std::io::Error) -> Self {
+    pub fn from_disk_error(error: &std::io::Error) -> Self {
         if is_disk_full(error) { Self::DiskFull } else { Self::Refused }
     }
 }
@@ -52,21 +56,21 @@ impl Fault {
 pub const THIS_MACHINE: &str = "this machine";
 
 /// The hint for an unreachable target.
-pub const FIND_OUT: &str = "test the connections: etcdops config check";
+pub const CHECK_CONNECTIONS_HINT: &str = "test the connections: etcdops config check";
 
 /// The advice if sshd does not forward connections to etcd.
-pub const ALLOW_FORWARDING: &str =
+pub const ALLOW_FORWARDING_HINT: &str =
     "set `AllowTcpForwarding local` in sshd_config on the etcd hosts, or open etcd's client port and use `api: direct`";
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{what} on {place}: {message}")]
+#[error("{operation} on {target}: {message}")]
 pub struct CallError {
     pub fault: Fault,
     pub symptom: Option<Symptom>,
     /// What was tried: `stop unit etcd`.
-    pub what: String,
+    pub operation: String,
     /// The host or endpoint.
-    pub place: String,
+    pub target: String,
     /// The cause of the failure.
     pub message: String,
     /// A change may have been applied even though no valid response arrived.
@@ -81,10 +85,16 @@ impl From<&CallError> for String {
 }
 
 impl CallError {
-    pub fn new(fault: Fault, what: impl Into<String>, place: impl Into<String>, message: impl Into<String>) -> Self {
-        let maybe_done = matches!(fault, Fault::Timeout | Fault::Silent | Fault::Lost | Fault::Garbage);
-        let symptom = (fault == Fault::Silent).then_some(Symptom::Silent);
-        Self { fault, symptom, what: what.into(), place: place.into(), message: message.into(), maybe_done }
+    pub fn new(
+        fault: Fault,
+        operation: impl Into<String>,
+        target: impl Into<String>,
+        message: impl Into<String>,
+    ) -> Self {
+        let maybe_done =
+            matches!(fault, Fault::Timeout | Fault::NoResponse | Fault::ConnectionLost | Fault::InvalidResponse);
+        let symptom = (fault == Fault::NoResponse).then_some(Symptom::Silent);
+        Self { fault, symptom, operation: operation.into(), target: target.into(), message: message.into(), maybe_done }
     }
 
     /// Sets the symptom. `None` keeps the present one.
@@ -107,47 +117,47 @@ impl CallError {
 
     /// Whether the failure is on the machine that runs etcdops, so that another host would not help.
     pub fn is_local(&self) -> bool {
-        self.place == THIS_MACHINE
+        self.target == THIS_MACHINE
     }
 
     /// The connection could not be made, or was lost: the same call may succeed later.
     pub fn is_connection_fault(&self) -> bool {
-        matches!(self.fault, Fault::Connect | Fault::Timeout | Fault::Lost)
+        matches!(self.fault, Fault::Connect | Fault::Timeout | Fault::ConnectionLost)
     }
 
     /// Whether the other side could not be reached at all.
     pub fn is_unreachable(&self) -> bool {
-        !self.is_ssh_limit() && (self.is_connection_fault() || matches!(self.fault, Fault::Name | Fault::Silent))
+        !self.is_ssh_limit() && (self.is_connection_fault() || matches!(self.fault, Fault::Dns | Fault::NoResponse))
     }
 
     /// What the operator can do about it.
     pub fn next_step(&self) -> Option<String> {
-        if self.is_unreachable() { Some(FIND_OUT.to_owned()) } else { self.remedy() }
+        if self.is_unreachable() { Some(CHECK_CONNECTIONS_HINT.to_owned()) } else { self.remedy() }
     }
 
     /// The fix, if the fault itself implies one.
     pub fn remedy(&self) -> Option<String> {
-        let place = &self.place;
+        let target = &self.target;
         Some(match self.fault {
-            _ if self.symptom == Some(Symptom::ForwardingDisabled) => ALLOW_FORWARDING.to_owned(),
+            _ if self.symptom == Some(Symptom::ForwardingDisabled) => ALLOW_FORWARDING_HINT.to_owned(),
             Fault::Tls => "check --cacert, --cert and --key, or `tls:` in the inventory".to_owned(),
             Fault::Auth if self.symptom != Some(Symptom::SshDenied) => "check --user and --password-file".to_owned(),
             Fault::Sudo => "grant the SSH user sudo, or use -K to enter the password\n\
                 if the user does not need sudo, set `ssh: {become: none}` in the inventory"
                 .to_owned(),
-            Fault::DiskFull => format!("free up disk space on {place}"),
+            Fault::DiskFull => format!("free up disk space on {target}"),
             // `Auth` is from ssh here, whose message already ends with advice.
             Fault::Auth
-            | Fault::Name
+            | Fault::Dns
             | Fault::Connect
             | Fault::Timeout
-            | Fault::Silent
-            | Fault::Lost
+            | Fault::NoResponse
+            | Fault::ConnectionLost
             | Fault::HostKey
             | Fault::Refused
             | Fault::Missing
             | Fault::Masked
-            | Fault::Garbage
+            | Fault::InvalidResponse
             | Fault::Unsupported => return None,
         })
     }
@@ -155,15 +165,18 @@ impl CallError {
     pub fn cause(&self) -> Cause {
         let kind = match self.fault {
             _ if self.is_ssh_limit() => CauseKind::Shell,
-            Fault::Name => CauseKind::Dns,
-            Fault::Connect | Fault::Lost => CauseKind::Connect,
-            Fault::Timeout | Fault::Silent => CauseKind::Timeout,
+            Fault::Dns => CauseKind::Dns,
+            Fault::Connect | Fault::ConnectionLost => CauseKind::Connect,
+            Fault::Timeout | Fault::NoResponse => CauseKind::Timeout,
             Fault::Tls => CauseKind::Tls,
             Fault::Auth => CauseKind::Auth,
             Fault::HostKey | Fault::Sudo => CauseKind::Shell,
-            Fault::DiskFull | Fault::Refused | Fault::Missing | Fault::Masked | Fault::Garbage | Fault::Unsupported => {
-                CauseKind::Etcd
-            }
+            Fault::DiskFull
+            | Fault::Refused
+            | Fault::Missing
+            | Fault::Masked
+            | Fault::InvalidResponse
+            | Fault::Unsupported => CauseKind::Etcd,
         };
         Cause { kind, symptom: self.symptom, message: self.message.clone() }
     }

@@ -114,7 +114,7 @@ pub enum EtcdOp {
 
 impl EtcdOp {
     /// The operation in a few words, for errors.
-    pub fn what(&self) -> &'static str {
+    pub fn description(&self) -> &'static str {
         match self {
             Self::Status => "query the status",
             Self::MemberList => "list the members",
@@ -146,7 +146,7 @@ impl EtcdOp {
     }
 
     /// The equivalent etcdctl arguments. `None` for operations on keys, which their actions describe in prose.
-    pub fn by_hand(&self, cluster: &ClusterConfig) -> Option<Vec<String>> {
+    pub fn etcdctl_args(&self, cluster: &ClusterConfig) -> Option<Vec<String>> {
         let argv = |argv: &[&str]| -> Vec<String> { argv.iter().map(ToString::to_string).collect() };
         let peers = |urls: &[String]| format!("--peer-urls={}", urls.join(","));
         Some(match self {

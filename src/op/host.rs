@@ -5,7 +5,6 @@ pub mod append_journal;
 pub mod append_wal;
 pub mod archive_data_dir;
 pub mod arm_revert_timer;
-pub mod carry;
 pub mod certificates;
 pub mod check_flags;
 pub mod clear_marker;
@@ -34,12 +33,10 @@ pub mod make_directories;
 pub mod move_aside;
 pub mod old_data;
 pub mod old_data_dirs;
-pub mod own;
 pub mod peer;
 pub mod peer_listen;
 mod peer_probe;
 pub mod peer_reach;
-pub mod put_back;
 pub mod put_file;
 pub mod raise_revision;
 pub mod read_config;
@@ -49,6 +46,7 @@ pub mod read_marker;
 pub mod read_part;
 pub mod reboot;
 pub mod reconfigure;
+pub mod relay_file;
 pub mod reload;
 pub mod remove_old_data_dirs;
 pub mod rename;
@@ -56,6 +54,7 @@ pub mod renew_certificates;
 pub mod restart;
 pub mod restart_without;
 pub mod restore;
+pub mod restore_files;
 pub mod run;
 pub mod run_query;
 pub mod sample;
@@ -63,9 +62,10 @@ pub mod script;
 pub mod search_events;
 pub mod search_log;
 pub mod send_data;
+pub mod served_certificates;
 pub mod service_records;
 pub mod set_override;
-pub mod shown_certificates;
+pub mod set_owner;
 pub mod start;
 pub mod start_control_plane;
 pub mod stat;
@@ -84,7 +84,7 @@ use crate::base::id::RunId;
 use crate::cluster::host::Host;
 use crate::host::service::{Intent, ServiceState, manager};
 
-use self::script::{Script, Values};
+use self::script::{Script, ScriptVariables};
 use super::Response;
 pub use super::response::HostResponse;
 pub use crate::cluster::runs::marker::{self, Marker, RunAttempt};
@@ -103,7 +103,7 @@ pub use read_part::FilePart;
 pub use reboot::BOOT_ID;
 pub use renew_certificates::{Issuer, Renewed};
 pub use search_log::RecentLog;
-pub use shown_certificates::{ServedCertificate, certificate_mismatch};
+pub use served_certificates::{ServedCertificate, certificate_mismatch};
 pub use stat::PathState;
 pub use tag::Tag;
 pub use write_file::FileState;
@@ -111,11 +111,11 @@ pub use write_file::FileState;
 /// A query or a change on a host.
 pub trait Op: Sync {
     /// The operation in a few words, for errors and progress.
-    fn what(&self) -> String;
+    fn description(&self) -> String;
 
     /// Builds the script for this host. Multi-step operations have no script, and are implemented by the transport.
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Err(format!("to {} takes several steps", self.what()))
+        Err(format!("to {} takes several steps", self.description()))
     }
 
     /// The service inspection that `script_variables` needs, if any.
@@ -124,22 +124,22 @@ pub trait Op: Sync {
     }
 
     /// The variables of the script that depend on the service. An error refuses the operation.
-    fn values(&self, _host: &Host, _service: &ServiceState) -> Result<Values, String> {
-        Ok(Values::new())
+    fn script_variables(&self, _host: &Host, _service: &ServiceState) -> Result<ScriptVariables, String> {
+        Ok(ScriptVariables::new())
     }
 
     /// The text that the script reads from its input.
-    fn input(&self) -> Result<Option<String>, String> {
+    fn stdin(&self) -> Result<Option<String>, String> {
         Ok(None)
     }
 
     /// The run whose files the operation accesses, if it specifies one.
-    fn run(&self) -> Option<&RunId> {
+    fn run_id(&self) -> Option<&RunId> {
         None
     }
 
     /// The commands that a person would type on the host, one per line; `None`: there is no short command.
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         None
     }
 }
@@ -149,7 +149,7 @@ pub trait HostQuery: Op + Into<HostOp> {
     type Response: Response + Clone + Into<HostResponse>;
 
     /// Parses the script's output. For a multi-step query, the transport builds the response instead.
-    fn read(_records: &Frame) -> Result<Self::Response, String> {
+    fn parse_response(_records: &Frame) -> Result<Self::Response, String> {
         Err("this query needs several steps".to_owned())
     }
 }
@@ -164,7 +164,7 @@ pub enum Inspection {
 }
 
 /// The host details needed to print manual commands.
-pub struct HostPrompt<'a> {
+pub struct ManualContext<'a> {
     pub host: &'a Host,
     /// The file that keeps etcd from starting.
     pub fence: &'a str,
@@ -172,7 +172,7 @@ pub struct HostPrompt<'a> {
     pub service: Option<&'a ServiceState>,
 }
 
-impl HostPrompt<'_> {
+impl ManualContext<'_> {
     /// The commands for `intent` under the host's service manager.
     fn service_commands(&self, intent: Intent<'_>) -> Option<Vec<String>> {
         manager(self.host).typed(self.host, self.fence, intent, self.service)
@@ -226,9 +226,9 @@ macro_rules! operations {
             }
 
             /// Parses the output of the operation's script.
-            pub fn read(&self, records: &Frame) -> Result<HostResponse, String> {
+            pub fn parse_response(&self, records: &Frame) -> Result<HostResponse, String> {
                 match self {
-                    $(Self::$query(_) => $query::read(records).map(Into::into),)*
+                    $(Self::$query(_) => $query::parse_response(records).map(Into::into),)*
                     _ => Ok(HostResponse::Done),
                 }
             }
@@ -267,7 +267,7 @@ operations! {
         search_events::SearchEvents,
         search_log::SearchLog,
         service_records::ServiceRecords,
-        shown_certificates::ShownCertificates,
+        served_certificates::ServedCertificates,
         stat::Stat,
         upgrade_backups::UpgradeBackups,
     }
@@ -275,7 +275,7 @@ operations! {
         append_journal::AppendJournal,
         append_wal::AppendWal,
         arm_revert_timer::ArmRevertTimer,
-        carry::Carry,
+        relay_file::RelayFile,
         clear_marker::ClearMarker,
         archive_data_dir::ArchiveDataDir,
         delete_data::DeleteData,
@@ -288,8 +288,8 @@ operations! {
         make_certificates::MakeCertificates,
         make_directories::MakeDirectories,
         move_aside::MoveAside,
-        own::Own,
-        put_back::PutBack,
+        set_owner::SetOwner,
+        restore_files::RestoreFiles,
         put_file::PutFile,
         raise_revision::RaiseRevision,
         reboot::Reboot,

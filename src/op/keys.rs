@@ -11,7 +11,7 @@ use crate::etcd_files::keys::Selection;
 pub struct KeyState {
     pub key: Vec<u8>,
     /// The revision of its last change.
-    pub modified: u64,
+    pub mod_revision: u64,
     /// `None` in the response to a keys-only request.
     pub content: Option<KeyContent>,
 }
@@ -82,7 +82,7 @@ pub struct KeysCompared {
     /// The number of selected keys in the backup.
     pub in_backup: u64,
     /// Keys that have the same value already.
-    pub same: u64,
+    pub unchanged: u64,
     /// Keys that are left out because they belong to a lease, here or in the backup.
     pub leased: u64,
     /// Keys that are left out because a client has written them since the change.
@@ -94,7 +94,7 @@ pub struct KeysCompared {
     /// The missing Kubernetes namespaces that restored objects belong to.
     pub without_namespace: Vec<String>,
     /// The BLAKE3 of the list, in hex.
-    pub list: String,
+    pub list_digest: String,
     /// Warnings about the keys that an undo skips or reverts despite updates.
     pub warnings: Vec<String>,
     /// `None`: no value is a readable or an encrypted Kubernetes object.
@@ -121,7 +121,7 @@ pub struct RestoreKeys {
     pub undo: bool,
     pub run: RunId,
     /// The BLAKE3 of the list, in hex.
-    pub list: String,
+    pub list_digest: String,
     /// Bytes of the values to write.
     pub bytes: u64,
     /// The client URL of the queried member.

@@ -15,7 +15,7 @@ pub mod response;
 
 pub use backup_store::{BackupStoreOp, BackupStoreResponse};
 pub use data_dir::{DataDirState, MemberRole};
-pub use error::{ALLOW_FORWARDING, CallError, FIND_OUT, Fault, THIS_MACHINE};
+pub use error::{ALLOW_FORWARDING_HINT, CHECK_CONNECTIONS_HINT, CallError, Fault, THIS_MACHINE};
 pub use etcd::{EtcdOp, EtcdResponse};
 pub use host::all::*;
 pub use host::{HostOp, HostQuery, HostResponse, Op, Tag};
@@ -29,13 +29,13 @@ use crate::base::duration::Span;
 /// A single query or change, with its target and timeout.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Call {
-    pub to: To,
+    pub to: CallTarget,
     pub timeout: Span,
 }
 
 /// The destination of a call, and the operation to run there.
 #[derive(Clone, Debug, PartialEq)]
-pub enum To {
+pub enum CallTarget {
     /// A host's shell. A change with a `tag` runs detached from this process, and the tag finds it again.
     Host { host: String, op: HostOp, tag: Option<Tag> },
     /// One RPC to one etcd endpoint (client URL), without fail-over to another.
@@ -48,7 +48,7 @@ pub enum To {
     Bastion { command: String, change: bool },
 }
 
-impl To {
+impl CallTarget {
     /// Changes are recorded in the journal.
     pub fn is_change(&self) -> bool {
         match self {
@@ -67,11 +67,11 @@ pub enum Reply {
     Etcd(EtcdResponse),
     Http(HttpResponse),
     BackupStore(BackupStoreResponse),
-    Ran(host::RunOutput),
+    CommandOutput(host::RunOutput),
 }
 
 /// Receives the progress of a running call.
-pub trait Watch: Sync {
+pub trait ProgressSink: Sync {
     /// `done` of `total` bytes, if the total is known.
     fn bytes(&self, done: u64, total: Option<u64>);
     /// A line that the host printed, or the reason for waiting.
@@ -79,9 +79,9 @@ pub trait Watch: Sync {
 }
 
 /// Ignores all progress.
-pub struct Unwatched;
+pub struct NoProgress;
 
-impl Watch for Unwatched {
+impl ProgressSink for NoProgress {
     fn bytes(&self, _done: u64, _total: Option<u64>) {}
     fn line(&self, _text: &str) {}
 }

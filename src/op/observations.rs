@@ -37,20 +37,20 @@ pub struct Observations {
 impl Observations {
     /// Returns the result of a query. If it has not run yet, records it as missing and returns an error.
     pub fn read<T: Response>(&self, query: &Query) -> QueryResult<'_, T> {
-        self.outcome(query).unwrap_or(Err(&NOT_QUERIED_YET))
+        self.try_read(query).unwrap_or(Err(&NOT_QUERIED_YET))
     }
 
-    pub fn ask<Q: HostQuery>(&self, host: &str, query: Q) -> QueryResult<'_, Q::Response> {
+    pub fn query_host<Q: HostQuery>(&self, host: &str, query: Q) -> QueryResult<'_, Q::Response> {
         self.read(&Query::on_host(host, query))
     }
 
     /// Returns each host's result for the same query.
-    pub fn ask_each<'h, Q: HostQuery + Clone, H: AsRef<str> + ?Sized + 'h>(
+    pub fn query_hosts<'h, Q: HostQuery + Clone, H: AsRef<str> + ?Sized + 'h>(
         &self,
         hosts: impl IntoIterator<Item = &'h H>,
         query: &Q,
     ) -> Vec<(&'h str, QueryResult<'_, Q::Response>)> {
-        hosts.into_iter().map(AsRef::as_ref).map(|host| (host, self.ask(host, query.clone()))).collect()
+        hosts.into_iter().map(AsRef::as_ref).map(|host| (host, self.query_host(host, query.clone()))).collect()
     }
 
     /// Every member and endpoint.
@@ -60,11 +60,11 @@ impl Observations {
 
     /// The unit and process of a host.
     pub fn service(&self, host: &str) -> QueryResult<'_, ServiceState> {
-        self.ask(host, InspectService)
+        self.query_host(host, InspectService)
     }
 
     pub fn stat(&self, host: &str, path: &str) -> QueryResult<'_, PathState> {
-        self.ask(host, Stat { path: path.to_owned() })
+        self.query_host(host, Stat { path: path.to_owned() })
     }
 
     /// The summary of every member's store at one revision (0: the latest that one of them reports).
@@ -88,20 +88,20 @@ impl Observations {
 
     /// The named backup, or `None` if it does not exist.
     pub fn backup(&self, name: &str) -> Result<Option<&StoredBackup>, &CallError> {
-        self.stored(BackupStoreOp::Find { name: name.to_owned() })
+        self.read_backup(BackupStoreOp::Find { name: name.to_owned() })
     }
 
     /// Like [`Self::backup`], but also verifies the file's digest.
     pub fn checked_backup(&self, name: &str) -> Result<Option<&StoredBackup>, &CallError> {
-        self.stored(BackupStoreOp::Check { name: name.to_owned() })
+        self.read_backup(BackupStoreOp::Check { name: name.to_owned() })
     }
 
     /// The leased keys in the file of a backup.
-    pub fn leased_keys(&self, kept: &StoredBackup) -> QueryResult<'_, Leased> {
-        self.read(&Query::BackupStore(BackupStoreOp::LeasedKeys(Box::new(kept.clone()))))
+    pub fn leased_keys(&self, backup: &StoredBackup) -> QueryResult<'_, Leased> {
+        self.read(&Query::BackupStore(BackupStoreOp::LeasedKeys(Box::new(backup.clone()))))
     }
 
-    fn stored(&self, op: BackupStoreOp) -> Result<Option<&StoredBackup>, &CallError> {
+    fn read_backup(&self, op: BackupStoreOp) -> Result<Option<&StoredBackup>, &CallError> {
         self.read::<Option<Box<StoredBackup>>>(&Query::BackupStore(op)).map(Option::as_deref)
     }
 
@@ -111,7 +111,7 @@ impl Observations {
     }
 
     /// Like [`Self::read`], but returns `None` if the query has not run yet.
-    pub fn outcome<T: Response>(&self, query: &Query) -> Option<QueryResult<'_, T>> {
+    pub fn try_read<T: Response>(&self, query: &Query) -> Option<QueryResult<'_, T>> {
         let found = self.find(query);
         if found.is_none() {
             self.misses.set(self.misses.get() + 1);
@@ -125,7 +125,7 @@ impl Observations {
 
     /// Returns a cached response, without recording the query as missing.
     pub fn peek<T: Response>(&self, query: &Query) -> Option<&T> {
-        T::of(self.find(query)?)
+        T::from_observation(self.find(query)?)
     }
 
     fn find(&self, query: &Query) -> Option<&Observation> {
@@ -136,14 +136,14 @@ impl Observations {
 /// Methods for the code that executes the queries.
 impl Observations {
     /// The queries that `read` requests from an empty cache.
-    pub fn wanted<T>(read: impl FnOnce(&Self) -> T) -> Vec<Query> {
+    pub fn required_queries<T>(read: impl FnOnce(&Self) -> T) -> Vec<Query> {
         let nothing = Self::default();
         read(&nothing);
         nothing.take_missing()
     }
 
     /// Calls `read`, and returns its result only if there was no cache miss.
-    pub fn decide<T>(&self, read: impl FnOnce(&Self) -> T) -> Option<T> {
+    pub fn try_evaluate<T>(&self, read: impl FnOnce(&Self) -> T) -> Option<T> {
         let before = self.misses.get();
         Some(read(self)).filter(|_| self.misses.get() == before)
     }
@@ -210,11 +210,11 @@ mod tests {
     fn evaluation_waits_for_missing_queries() {
         let mut observations = Observations::default();
         let exists = |observations: &Observations| observations.stat("a", "/x").is_ok();
-        assert_eq!(observations.decide(exists), None);
-        assert_eq!(observations.decide(exists), None, "also if that look is noted already");
+        assert_eq!(observations.try_evaluate(exists), None);
+        assert_eq!(observations.try_evaluate(exists), None, "also if that look is noted already");
         assert_eq!(observations.peek::<PathState>(&Query::stat("b", "/x")), None);
         assert_eq!(observations.take_missing(), [Query::stat("a", "/x")]);
         observations.add(Query::stat("a", "/x"), file(1));
-        assert_eq!(observations.decide(exists), Some(true));
+        assert_eq!(observations.try_evaluate(exists), Some(true));
     }
 }

@@ -57,7 +57,7 @@ pub enum Observation {
     Comparison(Comparison),
     Health(Report),
     BackupStore(BackupStoreResponse),
-    Ran(RunOutput),
+    CommandOutput(RunOutput),
     Failed(CallError),
 }
 

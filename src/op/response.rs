@@ -29,19 +29,20 @@ use crate::op::THIS_MACHINE;
 /// A type that a query can return.
 pub trait Response {
     /// Returns `None` if the observation holds another type.
-    fn of(observation: &Observation) -> Option<&Self>;
+    fn from_observation(observation: &Observation) -> Option<&Self>;
 }
 
 /// The error for a response of an unexpected type, which indicates a bug.
-static WRONG_TYPE: LazyLock<CallError> =
-    LazyLock::new(|| CallError::new(Fault::Garbage, "read the response", THIS_MACHINE, "unexpected response type"));
+static WRONG_TYPE: LazyLock<CallError> = LazyLock::new(|| {
+    CallError::new(Fault::InvalidResponse, "read the response", THIS_MACHINE, "unexpected response type")
+});
 
 impl Observation {
     /// Returns the typed response, or the query's error.
     pub fn read<T: Response>(&self) -> Result<&T, &CallError> {
         match self {
             Self::Failed(error) => Err(error),
-            other => T::of(other).ok_or(&WRONG_TYPE),
+            other => T::from_observation(other).ok_or(&WRONG_TYPE),
         }
     }
 }
@@ -52,7 +53,7 @@ impl From<Result<Reply, CallError>> for Observation {
             Ok(Reply::Host(response)) => Self::Host(response),
             Ok(Reply::Http(response)) => Self::Http(response),
             Ok(Reply::BackupStore(response)) => Self::BackupStore(response),
-            Ok(Reply::Ran(ran)) => Self::Ran(ran),
+            Ok(Reply::CommandOutput(ran)) => Self::CommandOutput(ran),
             Ok(Reply::Etcd(response)) => Self::Etcd(Box::new(response)),
             Err(error) => Self::Failed(error),
         }
@@ -72,7 +73,7 @@ macro_rules! host_responses {
         pub enum HostResponse {
             $($variant(host_responses!(@held $response $(, $boxed)?)),)*
             /// The output of a command.
-            Ran(RunOutput),
+            CommandOutput(RunOutput),
             /// A change has completed.
             Done,
         }
@@ -92,7 +93,7 @@ macro_rules! host_responses {
 macro_rules! responses {
     ($($response:ty: $place:pat => $value:ident,)*) => {
         $(impl Response for $response {
-            fn of(value: &Observation) -> Option<&Self> {
+            fn from_observation(value: &Observation) -> Option<&Self> {
                 match value {
                     $place => Some($value),
                     _ => None,
@@ -104,14 +105,14 @@ macro_rules! responses {
 
 responses! {
     Observed: Observation::Cluster(value) => value,
-    RunOutput: Observation::Host(HostResponse::Ran(value)) | Observation::Ran(value) => value,
+    RunOutput: Observation::Host(HostResponse::CommandOutput(value)) | Observation::CommandOutput(value) => value,
     EtcdResponse: Observation::Etcd(value) => value,
     HttpResponse: Observation::Http(value) => value,
     StoreStates: Observation::Hashes(value) => value,
     Comparison: Observation::Comparison(value) => value,
     Report: Observation::Health(value) => value,
     BackupList: Observation::BackupStore(BackupStoreResponse::BackupList(value)) => value,
-    Sent: Observation::BackupStore(BackupStoreResponse::Sent(value)) => value,
+    Sent: Observation::BackupStore(BackupStoreResponse::UploadRecord(value)) => value,
     Vec<OffSiteCopies>: Observation::BackupStore(BackupStoreResponse::OffSiteCopies(value)) => value,
     Option<Box<StoredBackup>>: Observation::BackupStore(BackupStoreResponse::Found(value)) => value,
     Option<LocalTool>: Observation::BackupStore(BackupStoreResponse::Tool(value)) => value,
@@ -143,13 +144,13 @@ host_responses! {
     Sample(super::host::sample::HostSample, in Box<super::host::sample::HostSample>),
     Service(ServiceState, in Box<ServiceState>),
     ServiceRecords(Vec<String>),
-    ShownCertificates(Vec<ServedCertificate>),
+    ServedCertificates(Vec<ServedCertificate>),
     Stat(PathState),
     UpgradeBackups(Vec<super::host::upgrade_backups::UpgradeBackup>),
 }
 
 impl From<RunOutput> for HostResponse {
     fn from(ran: RunOutput) -> Self {
-        Self::Ran(ran)
+        Self::CommandOutput(ran)
     }
 }

@@ -15,7 +15,7 @@ use crate::base::duration::Span;
 use crate::base::humanize::format_count;
 use crate::base::ownership::delete_empty_directory;
 use crate::cluster::observed::Observed;
-use crate::op::{self, Call, To, Unwatched};
+use crate::op::{self, Call, CallTarget, NoProgress};
 use crate::transport::Transport;
 
 /// The default number of members of `up`.
@@ -156,8 +156,9 @@ async fn start_all(
     tell(&format!("starting etcd {} on {}", state.version, dead.join(", ")));
     for host in hosts {
         let op = op::Start { enable: false, unfence: false };
-        let start = Call { to: To::Host { host: host.name.clone(), op: op.into(), tag: None }, timeout: START_TIMEOUT };
-        let started = transport.perform(&start, &Unwatched).await;
+        let start =
+            Call { to: CallTarget::Host { host: host.name.clone(), op: op.into(), tag: None }, timeout: START_TIMEOUT };
+        let started = transport.perform(&start, &NoProgress).await;
         started.map_err(|source| PlaygroundError::Start { host: host.name.clone(), source })?;
     }
     Ok(())

@@ -31,7 +31,14 @@ pub(crate) async fn record(
     journal.append(&record).map_err(wrong)?;
     let state = State::of(&stored.plan, stored.events.iter().chain([&*record]));
     let (run, text, summary) = (stored.id.clone(), format!("{}\n", record.line()), summary::of(&stored.plan, &state));
-    let op = op::AppendJournal { run, attempt: None, held: false, from_seq: record.seq, text, summary: summary.into() };
+    let op = op::AppendJournal {
+        run,
+        attempt: None,
+        requires_marker: false,
+        from_seq: record.seq,
+        text,
+        summary: summary.into(),
+    };
     shared_runs::copy_to_hosts(&stored.plan, op, dead, transport).await;
     Ok(())
 }

@@ -2,12 +2,14 @@
 
 use crate::base::duration::Span;
 use crate::etcd_files::BackupList;
-use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallError, HostOp, Reply, To, Unwatched, Watch};
+use crate::op::{
+    BackupStoreOp, BackupStoreResponse, Call, CallError, CallTarget, HostOp, NoProgress, ProgressSink, Reply,
+};
 use crate::transport::Transport;
 
 /// Builds a host call that is not detached, so it stops when this process exits.
 pub(crate) fn on_host(host: &str, op: impl Into<HostOp>, timeout: Span) -> Call {
-    let to = To::Host { host: host.to_owned(), op: op.into(), tag: None };
+    let to = CallTarget::Host { host: host.to_owned(), op: op.into(), tag: None };
     Call { to, timeout }
 }
 
@@ -23,16 +25,16 @@ pub(crate) async fn call_backup_store(
     op: BackupStoreOp,
     timeout: Span,
 ) -> Result<BackupStoreResponse, CallError> {
-    call_backup_store_with_progress(transport, op, timeout, &Unwatched).await
+    call_backup_store_with_progress(transport, op, timeout, &NoProgress).await
 }
 
 pub(crate) async fn call_backup_store_with_progress(
     transport: &dyn Transport,
     op: BackupStoreOp,
     timeout: Span,
-    watch: &dyn Watch,
+    watch: &dyn ProgressSink,
 ) -> Result<BackupStoreResponse, CallError> {
-    let call = Call { to: To::BackupStore(op), timeout };
+    let call = Call { to: CallTarget::BackupStore(op), timeout };
     match transport.perform(&call, watch).await? {
         Reply::BackupStore(response) => Ok(response),
         _ => Ok(BackupStoreResponse::Done),

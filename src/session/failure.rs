@@ -199,7 +199,7 @@ impl From<NeedsLinux> for Failure {
 impl From<CallError> for Failure {
     /// For read-only commands: nothing was changed. Failures of a run's steps are reported by the run itself.
     fn from(error: CallError) -> Self {
-        Self::refused(format!("cannot {} on {}", error.what, error.place))
+        Self::refused(format!("cannot {} on {}", error.operation, error.target))
             .cause(&error.message)
             .maybe_hint(error.next_step())
     }

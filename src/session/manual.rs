@@ -8,7 +8,7 @@ use crate::engine::plan::types::{CALL_TIMEOUT, Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::host::service::ServiceState;
 use crate::op::etcd::EtcdOp;
-use crate::op::{Call, To};
+use crate::op::{Call, CallTarget};
 use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::step::Risk;
 use crate::transport::Transport;
@@ -57,7 +57,7 @@ fn leader_move(plan: &Plan, call: &PlannedCall) -> Option<String> {
     let heir = heirs.min_by_key(|member| !stays(&member.host))?;
     let host = leaving.host.as_deref().and_then(|host| plan.cluster.host(host));
     let endpoint = host.and_then(|host| host.client_url.clone());
-    let to = To::Etcd {
+    let to = CallTarget::Etcd {
         endpoint: endpoint.or_else(|| UrlPolicy::of(&plan.cluster).pick(&leaving.client_urls).map(str::to_owned))?,
         op: EtcdOp::MoveLeader { to: heir.id? },
     };

@@ -19,7 +19,7 @@ use crate::engine::plan::types::{CALL_TIMEOUT, Plan};
 use crate::engine::run::other::{OtherRun, RunProgress};
 use crate::findings::Gap;
 use crate::observe::known_runs::{KnownRun, KnownRuns, LeftOnHost};
-use crate::op::{self, Unwatched};
+use crate::op::{self, NoProgress};
 use crate::transport::{Transport, ask_host};
 
 /// The time limit of each host.
@@ -136,7 +136,7 @@ pub(crate) fn to_take_over(run: &KnownRun) -> Result<(String, Option<String>), F
 pub(crate) async fn copy_to_hosts(plan: &Plan, op: op::AppendJournal, skipped: &[String], transport: &dyn Transport) {
     let hosts = plan.cluster.hosts.iter().filter(|host| !skipped.contains(&host.name));
     let copies =
-        hosts.map(async |host| transport.perform(&on_host(&host.name, op.clone(), CALL_TIMEOUT), &Unwatched).await);
+        hosts.map(async |host| transport.perform(&on_host(&host.name, op.clone(), CALL_TIMEOUT), &NoProgress).await);
     let _best_effort = join_all(copies).await;
 }
 
@@ -151,7 +151,7 @@ pub(super) async fn share_settled_hosts(context: &Context, plan: &Plan, transpor
     let summary = stored.summary();
     if !summary.changes.settled.is_empty() {
         let (run, summary) = (plan.run.clone(), summary.into());
-        let op = op::AppendJournal { run, attempt: None, held: false, from_seq: 1, text, summary };
+        let op = op::AppendJournal { run, attempt: None, requires_marker: false, from_seq: 1, text, summary };
         copy_to_hosts(plan, op, &plan.dead, transport).await;
     }
 }

@@ -21,7 +21,7 @@ const FIRST_LINES_WITHIN: i64 = 10;
 
 /// The newest log lines about a change of the level.
 pub(crate) fn log<'s>(context: &StepContext<'_>, observations: &'s Observations) -> QueryResult<'s, LogState> {
-    observations.ask(context.host_name(), query())
+    observations.query_host(context.host_name(), query())
 }
 
 /// The query for log lines about level changes.

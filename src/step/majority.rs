@@ -11,7 +11,7 @@ use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::etcd_files::{Agreement, BackupList};
-use crate::op::comparison::{CORRUPT, Comparison, place_of, votes};
+use crate::op::comparison::{CORRUPT, Comparison, host_or_endpoint, is_started_voter};
 use crate::op::{Observations, Query};
 
 /// Why a change must not be made.
@@ -65,10 +65,10 @@ impl Majority {
 
     fn among(observations: &Observations, counts: impl Fn(Id) -> bool) -> Option<Self> {
         let observed = observations.cluster().ok().filter(|observed| has_alarm(observed) || observed.doubt.exists())?;
-        let rows = observed.members.iter().filter(|row| votes(row));
+        let rows = observed.members.iter().filter(|row| is_started_voter(row));
         let rows = rows.filter_map(|row| Some((row.member.as_ref()?.id, row)));
         let rows: Vec<(Id, &MemberState)> = rows.filter(|(id, _)| counts(*id)).collect();
-        let places: Vec<String> = rows.iter().map(|(_, row)| place_of(row)).collect();
+        let places: Vec<String> = rows.iter().map(|(_, row)| host_or_endpoint(row)).collect();
         let comparison = observations.read::<Comparison>(&Query::Comparison).cloned().unwrap_or_default();
         let comparison = comparison.verified_among(&places);
         let voters = rows.iter().zip(&places).map(|((id, row), place)| Voter {
@@ -257,8 +257,8 @@ fn unsaved(observed: &Observed, comparison: &Comparison, loss: &KnownLoss, store
 
 fn agreement(comparison: &Comparison, place: &String) -> Agreement {
     match comparison.majority() {
-        Some((most, _)) if most.places.contains(place) => Agreement::Majority,
-        Some((_, others)) if others.iter().any(|group| group.places.contains(place)) => Agreement::Minority,
+        Some((most, _)) if most.names.contains(place) => Agreement::Majority,
+        Some((_, others)) if others.iter().any(|group| group.names.contains(place)) => Agreement::Minority,
         _ => Agreement::Unknown,
     }
 }

@@ -9,7 +9,7 @@ use crate::cluster::inventory::address::address;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberState, Observed, Role, Standing};
-use crate::op::{Call, CallError, EtcdOp, Observations, To};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations};
 
 /// How long a change may still take effect after its response was lost. This exceeds etcd's proposal timeout of 5 s
 /// plus two elections of 1 s.
@@ -34,7 +34,7 @@ pub(crate) fn through_leader(context: &StepContext<'_>, observations: &Observati
     let leader = observed.leader.and_then(|leader| observed.by_id(leader));
     let healthy = |state: &&MemberState| is_healthy_voter(state);
     let through = leader.filter(healthy).or_else(|| observed.members.iter().find(healthy))?;
-    Some(context.call(To::Etcd { endpoint: through.endpoint.clone(), op }))
+    Some(context.call(CallTarget::Etcd { endpoint: through.endpoint.clone(), op }))
 }
 
 /// The call as shown by `--manual`. It lists all endpoints, because the first may be down.
@@ -43,7 +43,7 @@ pub(crate) fn by_hand(context: &StepContext<'_>, op: EtcdOp) -> Vec<Call> {
         [] => "ENDPOINTS".to_owned(),
         some => some.join(","),
     };
-    vec![context.call(To::Etcd { endpoint, op })]
+    vec![context.call(CallTarget::Etcd { endpoint, op })]
 }
 
 /// Returns a message and a hint for a member that was added but never started.
@@ -215,7 +215,7 @@ pub(crate) mod tests {
     /// Runs an action against canned responses, given in the order of its probe's queries.
     pub(crate) trait ActionTestExt: Action {
         fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
-            Observations::wanted(|observations| self.probe(context, None, observations))
+            Observations::required_queries(|observations| self.probe(context, None, observations))
         }
 
         fn probed(&self, context: &StepContext<'_>, before: Option<&Value>, responses: &[Observation]) -> Probe {

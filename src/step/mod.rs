@@ -29,7 +29,7 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::backup_list::Upcoming;
 use crate::host::service::ServiceState;
-use crate::op::{Call, CallError, Observations, Reply, To};
+use crate::op::{Call, CallError, CallTarget, Observations, Reply};
 
 pub use deferred::Deferred;
 pub use kind::ActionKind;
@@ -80,7 +80,7 @@ impl StepContext<'_> {
     }
 
     /// A call with the step's timeout.
-    pub fn call(&self, to: To) -> Call {
+    pub fn call(&self, to: CallTarget) -> Call {
         let timeout = self.timeout;
         Call { to, timeout }
     }

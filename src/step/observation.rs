@@ -6,7 +6,7 @@ use crate::cluster::member_lookup::{self, Ambiguous};
 use crate::cluster::observed::{MemberState, Observed};
 use crate::host::service::ServiceState;
 use crate::op::host::{DetachedState, HostOp};
-use crate::op::{self, Call, Observations, QueryResult, Tag, To};
+use crate::op::{self, Call, CallTarget, Observations, QueryResult, Tag};
 
 use super::{StepContext, Undone};
 
@@ -27,8 +27,8 @@ pub fn last_call<'s>(
     observations: &'s Observations,
 ) -> Option<QueryResult<'s, DetachedState>> {
     let host = context.host.filter(|_| context.attempts > 0)?;
-    let tag = Tag::of(context.run, context.step, Some(&host.name), context.last_attempt);
-    Some(observations.ask(&host.name, op::Detached { tag }))
+    let tag = Tag::new(context.run, context.step, Some(&host.name), context.last_attempt);
+    Some(observations.query_host(&host.name, op::Detached { tag }))
 }
 
 /// Whether the last call on the step's host has ended successfully.
@@ -49,7 +49,7 @@ pub fn member_to_change<'a>(observed: &'a Observed, selector: &str) -> Result<Op
 
 /// A call on the step's host.
 pub fn on_host(context: &StepContext<'_>, op: impl Into<HostOp>) -> Call {
-    context.call(To::Host { host: context.host_name().to_owned(), op: op.into(), tag: None })
+    context.call(CallTarget::Host { host: context.host_name().to_owned(), op: op.into(), tag: None })
 }
 
 /// A call on the step's host that may take longer: its timeout is at least `at_least`.

@@ -6,7 +6,7 @@ use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::etcd_files::{Agreement, BackupList, Manifest, StoredBackup};
-use crate::op::comparison::{Comparison, place_of};
+use crate::op::comparison::{Comparison, host_or_endpoint};
 
 /// An offline backup is dated by the clock of its host.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
@@ -25,16 +25,21 @@ impl Side {
     /// Returns all sides, largest first. A host that was away during the loss is a separate side until its data is
     /// verified to match a group.
     pub fn all(observed: &Observed, compared: &Comparison, loss: &KnownLoss) -> Vec<Self> {
-        let row = |place: &String| observed.members.iter().find(|state| place_of(state) == *place);
+        let row = |place: &String| observed.members.iter().find(|state| host_or_endpoint(state) == *place);
         // A member with a longer history agrees with the others up to their revision, but does not follow their leader.
         let is_serving = |place: &String| row(place).is_some_and(|state| state.standing == Standing::Healthy);
         let is_placed =
-            |place: &String| is_serving(place) && compared.groups.iter().any(|group| group.places.contains(place));
+            |place: &String| is_serving(place) && compared.groups.iter().any(|group| group.names.contains(place));
         let apart: Vec<&String> = loss.away.iter().filter(|host| !is_placed(host)).collect();
-        let mut groups: Vec<Vec<String>> = compared.groups.iter().map(|group| group.places.clone()).collect();
+        let mut groups: Vec<Vec<String>> = compared.groups.iter().map(|group| group.names.clone()).collect();
         if groups.is_empty() {
             groups.push(
-                observed.members.iter().filter(|state| state.standing == Standing::Healthy).map(place_of).collect(),
+                observed
+                    .members
+                    .iter()
+                    .filter(|state| state.standing == Standing::Healthy)
+                    .map(host_or_endpoint)
+                    .collect(),
             );
         }
         for group in &mut groups {

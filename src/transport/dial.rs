@@ -191,7 +191,7 @@ async fn connect_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNote
 async fn resolve(target: &Address, notes: &SharedNotes) -> Result<Vec<SocketAddr>, DialError> {
     with_notes(notes, |notes| notes.stage = Stage::Resolving);
     let found = tokio::net::lookup_host((target.host.as_str(), target.port)).await;
-    let found = found.map_err(|error| DialError::new(Fault::Name, name_problem(&target.host, &error)))?;
+    let found = found.map_err(|error| DialError::new(Fault::Dns, name_problem(&target.host, &error)))?;
     with_notes(notes, |notes| notes.stage = Stage::Connecting);
     Ok(found.collect())
 }
@@ -216,7 +216,7 @@ async fn connect(addresses: &[SocketAddr]) -> Result<TcpStream, DialError> {
     });
     let attempts: Vec<_> = attempts.collect();
     if attempts.is_empty() {
-        return Err(DialError::new(Fault::Name, "the name has no address"));
+        return Err(DialError::new(Fault::Dns, "the name has no address"));
     }
     select_ok(attempts).await.map(|(socket, _)| socket)
 }

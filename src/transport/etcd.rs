@@ -21,7 +21,7 @@ use super::dial::{Dialer, timeout_error, with_notes};
 use super::lock;
 pub use crate::cluster::host::Credentials;
 use crate::cluster::url_policy::Guarded;
-use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, Watch};
+use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
 
 type Links = Mutex<HashMap<String, Arc<Link>>>;
 
@@ -46,9 +46,9 @@ impl Etcd {
         endpoint: &str,
         op: &EtcdOp,
         timeout: Duration,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<EtcdResponse, CallError> {
-        let what = op.what();
+        let what = op.description();
         let link = self.link(endpoint).await.map_err(|error| error.in_call(what, endpoint))?;
         let mut unanswered = Unanswered { links: &self.links, endpoint, armed: self.credentials.is_some() };
         let detector = StallDetector::new(watch);
@@ -59,7 +59,7 @@ impl Etcd {
             };
             let Err(error) = &ended else { return ended };
             let closed = with_notes(&link.notes, |notes| notes.settled.clone());
-            if error.fault == Fault::Lost
+            if error.fault == Fault::ConnectionLost
                 && let Some(reason) = Box::pin(self.dialer.refusal(&link.target, closed)).await
             {
                 return Err(reason.in_call(what, endpoint));
@@ -93,7 +93,7 @@ impl Etcd {
         link: &Link,
         credentials: &Guarded<Credentials>,
         op: &EtcdOp,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<EtcdResponse, CallError> {
         if credentials.for_url(&link.endpoint).is_none() {
             return carry_out(link, op, watch).await.map_err(errors::not_logged_in);
@@ -106,7 +106,7 @@ impl Etcd {
                 ended => return ended,
             }
         }
-        let token = match link.log_in(credentials, op.what()).await {
+        let token = match link.log_in(credentials, op.description()).await {
             Err(error) if errors::of_learner(&error) => self.log_in_elsewhere(link, credentials, op, error).await?,
             ended => ended?,
         };
@@ -115,7 +115,7 @@ impl Etcd {
         match carry_out(link, op, watch).await {
             Err(error) if errors::token_expired(&error) || has_no_token && error.fault == Fault::Auth => {
                 link.forget(token).await;
-                link.log_in(credentials, op.what()).await?;
+                link.log_in(credentials, op.description()).await?;
                 carry_out(link, op, watch).await
             }
             ended => ended,
@@ -136,7 +136,7 @@ impl Etcd {
             if !link.log_in_at(&other).await {
                 continue;
             }
-            match link.log_in(credentials, op.what()).await {
+            match link.log_in(credentials, op.description()).await {
                 Err(again) => error = again,
                 ended => return ended,
             }

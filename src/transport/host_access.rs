@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::dial::Dialer;
 use super::host::Hosts;
-use crate::op::Watch;
+use crate::op::ProgressSink;
 
 /// Access to one host, for its certificates and its DNS.
 pub(crate) struct HostAccess<'a> {
@@ -12,5 +12,5 @@ pub(crate) struct HostAccess<'a> {
     pub(crate) dialer: &'a Dialer,
     pub(crate) host: &'a str,
     pub(crate) timeout: Duration,
-    pub(crate) watch: &'a dyn Watch,
+    pub(crate) watch: &'a dyn ProgressSink,
 }

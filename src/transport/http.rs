@@ -146,9 +146,9 @@ fn to_dial_error(url: &str, error: &reqwest::Error) -> DialError {
     }
     let text = root.to_string();
     if root.is::<std::io::Error>() || text.starts_with("connection closed") {
-        return DialError::new(Fault::Lost, format!("connection lost: {text}"));
+        return DialError::new(Fault::ConnectionLost, format!("connection lost: {text}"));
     }
-    DialError::new(Fault::Garbage, "this server does not speak HTTP")
+    DialError::new(Fault::InvalidResponse, "this server does not speak HTTP")
 }
 
 #[cfg(test)]
@@ -202,12 +202,12 @@ mod tests {
     #[tokio::test]
     async fn each_failure_has_its_cause() {
         for (message, scheme, fault, expected) in [
-            (Some("SSH-2.0-OpenSSH_9.2\r\n"), "http", Fault::Garbage, "does not speak HTTP"),
+            (Some("SSH-2.0-OpenSSH_9.2\r\n"), "http", Fault::InvalidResponse, "does not speak HTTP"),
             (Some("SSH-2.0-OpenSSH_9.2\r\n"), "https", Fault::Tls, "(try http://)"),
             (Some("\u{15}\u{3}\u{1}"), "http", Fault::Tls, "this port speaks TLS"),
-            (Some(""), "http", Fault::Lost, "connection lost"),
-            (None, "http", Fault::Silent, "accepted, but no response within 2 s"),
-            (None, "https", Fault::Silent, "accepted, but no response within 2 s"),
+            (Some(""), "http", Fault::ConnectionLost, "connection lost"),
+            (None, "http", Fault::NoResponse, "accepted, but no response within 2 s"),
+            (None, "https", Fault::NoResponse, "accepted, but no response within 2 s"),
         ] {
             let error = asked(message, scheme).await.unwrap_err();
             assert_eq!(error.fault, fault, "{message:?} {scheme}: {error:?}");

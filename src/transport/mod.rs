@@ -21,7 +21,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::base::duration::Span;
-use crate::op::{Call, CallError, HostQuery, Reply, To, Unwatched, Watch, extract_response};
+use crate::op::{Call, CallError, CallTarget, HostQuery, NoProgress, ProgressSink, Reply, extract_response};
 
 /// A boxed future, so that `Transport` can be used as a trait object.
 pub type FutureReply<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>> + Send + 'a>>;
@@ -35,14 +35,14 @@ pub const SUSPICIOUS: Duration = Duration::from_millis(900);
 /// Executes calls against real hosts, a simulation, or a mock.
 pub trait Transport: Send + Sync {
     /// Performs one call within its timeout, without retrying.
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a>;
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a>;
 
     /// Hints that these hosts will be called soon, so that slow connections can be opened early. Sends no requests.
     fn expect(&self, _hosts: &[&str]) {}
 
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
     /// the call. `None`: the call does not use ssh.
-    fn await_login<'a>(&'a self, _to: &To, _timeout: Duration) -> Option<FutureLogin<'a>> {
+    fn await_login<'a>(&'a self, _to: &CallTarget, _timeout: Duration) -> Option<FutureLogin<'a>> {
         None
     }
 
@@ -85,6 +85,6 @@ pub async fn ask_host<Q: HostQuery>(
     transport: &dyn Transport,
     timeout: Span,
 ) -> Result<Q::Response, CallError> {
-    let to = To::Host { host: host.to_owned(), op: query.into(), tag: None };
-    extract_response(transport.perform(&Call { to, timeout }, &Unwatched).await)
+    let to = CallTarget::Host { host: host.to_owned(), op: query.into(), tag: None };
+    extract_response(transport.perform(&Call { to, timeout }, &NoProgress).await)
 }

@@ -30,7 +30,7 @@ impl HostAccess<'_> {
                 Err(error) => reason = format!("its name server {server}, over TCP: {error}"),
             }
         }
-        Err(failed(Fault::Name, reason))
+        Err(failed(Fault::Dns, reason))
     }
 
     async fn ask_server(&self, server: &str, sent: &[u8]) -> Result<Vec<String>, String> {

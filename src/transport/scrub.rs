@@ -2,17 +2,18 @@
 
 use crate::base::secret::redact;
 use crate::op::host::{DetachedState, HostResponse};
-use crate::op::{CallError, Reply, Watch};
+use crate::op::{CallError, ProgressSink, Reply};
 
 /// Only messages are changed; files, settings and data are passed on as they are.
 pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
     match response {
         Err(error) => {
-            redact(&mut error.what);
+            redact(&mut error.operation);
             redact(&mut error.message);
         }
         Ok(
-            Reply::Ran(ran) | Reply::Host(HostResponse::Ran(ran) | HostResponse::Detached(DetachedState::Ended(ran))),
+            Reply::CommandOutput(ran)
+            | Reply::Host(HostResponse::CommandOutput(ran) | HostResponse::Detached(DetachedState::Ended(ran))),
         ) => {
             redact(&mut ran.stdout);
             redact(&mut ran.stderr);
@@ -28,9 +29,9 @@ pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
 }
 
 /// Does the same with progress messages.
-pub(crate) struct Watched<'a>(pub(crate) &'a dyn Watch);
+pub(crate) struct Watched<'a>(pub(crate) &'a dyn ProgressSink);
 
-impl Watch for Watched<'_> {
+impl ProgressSink for Watched<'_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
         self.0.bytes(done, total);
     }
@@ -55,7 +56,7 @@ mod tests {
     #[derive(Default)]
     struct Lines(Mutex<Vec<String>>);
 
-    impl Watch for Lines {
+    impl ProgressSink for Lines {
         fn bytes(&self, _done: u64, _total: Option<u64>) {}
 
         fn line(&self, text: &str) {
@@ -70,8 +71,8 @@ mod tests {
         let ran = || RunOutput { code: 0, stdout: said(), stderr: said() };
         let ended = DetachedState::Ended(ran());
         let responses = [
-            Ok(Reply::Ran(ran())),
-            Ok(Reply::Host(HostResponse::Ran(ran()))),
+            Ok(Reply::CommandOutput(ran())),
+            Ok(Reply::Host(HostResponse::CommandOutput(ran()))),
             Ok(Reply::Host(HostResponse::Detached(ended))),
             Ok(Reply::Host(HostResponse::Log(LogState { lines: vec![said()], ..LogState::default() }))),
             Ok(Reply::Http(HttpResponse { status: 200, body: said() })),

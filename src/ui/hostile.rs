@@ -148,7 +148,7 @@ fn read_only_views() {
 fn backups_and_recovery() {
     let fate = BackupDecision { name: NAME.to_owned(), keep: true, why: NAME.to_owned() };
     let data_dir = DataDirState {
-        there: true,
+        has_data: true,
         damage: vec![NAME.to_owned()],
         alarms: vec![NAME.to_owned()],
         ..DataDirState::default()

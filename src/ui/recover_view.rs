@@ -14,9 +14,9 @@ use crate::procedures::health::verdict::{ClusterVerdict, Quorum};
 use crate::procedures::recovery::planner::{Choices, Findings};
 
 fn state(data_dir: &DataDirState) -> &'static str {
-    if !data_dir.there {
+    if !data_dir.has_data {
         "empty"
-    } else if data_dir.intact() {
+    } else if data_dir.is_intact() {
         "intact"
     } else {
         "damaged"
@@ -25,14 +25,14 @@ fn state(data_dir: &DataDirState) -> &'static str {
 
 fn data_dir_document((host, data_dir): &(String, Result<DataDirState, CallError>)) -> Value {
     let read = data_dir.as_ref().ok();
-    let data = read.filter(|data_dir| data_dir.there);
+    let data = read.filter(|data_dir| data_dir.has_data);
     let lines = |pick: fn(&DataDirState) -> &Vec<String>| read.map_or(&[][..], |data_dir| pick(data_dir).as_slice());
     json!({
         "host": host,
         "state": read.map_or("unreachable", state),
         "member_id": data.map(|data_dir| data_dir.member),
         "cluster_id": data.map(|data_dir| data_dir.cluster),
-        "part": data.map(|data_dir| data_dir.part),
+        "part": data.map(|data_dir| data_dir.role),
         "running": read.map(|data_dir| data_dir.running),
         "fenced": read.map(|data_dir| data_dir.fenced),
         "data_dir": read.map(|data_dir| &data_dir.data_dir),

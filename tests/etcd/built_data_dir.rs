@@ -14,7 +14,7 @@ use etcdops::cluster::version::Version;
 use etcdops::etcd_files::keys::rewrite;
 use etcdops::etcd_files::source::FileSource;
 use etcdops::op::host::restore::Build;
-use etcdops::op::{HostOp, Restore, Unwatched};
+use etcdops::op::{HostOp, NoProgress, Restore};
 use etcdops::procedures::backup::store::with_archive;
 use etcdops::transport::host::Hosts;
 use tokio::runtime::Runtime;
@@ -131,13 +131,13 @@ fn restore(etcds: &mut Etcds, file: &Path, by: By, bump: u64) {
             token: "etcdops-test".to_owned(),
             bump,
             pack: false,
-            inside: None,
+            archive_subdir: None,
             build: (by == By::Etcdops).then(|| Box::new(Build { backup: String::new(), archive: Vec::new() })),
         };
         let op = HostOp::Restore(with_archive(&wanted, file).unwrap());
         Runtime::new().unwrap().block_on(async {
             let hosts = Hosts::new(cluster.clone(), None);
-            hosts.perform("h", &op, None, Duration::from_secs(120), &Unwatched).await.unwrap();
+            hosts.perform("h", &op, None, Duration::from_secs(120), &NoProgress).await.unwrap();
         });
         if index == 1 {
             assert!(!data.join("member/wal").exists());

@@ -26,7 +26,7 @@ use etcdops::cluster::host::{ClusterConfig, TlsFiles};
 use etcdops::cluster::observed::{CauseKind, MemberState, Observed, Role, Standing};
 use etcdops::connect::RealTransport;
 use etcdops::observe::{Depth, Evidence, observe_with_evidence};
-use etcdops::op::{Call, EtcdOp, EtcdResponse, Reply, To, Unwatched};
+use etcdops::op::{Call, CallTarget, EtcdOp, EtcdResponse, NoProgress, Reply};
 use etcdops::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
@@ -207,10 +207,13 @@ async fn a_snapshot_is_whole_private_and_checked() {
     etcds.control(0, &["put", "a", "b"]);
     let path = etcds.path("snapshot.db");
     let call = Call {
-        to: To::Etcd { endpoint: etcds.url(0), op: EtcdOp::Snapshot { path: path.to_string_lossy().into_owned() } },
+        to: CallTarget::Etcd {
+            endpoint: etcds.url(0),
+            op: EtcdOp::Snapshot { path: path.to_string_lossy().into_owned() },
+        },
         timeout: Span::seconds(20),
     };
-    let reply = transport(&cluster, None).perform(&call, &Unwatched).await.unwrap();
+    let reply = transport(&cluster, None).perform(&call, &NoProgress).await.unwrap();
     let Reply::Etcd(EtcdResponse::Snapshot { bytes, sha256, blake3: known, revision }) = reply else {
         panic!("{reply:?}")
     };

@@ -3,7 +3,7 @@
 use etcd_client::Client;
 use etcdops::base::duration::Span;
 use etcdops::op::keys::KeyWrite;
-use etcdops::op::{Call, EtcdOp, To, Unwatched};
+use etcdops::op::{Call, CallTarget, EtcdOp, NoProgress};
 use etcdops::transport::Transport;
 
 use crate::etcd::backups_boot::{cli_with, serving};
@@ -199,8 +199,8 @@ async fn a_write_is_refused_for_a_leased_key_whose_revision_is_unchanged() {
                 value: None,
                 unless_leased,
             }]);
-            let call = Call { to: To::Etcd { endpoint: etcds.url(0), op }, timeout: Span::seconds(30) };
-            transport.perform(&call, &Unwatched).await.unwrap();
+            let call = Call { to: CallTarget::Etcd { endpoint: etcds.url(0), op }, timeout: Span::seconds(30) };
+            transport.perform(&call, &NoProgress).await.unwrap();
             assert_eq!(value(&etcds, "lock"), expected, "{version}");
         }
     }

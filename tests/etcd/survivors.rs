@@ -8,7 +8,7 @@ use etcdops::cluster::host::{Become, ClusterConfig, Host, Service, ServiceKind, 
 use etcdops::cluster::member::Id;
 use etcdops::op::data_dir::{DataDirState, MemberRole};
 use etcdops::op::host::HostResponse;
-use etcdops::op::{self, Unwatched};
+use etcdops::op::{self, NoProgress};
 use etcdops::transport::host::Hosts;
 
 use crate::support::etcd::{Etcds, USUAL};
@@ -44,7 +44,7 @@ fn hosts_of(cluster: &Etcds) -> Hosts {
 
 async fn read(hosts: &Hosts, name: &str) -> DataDirState {
     let timeout = Duration::from_secs(60);
-    match hosts.perform(name, &op::ReadDataDir.into(), None, timeout, &Unwatched).await.unwrap() {
+    match hosts.perform(name, &op::ReadDataDir.into(), None, timeout, &NoProgress).await.unwrap() {
         HostResponse::DataDir(data_dir) => *data_dir,
         other => panic!("{other:?}"),
     }
@@ -89,7 +89,7 @@ async fn the_copies_of_killed_members_are_read_on_every_version() {
         let ids = ids(&cluster);
         let hosts = hosts_of(&cluster);
         let live = read(&hosts, "e1").await;
-        assert!(live.running && live.intact(), "{version}: {live:?}");
+        assert!(live.running && live.is_intact(), "{version}: {live:?}");
         // One falls behind, the others go on.
         cluster.kill(2);
         wait_for_quorum(&cluster);
@@ -101,10 +101,10 @@ async fn the_copies_of_killed_members_are_read_on_every_version() {
         let mut data_dirs = Vec::new();
         for (name, id) in &ids {
             let data_dir = read(&hosts, name).await;
-            assert!(data_dir.intact() && !data_dir.running, "{version} {name}: {data_dir:?}");
+            assert!(data_dir.is_intact() && !data_dir.running, "{version} {name}: {data_dir:?}");
             assert_eq!(data_dir.member, Some(*id), "{version} {name}");
             assert_eq!(
-                (data_dir.part, data_dir.voters.len()),
+                (data_dir.role, data_dir.voters.len()),
                 (MemberRole::Voter, 3),
                 "{version} {name}: {data_dir:?}"
             );
@@ -112,8 +112,8 @@ async fn the_copies_of_killed_members_are_read_on_every_version() {
                 data_dir.last_index >= data_dir.committed() && data_dir.last_term <= data_dir.term,
                 "{version} {name}: {data_dir:?}"
             );
-            assert!(!data_dir.v2_data && data_dir.sound_database, "{version} {name}: {data_dir:?}");
-            let own = data_dir.own().unwrap_or_else(|| panic!("{version} {name}: {data_dir:?}"));
+            assert!(!data_dir.v2_data && data_dir.database_intact, "{version} {name}: {data_dir:?}");
+            let own = data_dir.own_member().unwrap_or_else(|| panic!("{version} {name}: {data_dir:?}"));
             assert_eq!(own.name, *name, "{version}");
             assert!(data_dir.peer_url().is_some_and(|url| url.starts_with("http://127.0.0.1:")), "{version}: {own:?}");
             assert!(data_dir.consistent_index > 50 && data_dir.revision > 50, "{version} {name}: {data_dir:?}");
@@ -126,7 +126,7 @@ async fn the_copies_of_killed_members_are_read_on_every_version() {
 
         tear_newest_snapshot(&cluster, 0);
         let torn = read(&hosts, "e1").await;
-        assert!(torn.intact() && torn.notes[0].contains("puts aside"), "{version}: {torn:?}");
+        assert!(torn.is_intact() && torn.notes[0].contains("puts aside"), "{version}: {torn:?}");
         assert_eq!(torn.rank(), of("e1").rank(), "{version}");
         (0..2).for_each(|index| cluster.start_again(index));
         wait_for_quorum(&cluster);
@@ -144,8 +144,8 @@ async fn a_damaged_page_and_a_cut_log_are_found_before_etcd_finds_them() {
     cluster.kill(0);
     let hosts = hosts_of(&cluster);
     let whole = read(&hosts, "e1").await;
-    assert!(whole.intact() && whole.sound_database && whole.kubernetes, "{whole:?}");
-    assert!(whole.unread.is_none() && whole.reaches() >= 202, "{whole:?}");
+    assert!(whole.is_intact() && whole.database_intact && whole.kubernetes, "{whole:?}");
+    assert!(whole.unread_reason.is_none() && whole.revision_after_replay() >= 202, "{whole:?}");
 
     let member = cluster.nodes[0].dir.join("data/member");
     let log = std::fs::read_dir(member.join("wal")).unwrap().map(|entry| entry.unwrap().path());
@@ -155,11 +155,11 @@ async fn a_damaged_page_and_a_cut_log_are_found_before_etcd_finds_them() {
     let kept = std::fs::read(&log).unwrap();
     file.set_len(50_000).unwrap();
     let cut = read(&hosts, "e1").await;
-    assert!(!cut.intact() && cut.sound_database, "{cut:?}");
+    assert!(!cut.is_intact() && cut.database_intact, "{cut:?}");
     assert!(cut.damage[0].contains("the log was cut off"), "{cut:?}");
     file.write_all_at(&kept, 0).unwrap();
     assert_eq!(file.metadata().unwrap().len(), length);
-    assert!(read(&hosts, "e1").await.intact());
+    assert!(read(&hosts, "e1").await.is_intact());
 
     // The head of every second page is another one's.
     let database = std::fs::File::options().write(true).open(member.join("snap/db")).unwrap();
@@ -167,7 +167,7 @@ async fn a_damaged_page_and_a_cut_log_are_found_before_etcd_finds_them() {
         database.write_all_at(&[0xab; 16], page * 4096).unwrap();
     }
     let damaged = read(&hosts, "e1").await;
-    assert!(!damaged.intact() && !damaged.sound_database, "{damaged:?}");
+    assert!(!damaged.is_intact() && !damaged.database_intact, "{damaged:?}");
     assert!(damaged.damage[0].starts_with("database: page "), "{damaged:?}");
     assert_eq!(damaged.voters, whole.voters, "the log still says who votes");
 }

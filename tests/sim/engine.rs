@@ -50,7 +50,7 @@ use etcdops::engine::run::journal::{Journal, JournalError, Record};
 use etcdops::engine::run::prepare::{Prepared, prepare};
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
-use etcdops::op::{Call, HostOp, To, Unwatched, Watch};
+use etcdops::op::{Call, CallTarget, HostOp, NoProgress, ProgressSink};
 use etcdops::transport::{self, Transport};
 
 struct Nobody;

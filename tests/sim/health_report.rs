@@ -10,7 +10,7 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::findings::problem::Code;
 use etcdops::findings::{Check, Gap, Outcome};
 use etcdops::observe::{Depth, Evidence};
-use etcdops::op::{Call, CallError, EtcdOp, Fault, To, Watch};
+use etcdops::op::{Call, CallError, CallTarget, EtcdOp, Fault, ProgressSink};
 use etcdops::procedures::health::examine::{Examined, Request, examine};
 use etcdops::procedures::health::verdict::{ClusterVerdict, Health};
 use etcdops::procedures::health::{summary, unchecked};
@@ -28,13 +28,13 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(3500);
 struct Delayed {
     world: World,
     cluster: ClusterConfig,
-    delay: fn(&To) -> Duration,
+    delay: fn(&CallTarget) -> Duration,
     /// The host of each call over SSH.
     visits: Mutex<Vec<String>>,
 }
 
 impl Delayed {
-    fn new(version: &str, spares: usize, delay: fn(&To) -> Duration) -> Self {
+    fn new(version: &str, spares: usize, delay: fn(&CallTarget) -> Duration) -> Self {
         let (world, cluster) = World::of(version.parse().unwrap(), 3).spare(spares).build();
         Self { world, cluster: ClusterConfig { name: "prod".to_owned(), ..cluster }, delay, visits: Mutex::default() }
     }
@@ -56,9 +56,9 @@ impl Delayed {
 }
 
 impl Transport for Delayed {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move {
-            if let To::Host { host, .. } = &call.to {
+            if let CallTarget::Host { host, .. } = &call.to {
                 self.visits.lock().unwrap().push(host.clone());
             }
             let delay = (self.delay)(&call.to);
@@ -81,12 +81,12 @@ impl Transport for Delayed {
     }
 }
 
-fn on_host(to: &To, name: &str, delay: Duration) -> Duration {
-    if matches!(to, To::Host { host, .. } if host == name) { delay } else { Duration::ZERO }
+fn on_host(to: &CallTarget, name: &str, delay: Duration) -> Duration {
+    if matches!(to, CallTarget::Host { host, .. } if host == name) { delay } else { Duration::ZERO }
 }
 
-fn on_etcd(to: &To, hanging: &[EtcdOp]) -> Duration {
-    if matches!(to, To::Etcd { op, .. } if hanging.contains(op)) { FOREVER } else { Duration::ZERO }
+fn on_etcd(to: &CallTarget, hanging: &[EtcdOp]) -> Duration {
+    if matches!(to, CallTarget::Etcd { op, .. } if hanging.contains(op)) { FOREVER } else { Duration::ZERO }
 }
 
 fn thorough<'a>() -> Request<'a> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use etcdops::base::duration::Span;
 use etcdops::observe::Depth;
-use etcdops::op::{Call, CallError, Fault, To, Watch};
+use etcdops::op::{Call, CallError, CallTarget, Fault, ProgressSink};
 use etcdops::procedures::health::examine::{Request, examine};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 use etcdops::transport::{FutureReply, Transport};
@@ -22,12 +22,12 @@ const TICK: Duration = Duration::from_millis(1);
 /// A cluster in which some calls hang. It has a clock of its own, because the world's clock can jump before all parallel calls have started.
 struct Hanging {
     world: World,
-    hangs: fn(&To) -> bool,
+    hangs: fn(&CallTarget) -> bool,
     now: Mutex<Timestamp>,
 }
 
 impl Transport for Hanging {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         if !(self.hangs)(&call.to) {
             return self.world.perform(call, watch);
         }
@@ -52,8 +52,8 @@ impl Transport for Hanging {
 
 #[test]
 fn calls_that_hang_share_one_timeout() {
-    let everything: fn(&To) -> bool = |_| true;
-    let etcd: fn(&To) -> bool = |to| !matches!(to, To::Host { .. });
+    let everything: fn(&CallTarget) -> bool = |_| true;
+    let etcd: fn(&CallTarget) -> bool = |to| !matches!(to, CallTarget::Host { .. });
     for (name, hangs) in [("everything", everything), ("etcd", etcd)] {
         for depth in [Depth::Brief, Depth::Thorough] {
             let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();

@@ -13,7 +13,8 @@ use etcdops::host::service::ServiceState;
 use etcdops::op::etcd::EndpointStatus;
 use etcdops::op::host::FileState;
 use etcdops::op::{
-    self, Call, CallError, EtcdOp, EtcdResponse, Fault, HostOp, HostResponse, HttpRequest, Reply, To, Unwatched,
+    self, Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, HostOp, HostResponse, HttpRequest, NoProgress,
+    Reply,
 };
 use etcdops::transport::Transport;
 
@@ -25,14 +26,14 @@ const V36: Version = Version::new(3, 6, 16);
 const V37: Version = Version::new(3, 7, 3);
 const ALL: [Version; 6] = [V33, V34, V3516, V3535, V36, V37];
 
-fn perform(world: &World, to: To) -> Result<Reply, CallError> {
+fn perform(world: &World, to: CallTarget) -> Result<Reply, CallError> {
     let call = Call { to, timeout: Span::seconds(10) };
-    world.drive(world.perform(&call, &Unwatched)).expect("nobody kills this test")
+    world.drive(world.perform(&call, &NoProgress)).expect("nobody kills this test")
 }
 
 fn rpc(world: &World, host: &str, op: EtcdOp) -> Result<EtcdResponse, CallError> {
     let endpoint = format!("http://{host}:2379");
-    match perform(world, To::Etcd { endpoint, op })? {
+    match perform(world, CallTarget::Etcd { endpoint, op })? {
         Reply::Etcd(response) => Ok(response),
         other => panic!("{other:?}"),
     }
@@ -44,7 +45,7 @@ fn start(enable: bool) -> HostOp {
 }
 
 fn on(world: &World, host: &str, op: HostOp) -> Result<HostResponse, CallError> {
-    let to = To::Host { host: host.to_owned(), op, tag: None };
+    let to = CallTarget::Host { host: host.to_owned(), op, tag: None };
     match perform(world, to)? {
         Reply::Host(response) => Ok(response),
         other => panic!("{other:?}"),

@@ -101,7 +101,7 @@ impl State {
         renewal: &op::RenewCertificates,
     ) -> Result<(), (Fault, String)> {
         let wrong = |reason: String| (Fault::Refused, reason);
-        let found = match &renewal.by {
+        let found = match &renewal.issuer {
             Issuer::Ca(key) => find_ca(key)?.pem,
             // Whatever the command is, it uses the first CA.
             Issuer::Command(_) => CAS[0].pem.clone(),

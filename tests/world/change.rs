@@ -27,7 +27,7 @@ impl State {
                 }
                 self.set_override(host, name, settings).map_err(|reason| (Fault::Refused, reason))?;
             }
-            HostOp::Reboot(op::Reboot { boot }) => {
+            HostOp::Reboot(op::Reboot { boot_id: boot }) => {
                 if boot.trim() == format!("boot-{}", self.hosts[host].boots) {
                     self.transfer(host, None);
                     self.exit(host, 0, "received signal: terminated; shutting down");
@@ -59,7 +59,7 @@ impl State {
             }
             HostOp::Run(op::Run { command, .. }) => {
                 self.watch_copy(host, command);
-                return Ok(HostResponse::Ran(self.run_command(host, command)));
+                return Ok(HostResponse::CommandOutput(self.run_command(host, command)));
             }
             HostOp::WriteMarker(op::WriteMarker { marker, adopt }) => self.write_marker(host, marker, *adopt)?,
             HostOp::ClearMarker(op::ClearMarker { run, attempt }) => {
@@ -79,7 +79,9 @@ impl State {
     }
 
     fn append_journal(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {
-        let HostOp::AppendJournal(op::AppendJournal { run, attempt, held, from_seq, text, summary }) = op else {
+        let HostOp::AppendJournal(op::AppendJournal { run, attempt, requires_marker: held, from_seq, text, summary }) =
+            op
+        else {
             return Ok(());
         };
         let marker = self.hosts[host].marker.as_ref();
@@ -159,7 +161,7 @@ impl State {
     fn change_files(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {
         let target = &mut self.hosts[host];
         match op {
-            HostOp::WriteFile(op::WriteFile { path, content, mode, owner, was }) => {
+            HostOp::WriteFile(op::WriteFile { path, content, mode, owner, expected: was }) => {
                 target.as_it_was(path, was.as_ref())?;
                 if let Some(old) = target.files.get(path).filter(|old| !old.dir).cloned() {
                     let kept = format!("/var/lib/etcdops/kept{path}");
@@ -174,14 +176,16 @@ impl State {
                 // Content is represented by its digest.
                 target.write_file(path, &format!("sha256:{sha256}"), mode.as_deref(), owner.as_deref())
             }
-            HostOp::Carry(op::Carry { from, file, path, sha256 }) => self.carry(host, from, file, (path, sha256)),
+            HostOp::RelayFile(op::RelayFile { from, file, path, sha256 }) => {
+                self.carry(host, from, file, (path, sha256))
+            }
             HostOp::Discard(op::Discard { path }) => target.discard(path),
             HostOp::Rename(op::Rename { from, to }) => target.rename(from, to),
             HostOp::MoveAside(op::MoveAside { path, to }) => target.move_aside(path, to),
-            HostOp::Own(op::Own { path, owner, mode }) => target.own(path, owner, mode.as_deref()),
+            HostOp::SetOwner(op::SetOwner { path, owner, mode }) => target.own(path, owner, mode.as_deref()),
             HostOp::Restore(restore) => self.restore(host, restore),
             HostOp::Swap(op::Swap { path, new, old }) => target.swap(path, new, old),
-            other => Err((Fault::Unsupported, format!("{} is not simulated", other.what()))),
+            other => Err((Fault::Unsupported, format!("{} is not simulated", other.description()))),
         }
     }
 

@@ -54,7 +54,7 @@ impl State {
         let target = &self.hosts[host];
         let mut state = DataDirState {
             running: target.process.is_some(),
-            unit: service.exists,
+            has_unit: service.exists,
             wal_dir: service.wal_dir,
             fenced: service.fenced,
             version: service.version,
@@ -64,13 +64,13 @@ impl State {
         let place = path.as_ref().and_then(|path| target.files.get(path)?.data);
         state.data_dir = path;
         let Some(place) = place else {
-            state.beside = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
+            state.set_aside = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
             return state;
         };
         let member_data = &self.data_dirs[place];
         let applied = &member_data.applied;
         let own = applied.members.get(&member_data.member);
-        state.there = true;
+        state.has_data = true;
         state.member = Some(Id(member_data.member));
         state.cluster = Some(Id(member_data.cluster));
         state.term = member_data.term;
@@ -85,7 +85,7 @@ impl State {
         state.voters = applied.voters().map(|member| member.id).collect();
         state.members = applied.members.values().cloned().collect();
         state.db_size = 20 << 10;
-        state.sound_database = true;
+        state.database_intact = true;
         state.removed = applied.removed.iter().copied().map(Id).collect();
         state.recent_writes = digests(&applied.writes);
         state.restored = member_data.entries.iter().take_while(|entry| entry.term == 1).any(|entry| is_write(&entry));
@@ -98,17 +98,17 @@ impl State {
         state.wal_end.request = member_data.last_request();
         state.alarms = self.alarm_names();
         state.wrongly_removed = member_data.forgot.then_some(Id(member_data.member)).into_iter().collect();
-        state.part = match own {
+        state.role = match own {
             Some(member) if member.learner => MemberRole::Learner,
             Some(_) => MemberRole::Voter,
             None if applied.removed.contains(&member_data.member) => MemberRole::Removed,
             None => MemberRole::Unknown,
         };
         // As on a real host, old data is also reported next to data that has never served.
-        if state.intact() && !state.has_served() {
+        if state.is_intact() && !state.has_served() {
             let mut old = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
-            old.retain(|old| old.cluster != state.cluster || old.revision > state.reaches());
-            state.beside = old;
+            old.retain(|old| old.cluster != state.cluster || old.revision > state.revision_after_replay());
+            state.set_aside = old;
         }
         state
     }

@@ -117,7 +117,7 @@ impl SimHost {
     pub(super) fn as_it_was(&self, path: &str, was: Option<&FileState>) -> Result<(), HostError> {
         let text = self.files.get(path).map(|entry| entry.content.as_str());
         match was {
-            Some(was) if *was != FileState::of(text) => Err((
+            Some(was) if *was != FileState::from_content(text) => Err((
                 Fault::Refused,
                 format!("{path} has been changed by another program since it was looked at; it is left unchanged"),
             )),
@@ -253,7 +253,7 @@ impl State {
     pub(super) fn carry(&mut self, host: usize, from: &str, file: &str, to: (&str, &str)) -> Result<(), HostError> {
         let (path, sha256) = to;
         let Some(source) = self.find(from) else {
-            return Err((Fault::Name, format!("there is no host {from}")));
+            return Err((Fault::Dns, format!("there is no host {from}")));
         };
         if let Some(fault) = self.shell_error(source, "read a file") {
             return Err((fault.fault, format!("{from}: {}", fault.message)));

@@ -34,7 +34,7 @@ fn waits_for_a_leader(op: &EtcdOp) -> bool {
 
 impl State {
     pub(super) fn rpc(&mut self, endpoint: &str, op: &EtcdOp) -> Result<EtcdResponse, CallError> {
-        let what = op.what();
+        let what = op.description();
         let host = self.serving_host(endpoint, what)?;
         let fail = |message: &str| Err(refused(Fault::Refused, what, endpoint, message));
         let Some(process) = &self.hosts[host].process else {
@@ -157,7 +157,7 @@ impl State {
     pub(super) fn serving_host(&self, endpoint: &str, what: &str) -> Result<usize, CallError> {
         let Some(host) = self.host_of(endpoint) else {
             return Err(refused(
-                Fault::Name,
+                Fault::Dns,
                 what,
                 endpoint,
                 "failed to lookup address information: Name or service not known",
@@ -178,7 +178,7 @@ impl State {
         if !process.joined {
             // Mute since its start: it is accepted and never answered.
             let text = "the connection is accepted, then nothing comes within the bound";
-            return Err(CallError::new(Fault::Silent, what, endpoint, text));
+            return Err(CallError::new(Fault::NoResponse, what, endpoint, text));
         }
         Ok(host)
     }

@@ -9,7 +9,7 @@ use super::upgrade::list_binaries;
 use super::{World, milliseconds};
 use etcdops::base::id::RunId;
 use etcdops::op::host::{DetachedState, HostOp, HostResponse, Marker, RunOutput};
-use etcdops::op::{BackupStoreOp, Call, CallError, Fault, Reply, To};
+use etcdops::op::{BackupStoreOp, Call, CallError, CallTarget, Fault, Reply};
 
 /// Before or after the change has had its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl State {
 
     fn perform(&mut self, call: &Call) -> Result<Reply, CallError> {
         if !call.to.is_change() {
-            self.unnoticed &= !matches!(call.to, To::Etcd { .. });
+            self.unnoticed &= !matches!(call.to, CallTarget::Etcd { .. });
             return self.effect(call);
         }
         self.changes += 1;
@@ -119,7 +119,7 @@ impl State {
         due.extend(self.news(call));
         if !matches!(
             call.to,
-            To::Host { op: HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_), .. }
+            CallTarget::Host { op: HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_), .. }
         ) {
             self.changes_of_steps.push(now);
         }
@@ -147,7 +147,10 @@ impl State {
     /// The reply that the change would get. Only the host's record of its success remains.
     fn pretend(&mut self, call: &Call) -> Result<Reply, CallError> {
         // These two check their own effect before they reply.
-        if matches!(call.to, To::BackupStore(BackupStoreOp::RestoreKeys(_)) | To::Host { op: HostOp::Thaw(_), .. }) {
+        if matches!(
+            call.to,
+            CallTarget::BackupStore(BackupStoreOp::RestoreKeys(_)) | CallTarget::Host { op: HostOp::Thaw(_), .. }
+        ) {
             return Err(refused(Fault::Refused, &describe(call), &place(call), "it had no effect"));
         }
         let mut changed = self.clone();
@@ -163,11 +166,11 @@ impl State {
             self.write();
         }
         match &call.to {
-            To::Host { host, op, tag } => self.on_host(host, op, tag.as_ref()).map(Reply::Host),
-            To::Etcd { endpoint, op } => self.rpc(endpoint, op).map(Reply::Etcd),
-            To::Http(request) => self.http(request).map(Reply::Http),
-            To::BackupStore(op) => self.backup_store(op).map(Reply::BackupStore),
-            To::Bastion { command, .. } => Ok(Reply::Ran(self.on_bastion(command))),
+            CallTarget::Host { host, op, tag } => self.on_host(host, op, tag.as_ref()).map(Reply::Host),
+            CallTarget::Etcd { endpoint, op } => self.rpc(endpoint, op).map(Reply::Etcd),
+            CallTarget::Http(request) => self.http(request).map(Reply::Http),
+            CallTarget::BackupStore(op) => self.backup_store(op).map(Reply::BackupStore),
+            CallTarget::Bastion { command, .. } => Ok(Reply::CommandOutput(self.on_bastion(command))),
         }
     }
 
@@ -190,15 +193,17 @@ impl State {
 
     fn target(&self, call: &Call) -> Option<usize> {
         match &call.to {
-            To::Host { host, .. } => self.find(host),
-            To::Etcd { endpoint, .. } => self.host_of(endpoint),
-            To::Http(request) => self.host_of(&request.url),
-            To::BackupStore(BackupStoreOp::Take(take)) => self.host_of(&take.endpoint),
-            To::BackupStore(BackupStoreOp::CompareKeys(compare)) => self.host_of(&compare.endpoint),
-            To::BackupStore(BackupStoreOp::RestoreKeys(restore)) => self.host_of(&restore.endpoint),
-            To::BackupStore(BackupStoreOp::Fetch(fetch)) => self.find(&fetch.host),
-            To::BackupStore(BackupStoreOp::Salvage(salvage)) => self.find(salvage.from.first()?.host.as_deref()?),
-            To::BackupStore(_) | To::Bastion { .. } => None,
+            CallTarget::Host { host, .. } => self.find(host),
+            CallTarget::Etcd { endpoint, .. } => self.host_of(endpoint),
+            CallTarget::Http(request) => self.host_of(&request.url),
+            CallTarget::BackupStore(BackupStoreOp::Take(take)) => self.host_of(&take.endpoint),
+            CallTarget::BackupStore(BackupStoreOp::CompareKeys(compare)) => self.host_of(&compare.endpoint),
+            CallTarget::BackupStore(BackupStoreOp::RestoreKeys(restore)) => self.host_of(&restore.endpoint),
+            CallTarget::BackupStore(BackupStoreOp::Fetch(fetch)) => self.find(&fetch.host),
+            CallTarget::BackupStore(BackupStoreOp::Salvage(salvage)) => {
+                self.find(salvage.from.first()?.host.as_deref()?)
+            }
+            CallTarget::BackupStore(_) | CallTarget::Bastion { .. } => None,
         }
     }
 
@@ -207,7 +212,7 @@ impl State {
         let what = describe(call);
         let place = place(call);
         let lost = |message: &str| {
-            let mut error = CallError::new(Fault::Lost, what.clone(), place.clone(), message);
+            let mut error = CallError::new(Fault::ConnectionLost, what.clone(), place.clone(), message);
             error.maybe_done = true;
             Some(error)
         };
@@ -332,7 +337,7 @@ impl State {
     pub(super) fn slow_of(&self, call: &Call) -> Option<Duration> {
         let length = self.slow_changes?;
         match &call.to {
-            To::Host { op, tag: Some(_), .. } if op.is_change() => Some(Duration::from_millis(length)),
+            CallTarget::Host { op, tag: Some(_), .. } if op.is_change() => Some(Duration::from_millis(length)),
             _ => None,
         }
     }
@@ -341,7 +346,7 @@ impl State {
 impl World {
     /// A detached change that takes `length`: it continues if the caller is killed in the middle.
     pub(super) async fn perform_slowly(&self, call: &Call, length: Duration) -> Result<Reply, CallError> {
-        let To::Host { host, op, tag: Some(tag) } = &call.to else {
+        let CallTarget::Host { host, op, tag: Some(tag) } = &call.to else {
             return self.state().respond(call);
         };
         {
@@ -358,7 +363,7 @@ impl World {
         etcdops::transport::Transport::pause(self, waited).await;
         if waited < length {
             let reason = "it still runs on the host";
-            return Err(CallError::new(Fault::Timeout, op.what(), host.clone(), reason));
+            return Err(CallError::new(Fault::Timeout, op.description(), host.clone(), reason));
         }
         let mut state = self.state();
         let place = state.find(host);
@@ -367,8 +372,8 @@ impl World {
         drop(state);
         match ended {
             Some(DetachedState::Ended(ran)) if ran.code == 0 => Ok(Reply::Host(HostResponse::Done)),
-            Some(DetachedState::Ended(ran)) => Err(refused(Fault::Refused, &op.what(), host, &ran.stderr)),
-            other => Err(CallError::new(Fault::Lost, op.what(), host.clone(), format!("{other:?}"))),
+            Some(DetachedState::Ended(ran)) => Err(refused(Fault::Refused, &op.description(), host, &ran.stderr)),
+            other => Err(CallError::new(Fault::ConnectionLost, op.description(), host.clone(), format!("{other:?}"))),
         }
     }
 }

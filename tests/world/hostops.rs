@@ -15,10 +15,10 @@ impl State {
     /// Runs one query or change on a host. A tagged change records its result, and does not run again under the same
     /// tag.
     pub(super) fn on_host(&mut self, name: &str, op: &HostOp, tag: Option<&Tag>) -> Result<HostResponse, CallError> {
-        let what = op.what();
+        let what = op.description();
         let Some(host) = self.find(name) else {
             let message = format!("ssh: Could not resolve hostname {name}: Name or service not known");
-            return Err(refused(Fault::Name, &what, name, &message));
+            return Err(refused(Fault::Dns, &what, name, &message));
         };
         if let Some(problem) = self.shell_error(host, &what) {
             return Err(problem);
@@ -30,7 +30,7 @@ impl State {
         let response = self.carry_out(host, op);
         if let Some(tag) = tag {
             let state = match &response {
-                Ok(HostResponse::Ran(output)) => ended(output.code, &output.stdout, &output.stderr),
+                Ok(HostResponse::CommandOutput(output)) => ended(output.code, &output.stdout, &output.stderr),
                 Ok(_) => ended(0, "", ""),
                 Err((_, message)) => ended(1, "", message),
             };
@@ -42,9 +42,9 @@ impl State {
 
     /// Starts a slow change; it continues if the caller stops waiting.
     pub(super) fn begin_job(&mut self, name: &str, op: &HostOp, tag: &Tag, length: u64) -> Result<(), CallError> {
-        let what = op.what();
+        let what = op.description();
         let Some(host) = self.find(name) else {
-            return Err(refused(Fault::Name, &what, name, "Name or service not known"));
+            return Err(refused(Fault::Dns, &what, name, "Name or service not known"));
         };
         if let Some(fault) = self.shell_error(host, &what) {
             return Err(fault);
@@ -67,9 +67,9 @@ impl State {
         };
         let could = self.quorum_possible();
         let carried_out = self.carry_out(host, &op);
-        self.blame(could, || op.what());
+        self.blame(could, || op.description());
         let state = match carried_out {
-            Ok(HostResponse::Ran(output)) => ended(output.code, &output.stdout, &output.stderr),
+            Ok(HostResponse::CommandOutput(output)) => ended(output.code, &output.stdout, &output.stderr),
             Ok(_) => ended(0, "", ""),
             Err((_, message)) => ended(1, "", &message),
         };
@@ -82,11 +82,11 @@ impl State {
     fn once(&self, host: usize, op: &HostOp, tag: &Tag) -> Option<Result<HostResponse, (Fault, String)>> {
         match self.detached(host, tag) {
             DetachedState::Absent => None,
-            DetachedState::Ended(ran) if matches!(op, HostOp::Run(_)) => Some(Ok(HostResponse::Ran(ran))),
+            DetachedState::Ended(ran) if matches!(op, HostOp::Run(_)) => Some(Ok(HostResponse::CommandOutput(ran))),
             DetachedState::Ended(ran) if ran.code == 0 => Some(Ok(HostResponse::Done)),
             DetachedState::Ended(ran) => Some(Err((Fault::Refused, ran.stderr))),
             DetachedState::Running { .. } => Some(Err((Fault::Timeout, "it still runs on the host".to_owned()))),
-            DetachedState::Vanished => Some(Err((Fault::Lost, "it was started and broke off".to_owned()))),
+            DetachedState::Vanished => Some(Err((Fault::ConnectionLost, "it was started and broke off".to_owned()))),
         }
     }
 
@@ -125,7 +125,7 @@ impl State {
             HostOp::InspectControlPlane(op) => self.inspect_control_plane(host, op.readyz).into(),
             HostOp::InspectForUpgrade(_) => self.inspect(host).into(),
             HostOp::InspectWithLinks(op) => self.inspect_with_links(host, op).into(),
-            HostOp::CheckFlags(check) => HostResponse::Ran(self.check_flags(host, check)),
+            HostOp::CheckFlags(check) => HostResponse::CommandOutput(self.check_flags(host, check)),
             HostOp::ReadConfig(_) => HostResponse::Config(Box::new(self.read_config(host))),
             HostOp::Stat(op::Stat { path }) => HostResponse::Stat(target.stat(path)),
             HostOp::Disk(op::Disk { path }) => target.space(path),
@@ -139,7 +139,7 @@ impl State {
                 files: target.certificates.clone(),
                 ..CertificatesState::default()
             }),
-            HostOp::ShownCertificates(_) => HostResponse::ShownCertificates(target.shown_certificates()),
+            HostOp::ServedCertificates(_) => HostResponse::ServedCertificates(target.shown_certificates()),
             HostOp::FindCa(op::FindCa(key)) => HostResponse::Ca(find_ca(key)?),
             HostOp::ServiceRecords(_) => {
                 HostResponse::ServiceRecords(self.hosts.iter().map(|host| format!("{}:2380", host.name)).collect())
@@ -177,8 +177,10 @@ impl State {
                 None => HostResponse::DataDir(Box::new(self.read_data_dir(host))),
             },
             HostOp::UpgradeBackups(_) => HostResponse::UpgradeBackups(Vec::new()),
-            HostOp::RunQuery(op::RunQuery { command, .. }) => HostResponse::Ran(self.run_command(host, command)),
-            other => return Err((Fault::Unsupported, format!("{} is no look", other.what()))),
+            HostOp::RunQuery(op::RunQuery { command, .. }) => {
+                HostResponse::CommandOutput(self.run_command(host, command))
+            }
+            other => return Err((Fault::Unsupported, format!("{} is no look", other.description()))),
         })
     }
 

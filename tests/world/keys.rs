@@ -39,8 +39,8 @@ impl State {
             changed,
             // There is more than the keys that clients write here.
             in_backup: missing.len() as u64 + 1,
-            same: 1,
-            list: format!("{missing:?}"),
+            unchanged: 1,
+            list_digest: format!("{missing:?}"),
             ..KeysCompared::default()
         })))
     }

@@ -51,9 +51,9 @@ impl State {
             BackupStoreOp::CompareKeys(compare) => return self.compare_keys(compare),
             BackupStoreOp::RestoreKeys(restore) => return self.restore_keys(restore),
             BackupStoreOp::Tool { name } => return Ok(BackupStoreResponse::Tool(self.lent(name))),
-            BackupStoreOp::Sent => return Ok(BackupStoreResponse::Sent(self.sent.clone())),
+            BackupStoreOp::UploadRecord => return Ok(BackupStoreResponse::UploadRecord(self.sent.clone())),
             BackupStoreOp::OffSiteCopies => return Ok(BackupStoreResponse::OffSiteCopies(Vec::new())),
-            BackupStoreOp::Send { .. } => {
+            BackupStoreOp::SyncOffSite { .. } => {
                 let good: Vec<StoredBackup> =
                     self.backups.iter().filter(|kept| kept.manifest.is_good()).cloned().collect();
                 self.sent.places.insert(OFF_SITE.to_owned(), SentTo::of(&good));
@@ -63,7 +63,7 @@ impl State {
             BackupStoreOp::Verify { name, boot, run } => {
                 let at = self.bastion_time();
                 let boot = boot.then(|| BootVerification::NotTried("no etcd here".to_owned()));
-                let manifest = self.kept(name, &op.what())?;
+                let manifest = self.kept(name, &op.description())?;
                 manifest.verified = Some(Verified { at, run: run.clone(), digest: None, boot });
             }
             BackupStoreOp::Add(add) => {
@@ -74,13 +74,13 @@ impl State {
                 let manifest = self.salvaged(salvage)?;
                 self.keep(manifest);
             }
-            BackupStoreOp::Extract { from, name } => self.extract(from, name, &op.what())?,
+            BackupStoreOp::Extract { from, name } => self.extract(from, name, &op.description())?,
             BackupStoreOp::Rewrite { from: name, .. }
             | BackupStoreOp::DisableAuth { from: name, .. }
             | BackupStoreOp::Rewind { from: name, .. }
             | BackupStoreOp::Copy { name, .. }
-            | BackupStoreOp::Bring { name } => {
-                self.kept(name, &op.what())?;
+            | BackupStoreOp::Download { name } => {
+                self.kept(name, &op.description())?;
             }
             BackupStoreOp::Remove { names } => self.remove_backups(names),
         }

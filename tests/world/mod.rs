@@ -54,7 +54,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use etcdops::op::{Call, To, Watch};
+use etcdops::op::{Call, CallTarget, ProgressSink};
 use etcdops::transport::{FutureReply, Transport};
 
 pub use build::Builder;
@@ -125,7 +125,7 @@ impl World {
 }
 
 impl Transport for World {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move {
             let (killed, slow) = {
                 let state = self.state();
@@ -135,8 +135,8 @@ impl Transport for World {
                 return std::future::pending().await;
             }
             if let Some(slow) = slow {
-                if let To::Host { op, .. } = &call.to {
-                    watch.line(&format!("{} takes {slow:?}", op.what()));
+                if let CallTarget::Host { op, .. } = &call.to {
+                    watch.line(&format!("{} takes {slow:?}", op.description()));
                 }
                 return Box::pin(self.perform_slowly(call, slow)).await;
             }

@@ -29,11 +29,11 @@ impl State {
         let entry = self.hosts[host].files.get(data_dir.trim_end_matches('/'));
         match entry {
             Some(entry) if entry.content == LINK => OldDataState {
-                refused: Some(format!("{data_dir}/member/wal is a symbolic link")),
+                refusal: Some(format!("{data_dir}/member/wal is a symbolic link")),
                 ..OldDataState::default()
             },
             Some(entry) if entry.data.is_some() => {
-                OldDataState { holds: true, packed: PACKED, data_used: PACKED, log_used: 0, refused: None }
+                OldDataState { has_data: true, archive_size: PACKED, data_used: PACKED, wal_used: 0, refusal: None }
             }
             _ => OldDataState::default(),
         }
@@ -59,7 +59,7 @@ impl State {
             return Err((Fault::Missing, format!("{data_dir} is not there")));
         };
         let Some(other) = self.find(to) else {
-            return Err((Fault::Name, format!("there is no host {to}")));
+            return Err((Fault::Dns, format!("there is no host {to}")));
         };
         if let Some(fault) = self.shell_error(other, "take in what is sent") {
             return Err((fault.fault, format!("{to}: {}", fault.message)));
@@ -77,11 +77,19 @@ impl State {
 
     /// Only data that is byte for byte the same on the other host.
     pub(super) fn delete_data(&mut self, host: usize, op: &HostOp) -> Result<(), HostError> {
-        let HostOp::DeleteData(op::DeleteData { data_dir, kept_on, kept, sha256, size, .. }) = op else {
+        let HostOp::DeleteData(op::DeleteData {
+            data_dir,
+            archive_host: kept_on,
+            archive_path: kept,
+            sha256,
+            size,
+            ..
+        }) = op
+        else {
             return Ok(());
         };
         let Some(other) = self.find(kept_on) else {
-            return Err((Fault::Name, format!("there is no host {kept_on}")));
+            return Err((Fault::Dns, format!("there is no host {kept_on}")));
         };
         if let Some(fault) = self.shell_error(other, "look at the archive") {
             return Err((fault.fault, format!("{kept_on}: {}", fault.message)));

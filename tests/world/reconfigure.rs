@@ -15,7 +15,7 @@ fn saved_prefix(id: &str) -> String {
 impl State {
     pub(super) fn reconfigure(&mut self, host: usize, change: &Reconfigure) -> Result<(), (Fault, String)> {
         let prefix = saved_prefix(&change.id);
-        let reason = match &change.what {
+        let reason = match &change.change {
             Reconfiguration::Restore { reason } => reason.clone(),
             Reconfiguration::Apply(edits) => {
                 self.write_configuration(host, &prefix, edits)?;
@@ -48,7 +48,7 @@ impl State {
     ) -> Result<(), (Fault, String)> {
         let target = &mut self.hosts[host];
         for edit in edits {
-            target.as_it_was(&edit.path, Some(&edit.was))?;
+            target.as_it_was(&edit.path, Some(&edit.expected))?;
             let present = target.files.get(&edit.path).or_else(|| target.files.get(&replaced_by(&edit.path)?));
             let present = present.cloned().unwrap_or_else(|| FileEntry::file("", "root:root"));
             target.write_file(&edit.path, &edit.content, Some(&present.mode), None)?;

@@ -24,7 +24,7 @@ impl State {
             }
             let target = &mut self.hosts[host];
             if target.files.remove(&Restore::legacy_stamp_path(&restore.into)).is_some() {
-                target.rename(&restore.into, &Restore::unproved(&restore.into))?;
+                target.rename(&restore.into, &Restore::unverified_path(&restore.into))?;
                 return self.restore(host, restore);
             }
             let text = format!("{} already exists, and no restore of this run made it", restore.into);
@@ -34,10 +34,10 @@ impl State {
         let Some(file) = target.files.get(&restore.file) else {
             return fail(Fault::Missing, format!("{} is not there", restore.file));
         };
-        if restore.inside.as_deref() == Some("./v2/member") {
+        if restore.archive_subdir.as_deref() == Some("./v2/member") {
             return self.unpack(host, restore);
         }
-        if restore.inside.is_some() {
+        if restore.archive_subdir.is_some() {
             let archived = self.archives.get(&restore.sha256).map(|data| self.data_dirs[*data].clone());
             let cold = archived.is_some();
             let packed = archived.or_else(|| self.packed.get(&restore.sha256).cloned());

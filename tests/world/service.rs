@@ -356,8 +356,8 @@ impl State {
         LogState {
             lines: found.split_off(skip),
             from: first.map(|at| time_at(at.max(after), target.skew)),
-            cut: first.is_some_and(|at| at < reach),
-            found: None,
+            truncated: first.is_some_and(|at| at < reach),
+            detected_kind: None,
         }
     }
 }

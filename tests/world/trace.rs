@@ -2,7 +2,7 @@
 
 use super::state::State;
 use etcdops::op::host::HostResponse;
-use etcdops::op::{Call, CallError, EtcdOp, Reply, To};
+use etcdops::op::{Call, CallError, CallTarget, EtcdOp, Reply};
 
 impl State {
     pub(super) fn note_call(&mut self, call: &Call, reply: &Result<Reply, CallError>) {
@@ -27,22 +27,24 @@ impl State {
 
 pub(super) fn place(call: &Call) -> String {
     match &call.to {
-        To::Host { host, .. } => host.clone(),
-        To::Etcd { endpoint, .. } => endpoint.clone(),
-        To::Http(request) => request.url.clone(),
-        To::BackupStore(_) => "the library".to_owned(),
-        To::Bastion { .. } => "the bastion".to_owned(),
+        CallTarget::Host { host, .. } => host.clone(),
+        CallTarget::Etcd { endpoint, .. } => endpoint.clone(),
+        CallTarget::Http(request) => request.url.clone(),
+        CallTarget::BackupStore(_) => "the library".to_owned(),
+        CallTarget::Bastion { .. } => "the bastion".to_owned(),
     }
 }
 
 pub(super) fn describe(call: &Call) -> String {
     match &call.to {
-        To::Host { op, .. } => op.what(),
-        To::Etcd { op: EtcdOp::MemberAdd { peer_urls, .. }, .. } => format!("member add {}", peer_urls.join(",")),
-        To::Etcd { op: EtcdOp::MemberRemove { id }, .. } => format!("member remove {id}"),
-        To::Etcd { op, .. } => op.what().to_owned(),
-        To::Http(request) => format!("{} {}", request.method, request.url),
-        To::BackupStore(op) => op.what(),
-        To::Bastion { command, .. } => command.clone(),
+        CallTarget::Host { op, .. } => op.description(),
+        CallTarget::Etcd { op: EtcdOp::MemberAdd { peer_urls, .. }, .. } => {
+            format!("member add {}", peer_urls.join(","))
+        }
+        CallTarget::Etcd { op: EtcdOp::MemberRemove { id }, .. } => format!("member remove {id}"),
+        CallTarget::Etcd { op, .. } => op.description().to_owned(),
+        CallTarget::Http(request) => format!("{} {}", request.method, request.url),
+        CallTarget::BackupStore(op) => op.description(),
+        CallTarget::Bastion { command, .. } => command.clone(),
     }
 }

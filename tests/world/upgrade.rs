@@ -11,7 +11,7 @@ use etcdops::cluster::upgrade::WantedVersion;
 use etcdops::cluster::version::Version;
 use etcdops::op::host::RunOutput;
 use etcdops::op::host::check_flags::EtcdBinary;
-use etcdops::op::host::upgrade::OFTEN;
+use etcdops::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use etcdops::op::{CheckFlags, Fault, Upgrade};
 
 /// The directory of the bastion with a directory of binaries for each version.
@@ -71,10 +71,10 @@ impl State {
     pub(super) fn check_flags(&self, host: usize, check: &CheckFlags) -> RunOutput {
         let version = match &check.binary {
             EtcdBinary::Installed | EtcdBinary::InUse => Some(self.hosts[host].version),
-            EtcdBinary::Sent(path) if self.hosts[host].files.contains_key(path) => {
+            EtcdBinary::Uploaded(path) if self.hosts[host].files.contains_key(path) => {
                 path.rsplit('-').next().and_then(|version| version.parse().ok())
             }
-            EtcdBinary::Sent(_) => None,
+            EtcdBinary::Uploaded(_) => None,
         };
         let flags = check.flags.iter().map(String::as_str);
         version.map_or_else(|| ran(0, "No such file\n".to_owned()), |version| flag_report(version, flags))
@@ -92,7 +92,7 @@ impl State {
             return Err((Fault::Missing, format!("etcd {version} is not offered")));
         };
         self.hosts[host].space_for("/usr/bin")?;
-        self.drop_override(host, OFTEN);
+        self.drop_override(host, SNAPSHOT_OVERRIDE);
         let runs = self.hosts[host].process.as_ref().map(|process| process.version);
         if runs == Some(new) && self.hosts[host].version == new {
             return Ok(());
@@ -104,7 +104,7 @@ impl State {
         let mut replaced = Vec::new();
         for edit in edits {
             let target = &mut self.hosts[host];
-            target.as_it_was(&edit.path, Some(&edit.was))?;
+            target.as_it_was(&edit.path, Some(&edit.expected))?;
             replaced.push((edit.path.clone(), target.files.get(&edit.path).cloned()));
             target.write_file(&edit.path, &edit.content, None, None)?;
         }

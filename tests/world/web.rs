@@ -16,7 +16,7 @@ impl State {
         let (base, path) = split(&request.url);
         let Some(host) = self.host_of(&base) else {
             return Err(refused(
-                Fault::Name,
+                Fault::Dns,
                 &what,
                 &base,
                 "failed to lookup address information: Name or service not known",

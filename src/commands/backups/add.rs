@@ -48,7 +48,7 @@ impl BackupCommands<'_> {
 pub(in crate::commands) fn import_hint(file: &Path, error: &CallError, then: &str) -> Option<String> {
     let is_damaged = || {
         let source = File::open(file).and_then(FileSource::new);
-        error.fault == Fault::Garbage && (file.is_dir() || source.is_ok_and(|source| Database::begins(&source)))
+        error.fault == Fault::InvalidResponse && (file.is_dir() || source.is_ok_and(|source| Database::begins(&source)))
     };
     let salvage =
         || format!("to recover the readable parts: etcdops backups salvage {}", quote(&file.display().to_string()));

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::add::own_name;
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::sanitize_file_name;
-use crate::op::backup_store::{Damaged, Salvage};
+use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
@@ -29,7 +29,8 @@ impl BackupCommands<'_> {
         let stored = store.as_ref().and_then(|store| store.find(path.to_str()?));
         let data = stored.map_or_else(|| path.display().to_string(), |kept| kept.path.clone());
         let source = stored.map(|kept| kept.manifest.source.clone()).unwrap_or_default();
-        let from = vec![Damaged { host: None, data: data.clone(), log: log.map(|log| log.display().to_string()) }];
+        let from =
+            vec![DamagedData { host: None, data: data.clone(), wal_dir: log.map(|log| log.display().to_string()) }];
         let salvage = Salvage { name, from, replay: false, source, run: None, step: None };
         self.derive(BackupStoreOp::Salvage(salvage), &data).await
     }

@@ -8,7 +8,7 @@ use crate::base::humanize::format_count;
 use crate::base::size::format_bytes;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies};
 use crate::etcd_files::{BackupList, StoredBackup};
-use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Watch};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, ProgressSink};
 use crate::procedures::backup::off_site_retention::due;
 use crate::session::calls::call_backup_store_with_progress;
 use crate::session::confirm::confirm_yes_no;
@@ -104,7 +104,7 @@ impl BackupCommands<'_> {
             );
             confirm_yes_no(self.context, question, leaving, yes, "nothing was copied or removed").await?;
         }
-        self.watched(BackupStoreOp::Send { only: Some(only) }, LONGEST).await.map_err(|error| {
+        self.watched(BackupStoreOp::SyncOffSite { only: Some(only) }, LONGEST).await.map_err(|error| {
             Failure::of(Exit::Failed, &error)
                 .cause("Completed uploads are kept. The next backup or sync uploads the rest.")
                 .hint("etcdops config check")
@@ -135,7 +135,7 @@ impl BackupCommands<'_> {
             return Err(Failure::refused("no off-site copies found").hint("etcdops config check"));
         }
         let name = self.find(&all, name)?.manifest.name.clone();
-        let response = self.watched(BackupStoreOp::Bring { name }, LONGEST).await;
+        let response = self.watched(BackupStoreOp::Download { name }, LONGEST).await;
         let response = response
             .map_err(|error| Failure::of(Exit::Refused, &error).cause("The local backup store is unchanged."))?;
         if let BackupStoreResponse::Found(Some(kept)) = response {
@@ -171,7 +171,7 @@ impl<'a> TransferProgress<'a> {
     }
 }
 
-impl Watch for TransferProgress<'_> {
+impl ProgressSink for TransferProgress<'_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
         let doing = self.doing.lock().unwrap_or_else(PoisonError::into_inner);
         let of = total.map_or_else(String::new, |total| format!(" of {}", format_bytes(total)));

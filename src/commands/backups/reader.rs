@@ -36,7 +36,7 @@ pub(in crate::commands) fn unusable(path: &str, error: &CallError) -> Failure {
         return Failure::usage(format!("file {path} not found"))
             .hint("check the path, or list the backups: etcdops backups list");
     }
-    let failure = Failure::refused(format!("cannot {}", error.what)).cause(&error.message);
+    let failure = Failure::refused(format!("cannot {}", error.operation)).cause(&error.message);
     match import_hint(Path::new(path), error, "etcdops backups verify") {
         Some(hint) => failure.hint(hint),
         None => failure,

@@ -32,7 +32,7 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
         wanted.into_iter().map(full_name).collect::<Result<_, _>>()?
     };
     let unreadable = |(name, reason): &(String, String)| {
-        (name.clone(), Err(CallError::new(Fault::Garbage, "read the manifest", THIS_MACHINE, reason)))
+        (name.clone(), Err(CallError::new(Fault::InvalidResponse, "read the manifest", THIS_MACHINE, reason)))
     };
     let mut results: Vec<Verified> = backup_list.broken.iter().filter(|_| all).map(unreadable).collect();
     if chosen.is_empty() && results.is_empty() {
@@ -77,7 +77,7 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
     // The result need not be stored: the disk of the backup store may be full.
     let is_damaged = |(name, error): &(&String, &CallError)| {
         let on_record = !is_path(name) && after.find(name).is_none_or(|kept| kept.manifest.damage.is_some());
-        on_record || error.fault == Fault::Garbage
+        on_record || error.fault == Fault::InvalidResponse
     };
     let (damaged, unchecked): (Vec<_>, Vec<_>) = failed.partition(is_damaged);
     let Some((name, error)) = damaged.first().or(unchecked.first()).copied() else { return Ok(Exit::Done) };

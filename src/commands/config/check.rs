@@ -267,7 +267,7 @@ mod tests {
     use crate::cluster::inventory::ClusterEntry;
     use crate::host::service::identity::{Server, ServiceName};
     use crate::host::settings::{Setting, SettingFrom};
-    use crate::op::{Call, Fault, HostResponse, Reply, To};
+    use crate::op::{Call, CallTarget, Fault, HostResponse, Reply};
     use crate::transport::FutureReply;
     use std::collections::BTreeMap;
     use std::pin::Pin;
@@ -277,9 +277,9 @@ mod tests {
     struct Stage(BTreeMap<&'static str, Result<ServiceState, CallError>>);
 
     impl Transport for Stage {
-        fn perform<'a>(&'a self, call: &'a Call, _watch: &'a dyn crate::op::Watch) -> FutureReply<'a> {
+        fn perform<'a>(&'a self, call: &'a Call, _watch: &'a dyn crate::op::ProgressSink) -> FutureReply<'a> {
             let reply = match &call.to {
-                To::Host { host, .. } => {
+                CallTarget::Host { host, .. } => {
                     self.0[host.as_str()].clone().map(|service| Reply::Host(HostResponse::Service(Box::new(service))))
                 }
                 _ => Err(CallError::new(Fault::Connect, "ask", "etcd", "connection refused")),

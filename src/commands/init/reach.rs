@@ -9,7 +9,7 @@ use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::observed::{Cause, CauseKind, Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::observe::{Depth, observe};
-use crate::op::ALLOW_FORWARDING;
+use crate::op::ALLOW_FORWARDING_HINT;
 use crate::procedures::discovery::access::{Addresses, Prober, urls_in, with_only};
 use crate::procedures::discovery::borrow::{Borrowed, HostFiles};
 use crate::procedures::discovery::draft::ClusterDraft;
@@ -259,7 +259,7 @@ impl Reach<'_> {
         if let Some(tunnel) = &tried.tunnel {
             failure = failure.cause(format!("An SSH tunnel also failed: {}", tunnel.message));
             if tunnel.symptom == Some(Symptom::ForwardingDisabled) {
-                return failure.hint(ALLOW_FORWARDING);
+                return failure.hint(ALLOW_FORWARDING_HINT);
             }
         }
         let is_host_given =

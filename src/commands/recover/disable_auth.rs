@@ -23,7 +23,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let Restorer { context, settings, .. } = *restorer;
     context.ensure_key_for_new_backups(settings).await?;
     let before = ChosenDataDir::of(restorer, &survey::read_data_dirs(restorer).await?, host, &[])?;
-    if !before.data_dir.auth {
+    if !before.data_dir.auth_enabled {
         return Err(Failure::refused(format!("cannot disable authentication: it is not enabled on {}", before.host))
             .cause("nothing was changed")
             .hint("etcdops health"));

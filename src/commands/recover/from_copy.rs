@@ -115,7 +115,7 @@ impl ChosenDataDir {
             capture: if is_complete { Capture::Database } else { Capture::of(host, &restorable) },
             promised_revision: if data_dir.wal_span.is_some() { kept } else { 0 },
             members: data_dirs.voter_hosts(data_dir, &restorer.settings.cluster),
-            with_data: alive(|data_dir| data_dir.unit && (data_dir.there || data_dir.running)),
+            with_data: alive(|data_dir| data_dir.has_unit && (data_dir.has_data || data_dir.running)),
             running: alive(|data_dir| data_dir.running),
             loss,
         })

@@ -161,7 +161,7 @@ fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choice
         ui.info(advice);
     }
     // Without credentials no login fails, so a lost password does not show in the verdict.
-    if found.data_dirs.iter().any(|(_, data_dir)| data_dir.as_ref().is_ok_and(|data_dir| data_dir.auth)) {
+    if found.data_dirs.iter().any(|(_, data_dir)| data_dir.as_ref().is_ok_and(|data_dir| data_dir.auth_enabled)) {
         ui.hint(&lost_password_hint());
     }
     if let Some(repair) = repair {

@@ -39,7 +39,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
         ui.info(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", kept.path));
         return Ok(Some(Chosen::Previewed(Box::new(kept.clone()))));
     }
-    let op = BackupStoreOp::Bring { name: name.clone() };
+    let op = BackupStoreOp::Download { name: name.clone() };
     let brought = call_backup_store_with_progress(transport, op, ADDING, &TransferProgress::new(ui)).await;
     ui.status(None);
     brought.map_err(|error| {

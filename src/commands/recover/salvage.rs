@@ -58,7 +58,7 @@ async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, F
     let assessment = survey::assess(restorer, &found, from.first().map(|host| host.name.as_str()));
     let data_dirs = assessment.data_dirs();
     if let Some(host) = assessment.host_with_intact_data().filter(|_| from.is_empty()) {
-        if let Some((host, _)) = assessment.data_dir_to_restore().filter(|(_, data_dir)| !data_dir.intact()) {
+        if let Some((host, _)) = assessment.data_dir_to_restore().filter(|(_, data_dir)| !data_dir.is_intact()) {
             return Err(Failure::refused(format!(
                 "the data on {host} is corrupt, but can be restored without salvaging"
             ))
@@ -69,7 +69,7 @@ async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, F
             .cause("nothing was changed")
             .hint(MENU_HINT));
     }
-    let there = data_dirs.read.iter().filter(|(_, data_dir)| data_dir.there);
+    let there = data_dirs.read.iter().filter(|(_, data_dir)| data_dir.has_data);
     let there = there.filter(|(host, _)| from.is_empty() || from.iter().any(|named| named.name == *host));
     let mut there: Vec<_> = there.copied().collect();
     // The most recent data directory knows the members.
@@ -80,7 +80,7 @@ async fn choose(restorer: &Restorer<'_>, from: &[Host]) -> Result<ChosenHosts, F
     // Data of another cluster does not help.
     let ours = there.iter().filter(|(_, data_dir)| data_dir.cluster.is_none() || data_dir.cluster == first.cluster);
     Ok(ChosenHosts {
-        has_other_data: data_dirs.hosts(|_, data_dir| data_dir.there).len() + assessment.superseded().count()
+        has_other_data: data_dirs.hosts(|_, data_dir| data_dir.has_data).len() + assessment.superseded().count()
             > ours.clone().count(),
         limit: found.loss_limit(),
         hosts: ours.map(|(host, _)| (*host).to_owned()).collect(),

@@ -55,7 +55,7 @@ pub enum Built {
 }
 
 pub fn build(request: &Request<'_>, known: &Observations) -> Built {
-    let (Ok(observed), Some(backups)) = (known.cluster(), known.outcome(&Query::BackupStore(BackupStoreOp::List)))
+    let (Ok(observed), Some(backups)) = (known.cluster(), known.try_read(&Query::BackupStore(BackupStoreOp::List)))
     else {
         return Built::Missing(known.take_missing());
     };
@@ -161,7 +161,7 @@ struct Builder<'a> {
 impl<'a> Builder<'a> {
     /// The state of etcd's service on a host, or `None` if it has not been queried yet.
     fn service(&self, host: &str) -> Option<QueryResult<'a, ServiceState>> {
-        self.known.outcome(&Query::service(host))
+        self.known.try_read(&Query::service(host))
     }
 
     /// A host that is declared dead is not contacted, because that would only wait for a timeout.

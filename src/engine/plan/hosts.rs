@@ -60,7 +60,7 @@ pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observat
 fn is_away(known: &Observations, host: &str) -> bool {
     known.all().any(|made| match made {
         (Query::Host { host: asked, .. }, Observation::Failed(error)) => {
-            asked == host && matches!(error.fault, Fault::Name | Fault::Connect | Fault::Timeout)
+            asked == host && matches!(error.fault, Fault::Dns | Fault::Connect | Fault::Timeout)
         }
         _ => false,
     })

@@ -15,7 +15,7 @@ use crate::engine::event::{CallEnd, EventKind, Operator, Outcome, RunOutcome};
 use crate::engine::plan::promises::Promises;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::op::host::RunAttempt;
-use crate::op::{self, Call, CallError, Fault, Reply, Watch};
+use crate::op::{self, Call, CallError, Fault, ProgressSink, Reply};
 use crate::transport::Transport;
 
 pub use self::halt::{Ending, Halt};
@@ -241,7 +241,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         })
     }
 
-    pub(super) async fn perform(&self, call: &Call, watch: &dyn Watch) -> Result<Reply, CallError> {
+    pub(super) async fn perform(&self, call: &Call, watch: &dyn ProgressSink) -> Result<Reply, CallError> {
         let reply = self.transport.perform(call, watch).await;
         self.recent.forget(call);
         reply
@@ -275,7 +275,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             let op = op::AppendJournal {
                 run: self.plan.run.clone(),
                 attempt: Some(self.attempt.clone()),
-                held: change,
+                requires_marker: change,
                 from_seq: *from_seq,
                 text: text.clone(),
                 summary: Arc::clone(&summary),
@@ -285,7 +285,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         let mut ends = futures_util::future::join_all(copies).await.into_iter();
         missing.retain(|_, _| match ends.next() {
             Some(Err(error)) if error.fault != Fault::Unsupported => {
-                let text = format!("Failed to copy the journal to {}: {}", error.place, error.message);
+                let text = format!("Failed to copy the journal to {}: {}", error.target, error.message);
                 self.recorder.show(EventKind::Message { text });
                 true
             }

@@ -21,7 +21,7 @@ use crate::engine::event::{CallEnd, EventKind};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::op::host::Tag;
-use crate::op::{Call, CallError, FIND_OUT, Observations, Query, To};
+use crate::op::{CHECK_CONNECTIONS_HINT, Call, CallError, CallTarget, Observations, Query};
 use crate::step::{Action, Named, Probe, StepContext, Undone, deferred};
 
 use self::doubt::is_change_on_host;
@@ -221,7 +221,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         if so_far.in_doubt() {
             return Turn::End(CallEnd::InDoubt { why: reason });
         }
-        let hint = self.action.instead(observations).unwrap_or_else(|| FIND_OUT.to_owned());
+        let hint = self.action.instead(observations).unwrap_or_else(|| CHECK_CONNECTIONS_HINT.to_owned());
         Turn::End(CallEnd::Failed { why: reason, hint: Some(hint) })
     }
 
@@ -328,7 +328,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
 
     /// Tags a change on a host, so that `wait_for_detached_call` can find it while it runs.
     fn tagged(&self, mut call: Call, attempt: u32) -> Call {
-        if let To::Host { op, tag, .. } = &mut call.to
+        if let CallTarget::Host { op, tag, .. } = &mut call.to
             && op.is_change()
         {
             *tag = Some(self.tag(attempt));
@@ -337,7 +337,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     }
 
     fn tag(&self, attempt: u32) -> Tag {
-        Tag::of(&self.driver.plan.run, &self.step.path, self.call.host.as_deref(), attempt)
+        Tag::new(&self.driver.plan.run, &self.step.path, self.call.host.as_deref(), attempt)
     }
 
     fn new_deadline(&self) -> jiff::Timestamp {

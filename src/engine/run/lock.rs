@@ -14,7 +14,7 @@ use crate::base::id::RunId;
 use crate::engine::event::{Operator, RunOutcome};
 use crate::engine::plan::types::Plan;
 use crate::op::host::{HostOp, Marker, RunAttempt};
-use crate::op::{self, Call, CallError, Fault, Reply, To, Unwatched};
+use crate::op::{self, Call, CallError, CallTarget, Fault, NoProgress, Reply};
 use crate::transport::{SUSPICIOUS, Transport, ask_host};
 
 /// The time limit of one marker operation.
@@ -167,7 +167,7 @@ impl Locking<'_> {
         let Err(failed) = call_host(self.transport, host, op.into()).await else {
             return (ours, None);
         };
-        let never_arrived = matches!(failed.fault, Fault::Name | Fault::Connect | Fault::Timeout) && !failed.maybe_done;
+        let never_arrived = matches!(failed.fault, Fault::Dns | Fault::Connect | Fault::Timeout) && !failed.maybe_done;
         if never_arrived && !needed {
             return (Locked { unreachable: name(), ..Locked::default() }, None);
         }
@@ -181,7 +181,7 @@ impl Locking<'_> {
             // The marker was written, and only the reply was lost.
             Ok(Some(own)) if own.attempt() == self.marker.attempt() => (ours, None),
             // A newer version of etcdops has written the marker.
-            Err(unread) if unread.fault == Fault::Garbage => {
+            Err(unread) if unread.fault == Fault::InvalidResponse => {
                 (Locked::default(), Some(LockError::Unread { host: host.to_owned(), reason: unread.message }))
             }
             // The host stopped responding, possibly after writing the marker.
@@ -312,6 +312,6 @@ pub async fn clear(run: &RunId, transport: &dyn Transport, left: &[LeftMarker]) 
 }
 
 pub(super) async fn call_host(transport: &dyn Transport, host: &str, op: HostOp) -> Result<Reply, CallError> {
-    let call = Call { to: To::Host { host: host.to_owned(), op, tag: None }, timeout: TIME_LIMIT };
-    transport.perform(&call, &Unwatched).await
+    let call = Call { to: CallTarget::Host { host: host.to_owned(), op, tag: None }, timeout: TIME_LIMIT };
+    transport.perform(&call, &NoProgress).await
 }

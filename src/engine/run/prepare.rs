@@ -19,7 +19,7 @@ use crate::observe::together::together;
 use crate::observe::{self, Depth};
 use crate::op::host::HostOp;
 use crate::op::query::HOST_QUERY_TIMEOUT;
-use crate::op::{ALLOW_FORWARDING, CallError, Fault, Observation, Observations, Query};
+use crate::op::{ALLOW_FORWARDING_HINT, CallError, Fault, Observation, Observations, Query};
 use crate::transport::Transport;
 
 /// The maximum number of rounds: facts may depend on other facts, and each slow host may need a round of its own.
@@ -81,7 +81,7 @@ fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal>
                 || request.parameter_values().any(|word| state.host.as_deref() == Some(word)))
     };
     let cause = observed.members.iter().find(is_needed)?.cause.as_ref()?;
-    Some(refusal(cause.message.clone(), ALLOW_FORWARDING))
+    Some(refusal(cause.message.clone(), ALLOW_FORWARDING_HINT))
 }
 
 /// The service queries for hosts that the parameters name. They are always needed, so they can start before the cluster

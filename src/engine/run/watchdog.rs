@@ -181,7 +181,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         let hosts: BTreeSet<&String> = voters.chain(&needs.members).chain(&needs.host).collect();
         let failures = hosts.into_iter().filter_map(|host| {
             // A busy host may be too slow for an inspection, but not for reading its clock.
-            match (observations.service(host), observations.ask(host, op::Clock)) {
+            match (observations.service(host), observations.query_host(host, op::Clock)) {
                 (Ok(unit), _) => self.judge_unit(host, unit, observations),
                 (Err(_), Err(error)) => self.judge_silence(host, error, observed?),
                 (Err(_), Ok(_)) => None,

@@ -49,7 +49,7 @@ pub(super) fn fill(endpoint: &EndpointResponses) -> MemberState {
             row.version = version_over_http(endpoint);
             let unreachable = matches!(
                 error.fault,
-                Fault::Name | Fault::Connect | Fault::Timeout | Fault::Silent | Fault::Lost | Fault::Tls
+                Fault::Dns | Fault::Connect | Fault::Timeout | Fault::NoResponse | Fault::ConnectionLost | Fault::Tls
             );
             if waits || !unreachable {
                 row.standing = Standing::Unhealthy;
@@ -97,7 +97,7 @@ fn refused_by_others(endpoint: &EndpointResponses) -> Option<Cause> {
 /// comes from memory.
 fn check_read(row: &mut MemberState, endpoint: &EndpointResponses) {
     let Some(Err(error)) = &endpoint.read else { return };
-    if row.standing == Standing::Healthy && matches!(error.fault, Fault::Timeout | Fault::Silent) {
+    if row.standing == Standing::Healthy && matches!(error.fault, Fault::Timeout | Fault::NoResponse) {
         row.standing = Standing::Unhealthy;
         row.cause =
             Some(etcd_cause(&format!("etcd reports its status, but linearizable reads fail ({})", error.message)));

@@ -19,7 +19,7 @@ fn standing(read: Option<Result<EtcdResponse, CallError>>) -> (Standing, Option<
 #[test]
 fn member_is_unhealthy_if_reads_time_out() {
     let failed = |fault| Err(CallError::new(fault, "read", "http://etcd-1:2379", "no answer within 2 s"));
-    for fault in [Fault::Silent, Fault::Timeout] {
+    for fault in [Fault::NoResponse, Fault::Timeout] {
         let (standing, cause) = standing(Some(failed(fault)));
         assert_eq!(standing, Standing::Unhealthy);
         assert_eq!(
@@ -37,7 +37,7 @@ fn member_is_unhealthy_if_reads_time_out() {
 fn stalled_member_reports_expired_certificate() {
     let failed = |fault, reason| CallError::new(fault, "ask", "https://etcd-1", reason);
     let waiting = |peer| EndpointResponses {
-        status: Some(Err(failed(Fault::Silent, "no answer"))),
+        status: Some(Err(failed(Fault::NoResponse, "no answer"))),
         peer_version: Some(Err(peer)),
         ..EndpointResponses::new("https://etcd-1:2379", true, None)
     };

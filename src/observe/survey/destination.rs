@@ -4,14 +4,14 @@ use super::Survey;
 use crate::cluster::host::Host;
 use crate::cluster::member::Member;
 use crate::observe::responses::EndpointQuestion;
-use crate::op::{self, EtcdOp, HttpRequest, To};
+use crate::op::{self, CallTarget, EtcdOp, HttpRequest};
 
 impl<'a> Survey<'a> {
-    pub(super) fn destination(&self, endpoint: usize, question: EndpointQuestion) -> Option<To> {
+    pub(super) fn destination(&self, endpoint: usize, question: EndpointQuestion) -> Option<CallTarget> {
         let url = &self.responses.endpoints[endpoint].url;
-        let etcd = |op| Some(To::Etcd { endpoint: url.clone(), op });
-        let client = |path: &str| Some(To::Http(HttpRequest::get(url, path)));
-        let peer = |path: &str| Some(To::Http(HttpRequest::get(&self.peer_url(endpoint)?, path)));
+        let etcd = |op| Some(CallTarget::Etcd { endpoint: url.clone(), op });
+        let client = |path: &str| Some(CallTarget::Http(HttpRequest::get(url, path)));
+        let peer = |path: &str| Some(CallTarget::Http(HttpRequest::get(&self.peer_url(endpoint)?, path)));
         match question {
             EndpointQuestion::Status => etcd(EtcdOp::Status),
             EndpointQuestion::Members => etcd(EtcdOp::MemberList),
@@ -27,14 +27,18 @@ impl<'a> Survey<'a> {
             EndpointQuestion::PeerMembers => peer("/members"),
             EndpointQuestion::Metrics => {
                 let request = HttpRequest::get(&self.metrics_url(endpoint)?, "/metrics");
-                Some(To::Http(HttpRequest { method: "HEAD".to_owned(), ..request }))
+                Some(CallTarget::Http(HttpRequest { method: "HEAD".to_owned(), ..request }))
             }
-            EndpointQuestion::Log => {
-                Some(To::Host { host: self.host(endpoint)?.name.clone(), op: self.log_search()?.into(), tag: None })
-            }
-            EndpointQuestion::Service => {
-                Some(To::Host { host: self.host(endpoint)?.name.clone(), op: op::InspectService.into(), tag: None })
-            }
+            EndpointQuestion::Log => Some(CallTarget::Host {
+                host: self.host(endpoint)?.name.clone(),
+                op: self.log_search()?.into(),
+                tag: None,
+            }),
+            EndpointQuestion::Service => Some(CallTarget::Host {
+                host: self.host(endpoint)?.name.clone(),
+                op: op::InspectService.into(),
+                tag: None,
+            }),
         }
     }
 

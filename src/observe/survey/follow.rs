@@ -32,7 +32,7 @@ impl Survey<'_> {
             return;
         };
         match error.fault {
-            Fault::Silent | Fault::Timeout => {
+            Fault::NoResponse | Fault::Timeout => {
                 if self.asked_twice.insert((endpoint, EndpointQuestion::Status)) {
                     self.ask(endpoint, EndpointQuestion::Status, self.timeout);
                 }
@@ -112,7 +112,7 @@ impl Survey<'_> {
     fn await_leader(&mut self, endpoint: usize) {
         let dead = |place: &EndpointResponses| {
             let failed = place.status_error().map(|error| error.fault);
-            failed.is_some_and(|fault| !matches!(fault, Fault::Silent | Fault::Timeout | Fault::Auth))
+            failed.is_some_and(|fault| !matches!(fault, Fault::NoResponse | Fault::Timeout | Fault::Auth))
         };
         let configured = self.responses.endpoints.iter().filter(|place| place.configured).count();
         let voters = self.known.iter().filter(|member| !member.learner).count().max(configured);
@@ -286,7 +286,7 @@ impl Survey<'_> {
 }
 
 pub(super) fn is_timeout(error: &CallError) -> bool {
-    matches!(error.fault, Fault::Silent | Fault::Timeout)
+    matches!(error.fault, Fault::NoResponse | Fault::Timeout)
 }
 
 /// The value of a metric without labels.

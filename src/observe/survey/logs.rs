@@ -24,7 +24,7 @@ impl Survey<'_> {
     pub(super) fn log_search(&self) -> Option<SearchLog> {
         let endpoints = self.responses.endpoints.iter().enumerate();
         let leaderless = endpoints.filter(|(_, place)| place.status_ok().is_none_or(|status| status.leader.is_none()));
-        let searches = leaderless.filter_map(|(endpoint, _)| SearchLog::about(self.service(endpoint)?));
+        let searches = leaderless.filter_map(|(endpoint, _)| SearchLog::for_service(self.service(endpoint)?));
         searches.max_by_key(|search| search.within)
     }
 

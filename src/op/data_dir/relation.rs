@@ -24,7 +24,7 @@ pub enum Relation {
 
 impl DataDirState {
     pub fn relation_to(&self, kept: &Self) -> Relation {
-        if !self.there || self.revision + self.unapplied <= 1 {
+        if !self.has_data || self.revision + self.unapplied <= 1 {
             return Relation::Contained;
         }
         if self.revision <= 1 || kept.store_revision().is_none() {
@@ -34,11 +34,11 @@ impl DataDirState {
             return Relation::Diverged;
         }
         let is_separate = self.is_separate_from(kept);
-        if self.ends_within(kept) {
+        if self.last_write_is_in(kept) {
             let may_have_more_in_wal = is_separate && !self.running && self.unapplied > 0;
             return if may_have_more_in_wal { Relation::Unknown } else { Relation::Contained };
         }
-        match (self.revision > kept.reaches(), is_separate) {
+        match (self.revision > kept.revision_after_replay(), is_separate) {
             (true, false) => Relation::Ahead,
             (false, false) => Relation::Unknown,
             // This is also what an ordinary removal leaves behind.
@@ -55,7 +55,7 @@ impl DataDirState {
             // `force-new-cluster` keeps only one voter.
             Relation::Unknown => {
                 let common = self.voters.iter().filter(|id| kept.voters.contains(id)).count();
-                self.is_separate_from(kept) && self.part != MemberRole::Removed && common < 2
+                self.is_separate_from(kept) && self.role != MemberRole::Removed && common < 2
             }
         }
     }
@@ -74,20 +74,20 @@ impl DataDirState {
     /// Whether the histories have forked. A fork changes all later writes, so a single older mismatch is only a corrupt
     /// value.
     fn contradicts(&self, other: &Self) -> bool {
-        let common = self.recent_writes.iter().rev().filter_map(|own| Some(other.same_revision(own)? != own));
+        let common = self.recent_writes.iter().rev().filter_map(|own| Some(other.find_write_at_revision(own)? != own));
         let differs: Vec<bool> = common.collect();
         differs.first() == Some(&true) || differs.iter().filter(|differs| **differs).count() > 1
     }
 
-    fn ends_within(&self, other: &Self) -> bool {
+    fn last_write_is_in(&self, other: &Self) -> bool {
         self.recent_writes.last().is_some_and(|last| {
             // A compaction may have dropped later deletions.
             let is_last = !(1..MIN_BUMP).contains(&self.revision.saturating_sub(last.0));
-            is_last && other.same_revision(last) == Some(last)
+            is_last && other.find_write_at_revision(last) == Some(last)
         })
     }
 
-    fn same_revision(&self, write: &WriteDigest) -> Option<&WriteDigest> {
+    fn find_write_at_revision(&self, write: &WriteDigest) -> Option<&WriteDigest> {
         let found = self.recent_writes.binary_search_by_key(&(write.0, write.1), |own| (own.0, own.1));
         found.ok().map(|at| &self.recent_writes[at])
     }
@@ -104,7 +104,7 @@ mod tests {
         let revision = 1 + writes.len() as u64;
         let known = (2..).zip(writes.chars()).filter(|(_, letter)| *letter != '.');
         DataDirState {
-            there: true,
+            has_data: true,
             member: Some(Id(member)),
             cluster: Some(Id(7)),
             voters: vec![Id(1), Id(2), Id(3)],

@@ -14,7 +14,7 @@ pub struct AppendJournal {
     pub run: RunId,
     pub attempt: Option<RunAttempt>,
     /// Fail if the marker is missing, because a change follows. Another process's marker is always an error.
-    pub held: bool,
+    pub requires_marker: bool,
     pub from_seq: u64,
     /// Records without secrets.
     pub text: String,
@@ -23,7 +23,7 @@ pub struct AppendJournal {
 }
 
 impl Op for AppendJournal {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "copy the journal".to_owned()
     }
 
@@ -31,16 +31,16 @@ impl Op for AppendJournal {
         Ok(Script::new(&[RECORD, include_str!("append_journal.sh")], "op_append_journal")
             .with("from", self.from_seq.max(1))
             .with("life", in_marker(self.attempt.as_ref())?)
-            .flag("held", self.held))
+            .flag("held", self.requires_marker))
     }
 
-    fn input(&self) -> Result<Option<String>, String> {
+    fn stdin(&self) -> Result<Option<String>, String> {
         let end = if self.text.is_empty() || self.text.ends_with('\n') { "" } else { "\n" };
         let summary = serde_json::to_string(&*self.summary).map_err(|error| error.to_string())?;
         Ok(Some(format!("{summary}\n{}{end}", self.text)))
     }
 
-    fn run(&self) -> Option<&RunId> {
+    fn run_id(&self) -> Option<&RunId> {
         Some(&self.run)
     }
 }

@@ -1,7 +1,7 @@
 //! Appends records to the WAL of a stopped and fenced member.
 
 use super::Op;
-use super::old_data::on_data;
+use super::old_data::data_dir_script;
 use super::script::Script;
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
@@ -16,17 +16,17 @@ pub struct AppendWal {
 }
 
 impl Op for AppendWal {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("append to {}", self.end.segment)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let (log, segment) = self.end.segment.rsplit_once('/').ok_or("the path of the WAL is not known")?;
-        let script = on_data(host, (include_str!("append_wal.sh"), "op_append_wal"), &self.data_dir, Some(log));
+        let script = data_dir_script(host, (include_str!("append_wal.sh"), "op_append_wal"), &self.data_dir, Some(log));
         Ok(script.with("segment", segment).with("offset", self.end.offset).with("torn", self.end.torn))
     }
 
-    fn input(&self) -> Result<Option<String>, String> {
+    fn stdin(&self) -> Result<Option<String>, String> {
         Ok(Some(encode_base64(&self.appendix.frames(self.end.crc))))
     }
 }

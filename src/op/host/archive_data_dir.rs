@@ -1,7 +1,7 @@
 //! Archives a stopped member's data directory and WAL on its host.
 
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 use crate::host::service::manager;
@@ -17,19 +17,19 @@ pub struct ArchiveDataDir {
 }
 
 impl Op for ArchiveDataDir {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("copy {}", self.data_dir)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         Ok(Script::new(&[manager(host).script(), include_str!("cold_copy.sh")], "op_cold_copy")
             .with("data", &self.data_dir)
-            .maybe("log", self.wal_dir.as_ref())
+            .with_optional("log", self.wal_dir.as_ref())
             .with("to", &self.to)
-            .maybe("etcdctl", self.v2.as_ref()))
+            .with_optional("etcdctl", self.v2.as_ref()))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         let data = join(["tar", "-C", &self.data_dir, "-cf", &self.to, "./member"]);
         let log = |log: &String| join(["tar", "-C", log, "--transform=s,^[.],./member/wal,", "-rf", &self.to, "."]);
         Some(std::iter::once(data).chain(self.wal_dir.iter().map(log)).collect())

@@ -16,11 +16,11 @@ pub struct ArmRevertTimer {
 }
 
 impl Op for ArmRevertTimer {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("arm the timer for {}", self.name)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::of_override(host, "op_arm_lease", &self.name)?.with("after", self.after.0.as_secs().max(1)))
+        Ok(Script::for_override(host, "op_arm_lease", &self.name)?.with("after", self.after.0.as_secs().max(1)))
     }
 }

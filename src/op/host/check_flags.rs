@@ -1,7 +1,7 @@
 //! Passes flags to the parser of an etcd binary, without starting etcd. `config::flag_check` chooses the flags and reads the output.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, HostQuery, Op, RunOutput, inspect_service, upgrade};
+use super::{HostQuery, ManualContext, Op, RunOutput, inspect_service, upgrade};
 use crate::base::frame::Frame;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
@@ -30,7 +30,7 @@ pub enum EtcdBinary {
     /// The binary in the running container or pod, or else the installed one.
     InUse,
     /// The path of an uploaded binary. It runs as user 65534.
-    Sent(String),
+    Uploaded(String),
 }
 
 impl CheckFlags {
@@ -46,7 +46,7 @@ pub fn local_command(binary: &str, flags: &[String]) -> String {
 }
 
 impl Op for CheckFlags {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "check the flags of the etcd binary".to_owned()
     }
 
@@ -62,15 +62,15 @@ impl Op for CheckFlags {
                 let functions = [CONTAINER, service, FILE, inspect_service::FUNCTIONS, upgrade::FUNCTIONS, FUNCTIONS];
                 Script::new(&functions, "op_check_in_use")
             }
-            EtcdBinary::Sent(path) => Script::new(&[FUNCTIONS], "op_check_sent").with("path", path),
+            EtcdBinary::Uploaded(path) => Script::new(&[FUNCTIONS], "op_check_sent").with("path", path),
         };
         Ok(script.with("flags", self.flags.join("\n")))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         let binary = match &self.binary {
             EtcdBinary::Installed | EtcdBinary::InUse => "etcd",
-            EtcdBinary::Sent(path) => path,
+            EtcdBinary::Uploaded(path) => path,
         };
         self.flags.is_empty().then(|| vec![join([binary, "--version"])])
     }
@@ -79,7 +79,7 @@ impl Op for CheckFlags {
 impl HostQuery for CheckFlags {
     type Response = RunOutput;
 
-    fn read(records: &Frame) -> Result<RunOutput, String> {
+    fn parse_response(records: &Frame) -> Result<RunOutput, String> {
         let stdout = records.text("report").ok_or("the report is missing")?;
         Ok(RunOutput { code: 0, stdout, stderr: String::new() })
     }

@@ -15,7 +15,7 @@ pub struct ClearMarker {
 }
 
 impl Op for ClearMarker {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "clear the run marker".to_owned()
     }
 
@@ -24,7 +24,7 @@ impl Op for ClearMarker {
         Ok(Script::new(&functions, "op_clear_marker").with("life", in_marker(self.attempt.as_ref())?))
     }
 
-    fn run(&self) -> Option<&RunId> {
+    fn run_id(&self) -> Option<&RunId> {
         Some(&self.run)
     }
 }

@@ -1,14 +1,14 @@
 //! Reads the host's clock. The transport times the exchange.
 
 use super::script::Script;
-use super::{HostPrompt, HostQuery, Op};
+use super::{HostQuery, ManualContext, Op};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Clock;
 
 impl Op for Clock {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "read the clock".to_owned()
     }
 
@@ -16,7 +16,7 @@ impl Op for Clock {
         Ok(Script::new(&[include_str!("clock.sh")], "op_clock"))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec!["date".to_owned()])
     }
 }

@@ -10,7 +10,7 @@ pub enum Command {
     Argv(Vec<String>),
     Script(String),
     /// A command with secrets in environment variables: the source of each secret, by variable.
-    Secretly {
+    WithSecrets {
         secrets: BTreeMap<String, String>,
         command: Box<Command>,
     },
@@ -19,11 +19,11 @@ pub enum Command {
 impl Command {
     /// Adds these secrets to the command.
     #[must_use]
-    pub fn with(self, secrets: &BTreeMap<String, String>) -> Self {
+    pub fn with_secrets(self, secrets: &BTreeMap<String, String>) -> Self {
         if secrets.is_empty() {
             return self;
         }
-        Self::Secretly { secrets: secrets.clone(), command: Box::new(self) }
+        Self::WithSecrets { secrets: secrets.clone(), command: Box::new(self) }
     }
 
     /// The command as shell text.
@@ -31,13 +31,13 @@ impl Command {
         match self {
             Self::Argv(argv) => join(argv),
             Self::Script(text) => text.clone(),
-            Self::Secretly { command, .. } => command.text(),
+            Self::WithSecrets { command, .. } => command.text(),
         }
     }
 
     /// Shell lines that prompt for the secrets and then run the command.
-    pub(super) fn by_hand(&self) -> Vec<String> {
-        let Self::Secretly { secrets, .. } = self else { return vec![self.text()] };
+    pub(super) fn manual_commands(&self) -> Vec<String> {
+        let Self::WithSecrets { secrets, .. } = self else { return vec![self.text()] };
         let asked = secrets.iter().map(|(name, source)| format!("read -rs {name}; export {name}  # {source}"));
         asked.chain([self.text()]).collect()
     }
@@ -54,7 +54,7 @@ pub struct RunOutput {
 
 impl RunOutput {
     /// The exit status and the last lines of output. The very last line alone often does not show the cause.
-    pub fn failure(&self) -> String {
+    pub fn failure_message(&self) -> String {
         const LINES: usize = 20;
         let printed = self.stdout.lines().chain(self.stderr.lines());
         let printed: Vec<&str> = printed.filter(|line| !line.trim().is_empty()).collect();

@@ -1,9 +1,9 @@
 //! Empties the data directory of a stopped and fenced member. Refuses unless its archive on another host is complete
 //! and identical to a fresh archive.
 
-use super::old_data::on_data;
+use super::old_data::data_dir_script;
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 
@@ -12,31 +12,36 @@ pub struct DeleteData {
     pub data_dir: String,
     /// The WAL directory, if separate.
     pub wal_dir: Option<String>,
-    pub kept_on: String,
+    pub archive_host: String,
     /// The archive, which must match `sha256` and `size`.
-    pub kept: String,
+    pub archive_path: String,
     pub sha256: String,
     pub size: u64,
 }
 
 impl Op for DeleteData {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("delete the contents of {}", self.data_dir)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        let script =
-            on_data(host, (include_str!("delete_data.sh"), "op_delete_data"), &self.data_dir, self.wal_dir.as_deref());
+        let script = data_dir_script(
+            host,
+            (include_str!("delete_data.sh"), "op_delete_data"),
+            &self.data_dir,
+            self.wal_dir.as_deref(),
+        );
         Ok(script.with("sha256", &self.sha256))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         let delete = std::iter::once(&self.data_dir).chain(&self.wal_dir).map(|dir| {
             let within = ["find", dir, "-xdev", "-mindepth", "1"];
             let stays = ["-not", "-path", "*.etcdops-*", "-not", "-path", "*/lost+found*"];
             join([&within[..], &stays, &["-delete"]].concat())
         });
-        let first = format!("# only if sha256sum of {} on {} says {}:", self.kept, self.kept_on, self.sha256);
+        let first =
+            format!("# only if sha256sum of {} on {} says {}:", self.archive_path, self.archive_host, self.sha256);
         Some(std::iter::once(first).chain(delete).collect())
     }
 }

@@ -14,7 +14,7 @@ pub struct Detached {
 }
 
 impl Op for Detached {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("check the state of {}", self.tag.key)
     }
 
@@ -22,7 +22,7 @@ impl Op for Detached {
         Ok(Script::new(&[FUNCTIONS], "tell"))
     }
 
-    fn run(&self) -> Option<&RunId> {
+    fn run_id(&self) -> Option<&RunId> {
         Some(&self.tag.run)
     }
 }
@@ -30,7 +30,7 @@ impl Op for Detached {
 impl HostQuery for Detached {
     type Response = DetachedState;
 
-    fn read(records: &Frame) -> Result<DetachedState, String> {
+    fn parse_response(records: &Frame) -> Result<DetachedState, String> {
         match records.text("state").as_deref() {
             Some("absent") => Ok(DetachedState::Absent),
             Some("running") => Ok(DetachedState::Running { seconds: records.number("seconds").unwrap_or(0) }),

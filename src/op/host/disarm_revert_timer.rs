@@ -10,11 +10,11 @@ pub struct DisarmRevertTimer {
 }
 
 impl Op for DisarmRevertTimer {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("disarm the timer for {}", self.name)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Script::of_override(host, "op_disarm_lease", &self.name)
+        Script::for_override(host, "op_disarm_lease", &self.name)
     }
 }

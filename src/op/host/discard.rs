@@ -1,7 +1,7 @@
 //! Removes a file. Only files in this run's directory on the host can be removed.
 
 use super::script::Script;
-use super::{HostPrompt, Op, Restore};
+use super::{ManualContext, Op, Restore};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 
@@ -11,7 +11,7 @@ pub struct Discard {
 }
 
 impl Op for Discard {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("remove {}", self.path)
     }
 
@@ -20,7 +20,7 @@ impl Op for Discard {
         Ok(Script::new(&[include_str!("discard.sh")], "op_discard").with("path", &self.path).with("proof", stamp_path))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec![join(["rm", &self.path])])
     }
 }

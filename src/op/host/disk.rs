@@ -1,7 +1,7 @@
 //! Reads the free and total bytes of the file system that holds a path, or its nearest existing parent.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, HostQuery, Op};
+use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -13,7 +13,7 @@ pub struct Disk {
 }
 
 impl Op for Disk {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("check the disk space for {}", self.path)
     }
 
@@ -21,7 +21,7 @@ impl Op for Disk {
         Ok(Script::new(&[FILE, include_str!("disk.sh")], "op_disk").with("path", &self.path))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec![join(["df", "-h", &self.path])])
     }
 }
@@ -29,7 +29,7 @@ impl Op for Disk {
 impl HostQuery for Disk {
     type Response = DiskState;
 
-    fn read(records: &Frame) -> Result<DiskState, String> {
+    fn parse_response(records: &Frame) -> Result<DiskState, String> {
         let text = records.text("disk").unwrap_or_default();
         let last = text.lines().last().unwrap_or_default();
         let fields: Vec<&str> = last.split_ascii_whitespace().collect();

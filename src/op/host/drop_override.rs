@@ -1,7 +1,7 @@
 //! Removes a temporary settings override.
 
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
 
@@ -11,15 +11,15 @@ pub struct DropOverride {
 }
 
 impl Op for DropOverride {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("remove the override {}", self.name)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Script::of_override(host, "op_drop_override", &self.name)
+        Script::for_override(host, "op_drop_override", &self.name)
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::DropOverride { name: &self.name })
     }
 }

@@ -1,7 +1,7 @@
 //! Fences etcd with a drop-in and a marker file, and verifies that it no longer starts.
 
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
 
@@ -15,17 +15,17 @@ pub struct Fence {
 }
 
 impl Op for Fence {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "fence etcd".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let port = |url: &str| url::Url::parse(url.trim()).ok()?.port_or_known_default();
         let port = host.peer_url.as_deref().and_then(port).unwrap_or(PEER_PORT);
-        Ok(Script::of_service(host, "op_fence").with("port", port).flag("last", self.last))
+        Ok(Script::for_service(host, "op_fence").with("port", port).flag("last", self.last))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::Fence)
     }
 }

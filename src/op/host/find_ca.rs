@@ -6,7 +6,7 @@ use super::{HostQuery, Op};
 pub struct FindCa(pub CaKey);
 
 impl Op for FindCa {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "find the CA key".to_owned()
     }
 }

@@ -1,7 +1,7 @@
 //! Freezes configuration management with the inventory's command.
 
 use super::script::{COMMAND, Script};
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 
@@ -13,19 +13,19 @@ pub struct Freeze {
 }
 
 impl Op for Freeze {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "freeze configuration management".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let freeze = commands(host)?;
         Ok(Script::new(&[COMMAND, include_str!("freeze.sh")], "op_freeze")
-            .maybe("after", self.warn_after.map(|span| span.0.as_secs().max(1)))
+            .with_optional("after", self.warn_after.map(|span| span.0.as_secs().max(1)))
             .with("command", &freeze.on)
-            .maybe("check", freeze.check.as_ref()))
+            .with_optional("check", freeze.check.as_ref()))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec![commands(prompt.host).ok()?.on.clone()])
     }
 }

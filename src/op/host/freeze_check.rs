@@ -12,7 +12,7 @@ pub(super) const FUNCTIONS: &str = include_str!("freeze_check.sh");
 pub struct FreezeCheck;
 
 impl Op for FreezeCheck {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "check the freeze".to_owned()
     }
 
@@ -26,7 +26,7 @@ impl Op for FreezeCheck {
 impl HostQuery for FreezeCheck {
     type Response = bool;
 
-    fn read(records: &Frame) -> Result<bool, String> {
+    fn parse_response(records: &Frame) -> Result<bool, String> {
         Ok(records.is_yes("frozen"))
     }
 }

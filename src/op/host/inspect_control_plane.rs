@@ -44,7 +44,7 @@ impl Readiness {
 }
 
 impl Op for InspectControlPlane {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "check the control plane".to_owned()
     }
 
@@ -57,19 +57,19 @@ impl Op for InspectControlPlane {
 impl HostQuery for InspectControlPlane {
     type Response = ControlPlaneState;
 
-    fn read(records: &Frame) -> Result<ControlPlaneState, String> {
+    fn parse_response(records: &Frame) -> Result<ControlPlaneState, String> {
         Ok(ControlPlaneState {
             held_by: records.text("held"),
             started_by: records.non_empty_text("started"),
             enabled: records.is_yes("enabled"),
             running: records.is_yes("running"),
             missing: records.all_texts("missing"),
-            readiness: readiness(records),
+            readiness: parse_readiness(records),
         })
     }
 }
 
-fn readiness(records: &Frame) -> Option<Readiness> {
+fn parse_readiness(records: &Frame) -> Option<Readiness> {
     if records.text("api_server")? != "yes" {
         return Some(Readiness::ABSENT);
     }
@@ -77,7 +77,7 @@ fn readiness(records: &Frame) -> Option<Readiness> {
         return Some(Readiness::Unverified("the host has neither curl nor openssl"));
     }
     if let Some(response) = records.text("readyz") {
-        return Some(from_response(&response));
+        return Some(parse_readyz_response(&response));
     }
     let mut reason =
         kubelet::not_started("the API server", kubelet::reason(&records.text("kubelet_error")?).as_deref());
@@ -87,7 +87,7 @@ fn readiness(records: &Frame) -> Option<Readiness> {
     Some(Readiness::NotReady(reason))
 }
 
-fn from_response(response: &str) -> Readiness {
+fn parse_readyz_response(response: &str) -> Readiness {
     let status = response.strip_prefix("HTTP/").and_then(|rest| rest.split_ascii_whitespace().nth(1));
     let failed = response.lines().filter_map(|line| line.strip_prefix("[-]")?.split(' ').next());
     let failed: Vec<&str> = failed.collect();
@@ -109,15 +109,15 @@ mod tests {
 
     #[test]
     fn only_status_200_is_ready() {
-        assert_eq!(from_response("HTTP/1.1 200 OK\r\n\r\nok"), Readiness::Ready);
-        assert!(matches!(from_response("HTTP/1.0 401 Unauthorized\r\n\r\n"), Readiness::Unverified(_)));
+        assert_eq!(parse_readyz_response("HTTP/1.1 200 OK\r\n\r\nok"), Readiness::Ready);
+        assert!(matches!(parse_readyz_response("HTTP/1.0 401 Unauthorized\r\n\r\n"), Readiness::Unverified(_)));
         for (response, evidence) in [
             ("", "does not respond"),
             ("HTTP/1.1 403 Forbidden\r\n\r\n", "status 403"),
             ("HTTP/1.1 500 Error\r\n\r\n[+]ping ok\n[-]informer-sync failed: reason withheld\n", "check informer-sync"),
             ("HTTP/1.1 500 Error\r\n\r\n[-]etcd failed\n[-]etcd-readiness failed\n", "check etcd and 1 more"),
         ] {
-            let found = from_response(response);
+            let found = parse_readyz_response(response);
             assert!(matches!(&found, Readiness::NotReady(reason) if reason.contains(evidence)), "{found:?}");
         }
     }

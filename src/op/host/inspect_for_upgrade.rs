@@ -3,19 +3,19 @@
 //! The search reads up to 128 MB. A run inspects a service many times while clients wait, so `InspectService` searches
 //! only if the next start depends on it.
 
-use super::{HostPrompt, HostQuery, InspectService, Op};
+use super::{HostQuery, InspectService, ManualContext, Op};
 use crate::host::service::ServiceState;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct InspectForUpgrade;
 
 impl Op for InspectForUpgrade {
-    fn what(&self) -> String {
-        InspectService.what()
+    fn description(&self) -> String {
+        InspectService.description()
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        InspectService.by_hand(prompt)
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
+        InspectService.manual_commands(prompt)
     }
 }
 

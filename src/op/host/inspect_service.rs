@@ -1,7 +1,7 @@
 //! Inspects the etcd service: its unit, settings, process, data directory, fence and overrides, and whether it is
 //! verifiably stopped.
 
-use super::{HostPrompt, HostQuery, Op};
+use super::{HostQuery, ManualContext, Op};
 use crate::host::service::{Intent, ServiceState};
 use crate::op::Fault;
 
@@ -20,11 +20,11 @@ pub const IDENTIFY: &str = include_str!("identify.sh");
 pub struct InspectService;
 
 impl Op for InspectService {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "check the service".to_owned()
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::Inspect)
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::peer_probe::Probe;
 use super::script::{PEER_PROBE, Script};
-use super::{HostPrompt, HostQuery, InspectService, Op};
+use super::{HostQuery, InspectService, ManualContext, Op};
 use crate::base::frame::Frame;
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
@@ -24,12 +24,12 @@ pub struct InspectWithLinks {
 }
 
 impl Op for InspectWithLinks {
-    fn what(&self) -> String {
-        InspectService.what()
+    fn description(&self) -> String {
+        InspectService.description()
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        InspectService.by_hand(prompt)
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
+        InspectService.manual_commands(prompt)
     }
 }
 
@@ -59,14 +59,14 @@ impl InspectWithLinks {
     }
 
     /// The result for each URL, from the records of the script.
-    pub fn links(&self, records: &Frame, service: &ServiceState) -> Vec<PeerLinkState> {
+    pub fn parse_links(&self, records: &Frame, service: &ServiceState) -> Vec<PeerLinkState> {
         if service.main_pid.is_none() {
             return Vec::new();
         }
         let lines = records.text("peer_links").unwrap_or_default();
         let link = |(index, url): (usize, &String)| {
             let prefix = format!("{index} ");
-            let found = lines.lines().find_map(|line| read(url, line.strip_prefix(&prefix)?, service));
+            let found = lines.lines().find_map(|line| parse_link(url, line.strip_prefix(&prefix)?, service));
             found.unwrap_or_else(|| {
                 let reply = match format_target(url) {
                     Some(_) => PeerReply::Unknown("the host reported no result".to_owned()),
@@ -81,14 +81,14 @@ impl InspectWithLinks {
 
 /// The scheme, address and port of a URL. The member list is untrusted, and the address becomes an argument of tools.
 fn format_target(url: &str) -> Option<String> {
-    let place = parse_url(url)?;
-    let is_plain = place.host.chars().all(|c| c.is_ascii_alphanumeric() || "._:-".contains(c));
-    let scheme = if place.is_https { "https" } else { "http" };
-    (is_plain && !place.host.starts_with('-')).then(|| format!("{scheme} {} {}", place.host, place.port))
+    let address = parse_url(url)?;
+    let is_plain = address.host.chars().all(|c| c.is_ascii_alphanumeric() || "._:-".contains(c));
+    let scheme = if address.is_https { "https" } else { "http" };
+    (is_plain && !address.host.starts_with('-')).then(|| format!("{scheme} {} {}", address.host, address.port))
 }
 
 /// Reads `NETWORK FILES ADDRESS TOOL STATUS OUTPUT`.
-fn read(url: &str, line: &str, service: &ServiceState) -> Option<PeerLinkState> {
+fn parse_link(url: &str, line: &str, service: &ServiceState) -> Option<PeerLinkState> {
     let mut fields = line.splitn(4, ' ');
     let (network, files, resolved) = (fields.next()?, fields.next()?, fields.next()?);
     let probe = Probe::parse(fields.next()?)?;
@@ -116,7 +116,7 @@ mod tests {
         let service = ServiceState { main_pid: Some(7), settings, ..ServiceState::default() };
         let records = Frame::parse(format!("peer_links:{}\n{lines}\nend x 0\n", lines.len()).as_bytes(), "x").unwrap();
         let op = InspectWithLinks { peer_urls: urls.iter().map(ToString::to_string).collect(), ..Default::default() };
-        op.links(&records, &service).into_iter().map(|link| link.reply).collect()
+        op.parse_links(&records, &service).into_iter().map(|link| link.reply).collect()
     }
 
     #[test]

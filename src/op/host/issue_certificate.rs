@@ -12,7 +12,7 @@ pub struct IssueCertificate {
 }
 
 impl Op for IssueCertificate {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "issue a certificate".to_owned()
     }
 }

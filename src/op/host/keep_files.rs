@@ -10,7 +10,7 @@ pub struct KeepFiles {
 }
 
 impl Op for KeepFiles {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("keep copies of {}", self.paths.join(", "))
     }
 

@@ -21,17 +21,17 @@ impl Leftovers {
     /// Adds this query to the script of an inspection. The inventory's check then runs only if a run has frozen the host.
     pub fn extend(host: &Host, mut inspect: Script) -> Script {
         inspect.functions.extend(FUNCTIONS);
-        inspect.flag("with_leftovers", true).maybe("freeze_check", check_command(host))
+        inspect.flag("with_leftovers", true).with_optional("freeze_check", check_command(host))
     }
 
     /// Parses the response from the output of a script built by [`Self::extend`].
-    pub fn within(records: &Frame) -> Result<LeftoversState, String> {
+    pub fn parse_from_inspection(records: &Frame) -> Result<LeftoversState, String> {
         let inner = [records.bytes("leftovers").unwrap_or_default(), b"\nend leftovers 0\n"].concat();
         let inner = Frame::parse(&inner, "leftovers").map_err(|error| error.to_string())?;
         if !inner.is_yes("complete") {
             return Err(inner.non_empty_text("message").unwrap_or_else(|| "the host reported no result".to_owned()));
         }
-        Self::read(&inner)
+        Self::parse_response(&inner)
     }
 }
 
@@ -40,21 +40,21 @@ fn check_command(host: &Host) -> Option<&String> {
 }
 
 impl Op for Leftovers {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "look for what was left behind".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let functions = [&[manager(host).script()][..], &FUNCTIONS].concat();
         let call = if self.any_freeze { "all_leftovers any" } else { "all_leftovers own" };
-        Ok(Script::new(&functions, call).maybe("freeze_check", check_command(host)))
+        Ok(Script::new(&functions, call).with_optional("freeze_check", check_command(host)))
     }
 }
 
 impl HostQuery for Leftovers {
     type Response = LeftoversState;
 
-    fn read(records: &Frame) -> Result<LeftoversState, String> {
+    fn parse_response(records: &Frame) -> Result<LeftoversState, String> {
         let (timers, abandoned_timers) = parse_revert_timers(records);
         let lines = records.text("summaries").unwrap_or_default();
         let summaries: Vec<_> = lines.lines().filter(|line| !line.is_empty()).map(RunSummary::parse).collect();
@@ -66,7 +66,7 @@ impl HostQuery for Leftovers {
             revert_timers: timers,
             abandoned_revert_timers: abandoned_timers,
             overrides: records.all_texts("override"),
-            marker: ReadMarker::read(records)?,
+            marker: ReadMarker::parse_response(records)?,
             unreadable_runs: summaries.iter().filter(|summary| summary.is_none()).count(),
             runs: summaries.into_iter().flatten().collect(),
         })

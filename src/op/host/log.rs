@@ -5,7 +5,7 @@ use jiff::civil::DateTime;
 use jiff::tz::{Offset, TimeZone};
 
 use super::script::Script;
-use super::{HostPrompt, HostQuery, Op};
+use super::{HostQuery, ManualContext, Op};
 use crate::base::duration::Span;
 use crate::base::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
@@ -19,18 +19,18 @@ pub struct Log {
 }
 
 impl Op for Log {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "read the log".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::of_service(host, "op_log")
-            .maybe("since", self.since.map(|since| since.0.as_secs()))
+        Ok(Script::for_service(host, "op_log")
+            .with_optional("since", self.since.map(|since| since.0.as_secs()))
             .with("lines", self.lines)
-            .maybe("contains", self.contains.as_ref()))
+            .with_optional("contains", self.contains.as_ref()))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::Log { lines: self.lines })
     }
 }
@@ -38,7 +38,7 @@ impl Op for Log {
 impl HostQuery for Log {
     type Response = LogState;
 
-    fn read(records: &Frame) -> Result<LogState, String> {
+    fn parse_response(records: &Frame) -> Result<LogState, String> {
         Ok(parse_log(records))
     }
 }
@@ -51,20 +51,20 @@ pub struct LogState {
     /// The time of the earliest searched line; `None`: the log is empty.
     pub from: Option<jiff::Timestamp>,
     /// Earlier lines were left out.
-    pub cut: bool,
+    pub truncated: bool,
     /// The service kind on the host, if the inventory does not name it.
-    pub found: Option<ServiceKind>,
+    pub detected_kind: Option<ServiceKind>,
 }
 
 /// The newest lines are last. A line begins with its time in RFC 3339; a line without a time stays after the one before it.
 pub(super) fn parse_log(frame: &Frame) -> LogState {
-    let zone = frame.text("zone").and_then(|text| zone(&text));
+    let zone = frame.text("zone").and_then(|text| parse_utc_offset(&text));
     let (mut found, mut reach) = (Vec::new(), Vec::new());
     for source in frame.all_texts("searched") {
         let source = source.trim_end();
         let (lines, end) = source.rsplit_once('\n').unwrap_or(("", source));
-        let (whole, first) = end.split_once(' ').unwrap_or((end, ""));
-        reach.push((whole == "cut", split_time(first, zone.as_ref()).0));
+        let (extent, first) = end.split_once(' ').unwrap_or((end, ""));
+        reach.push((extent == "cut", split_time(first, zone.as_ref()).0));
         let mut last = None;
         for line in lines.lines() {
             let (at, text) = split_time(line, zone.as_ref());
@@ -74,19 +74,19 @@ pub(super) fn parse_log(frame: &Frame) -> LogState {
     }
     found.sort_by_key(|(at, _)| *at);
     // If any sources were truncated, the log is complete only from the latest of their start times.
-    let (cut, from) = reach.into_iter().max().unwrap_or_default();
+    let (truncated, from) = reach.into_iter().max().unwrap_or_default();
     LogState {
         lines: found.into_iter().map(|(_, line)| line).collect(),
         from,
-        cut,
-        found: frame.text("kind").and_then(|name| ServiceKind::named(&name)),
+        truncated,
+        detected_kind: frame.text("kind").and_then(|name| ServiceKind::named(&name)),
     }
 }
 
 /// The time of a line and the rest of it. The line is from the journal, from zap (JSON or text), or from capnslog.
 fn split_time<'a>(line: &'a str, zone: Option<&TimeZone>) -> (Option<Timestamp>, &'a str) {
     let (first, rest) = line.split_once([' ', '\t']).unwrap_or((line, ""));
-    if let Some(at) = unix(first).or_else(|| first.parse().ok()) {
+    if let Some(at) = parse_unix_time(first).or_else(|| first.parse().ok()) {
         return (Some(at), rest);
     }
     if let Some(time) = line.split_once("\"ts\":\"").and_then(|(_, rest)| rest.split('"').next()) {
@@ -101,14 +101,14 @@ fn split_time<'a>(line: &'a str, zone: Option<&TimeZone>) -> (Option<Timestamp>,
 }
 
 /// `1763640000.123456`.
-fn unix(word: &str) -> Option<Timestamp> {
+fn parse_unix_time(word: &str) -> Option<Timestamp> {
     let (seconds, micros) = word.split_once('.')?;
     let micros: i32 = micros.parse().ok()?;
     Timestamp::new(seconds.parse().ok()?, micros.checked_mul(1000)?).ok()
 }
 
 /// `+0530`.
-fn zone(text: &str) -> Option<TimeZone> {
+fn parse_utc_offset(text: &str) -> Option<TimeZone> {
     let number: i32 = text.trim().parse().ok()?;
     let seconds = number / 100 * 3600 + number % 100 * 60;
     Some(TimeZone::fixed(Offset::from_seconds(seconds).ok()?))
@@ -138,7 +138,7 @@ mod tests {
         let quiet = "1763640300.000000 Started\nwhole 1763640300.000000 Started\n";
         let reach = |sources: &[&str]| {
             let state = searched("+0000", sources);
-            (state.lines.len(), state.from.map(Timestamp::as_second), state.cut)
+            (state.lines.len(), state.from.map(Timestamp::as_second), state.truncated)
         };
         assert_eq!(reach(&[quiet]), (1, Some(1_763_640_300), false));
         let long = "cut 2025-11-20 12:00:00.123456 I | etcdserver: ready\n";

@@ -22,7 +22,7 @@ impl MakeCertificates {
 }
 
 impl Op for MakeCertificates {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "make certificates for etcd".to_owned()
     }
 }

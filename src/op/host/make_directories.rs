@@ -1,7 +1,7 @@
 //! Creates the directories without which etcd's unit cannot start. Existing directories stay unchanged.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 use crate::host::service::{NewDirectory, ServiceState};
@@ -18,7 +18,7 @@ pub struct MakeDirectories {
 
 impl MakeDirectories {
     /// Creates the missing directories that `is_wanted` accepts. `None`: there are none.
-    pub fn of(service: &ServiceState, is_wanted: impl Fn(&str) -> bool) -> Option<Self> {
+    pub fn for_service(service: &ServiceState, is_wanted: impl Fn(&str) -> bool) -> Option<Self> {
         let missing = service.directories.to_create().iter();
         let directories: Vec<NewDirectory> = missing.filter(|one| is_wanted(&one.path)).cloned().collect();
         let (user, group) = (service.user.clone(), service.directories.group.clone());
@@ -27,7 +27,7 @@ impl MakeDirectories {
 }
 
 impl Op for MakeDirectories {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         let paths: Vec<&str> = self.directories.iter().map(|one| one.path.as_str()).collect();
         format!("create {}", paths.join(", "))
     }
@@ -37,11 +37,11 @@ impl Op for MakeDirectories {
         let lines: Vec<String> = self.directories.iter().map(line).collect();
         Ok(Script::new(&[FILE, include_str!("make_directories.sh")], "op_make_directories")
             .with("directories", lines.join("\n"))
-            .maybe("user", self.user.as_ref())
-            .maybe("group", self.group.as_ref()))
+            .with_optional("user", self.user.as_ref())
+            .with_optional("group", self.group.as_ref()))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         let user = self.user.as_deref().unwrap_or("root");
         let command = |one: &NewDirectory| {
             let (mode, owner) = if one.is_private { ("700", user) } else { ("755", "root") };

@@ -1,8 +1,8 @@
 //! Renames a path. The contents of a mount point are moved to a subdirectory instead.
 
 use super::rename;
-use super::script::{FILE, Script, Values};
-use super::{HostPrompt, Inspection, Op};
+use super::script::{FILE, Script, ScriptVariables};
+use super::{Inspection, ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 use crate::host::service::ServiceState;
@@ -16,7 +16,7 @@ pub struct MoveAside {
 }
 
 impl Op for MoveAside {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("move {} aside to {}", self.path, self.to)
     }
 
@@ -30,12 +30,12 @@ impl Op for MoveAside {
         Some(Inspection::Recent)
     }
 
-    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
+    fn script_variables(&self, _host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
         let is_etcds = [&service.data_dir, &service.wal_dir].into_iter().flatten().any(|own| *own == self.path);
         Ok(is_etcds.then(|| ("etcds", "yes".to_owned())).into_iter().collect())
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         let Self { path, to } = self;
         Some(vec![
             join(["mv", "-n", "-T", path, to]),

@@ -2,7 +2,7 @@
 
 use super::inspect_service;
 use super::script::{DATA, FILE, Script};
-use super::{HostPrompt, HostQuery, Op};
+use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -16,15 +16,15 @@ pub struct OldData {
 }
 
 impl Op for OldData {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("check the contents of {}", self.data_dir)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(on_data(host, (include_str!("old_data.sh"), "op_old_data"), &self.data_dir, self.wal_dir.as_deref()))
+        Ok(data_dir_script(host, (include_str!("old_data.sh"), "op_old_data"), &self.data_dir, self.wal_dir.as_deref()))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec![join(["du", "-sh", &self.data_dir])])
     }
 }
@@ -32,13 +32,13 @@ impl Op for OldData {
 impl HostQuery for OldData {
     type Response = OldDataState;
 
-    fn read(records: &Frame) -> Result<OldDataState, String> {
+    fn parse_response(records: &Frame) -> Result<OldDataState, String> {
         Ok(OldDataState {
-            holds: records.is_yes("holds"),
-            packed: records.number("packed").unwrap_or(0),
+            has_data: records.is_yes("holds"),
+            archive_size: records.number("packed").unwrap_or(0),
             data_used: records.number("data_used").unwrap_or(0),
-            log_used: records.number("log_used").unwrap_or(0),
-            refused: records.non_empty_text("refused"),
+            wal_used: records.number("log_used").unwrap_or(0),
+            refusal: records.non_empty_text("refused"),
         })
     }
 }
@@ -46,18 +46,18 @@ impl HostQuery for OldData {
 /// The size of the data and WAL to move off the host, excluding etcdops' own files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct OldDataState {
-    pub holds: bool,
+    pub has_data: bool,
     /// The size of its archive in bytes.
-    pub packed: u64,
+    pub archive_size: u64,
     /// The bytes that would be freed on the data file system. `wal_used` is the equivalent for a separate WAL.
     pub data_used: u64,
-    pub log_used: u64,
+    pub wal_used: u64,
     /// Why the data cannot be moved.
-    pub refused: Option<String>,
+    pub refusal: Option<String>,
 }
 
 /// Builds a script that operates on a data directory and its separate WAL.
-pub(super) fn on_data(
+pub(super) fn data_dir_script(
     host: &Host,
     (functions, call): (&'static str, &'static str),
     data: &str,
@@ -65,5 +65,5 @@ pub(super) fn on_data(
 ) -> Script {
     Script::new(&[FILE, manager(host).script(), inspect_service::FUNCTIONS, DATA, functions], call)
         .with("data", data.trim_end_matches('/'))
-        .maybe("log", log.map(|log| log.trim_end_matches('/')))
+        .with_optional("log", log.map(|log| log.trim_end_matches('/')))
 }

@@ -1,7 +1,7 @@
 //! Lists the old data directories that runs have left on the host.
 
 use super::inspect_service;
-use super::script::{FILE, OLD_DATA_DIRS, OWNER, Script, Values};
+use super::script::{FILE, OLD_DATA_DIRS, OWNER, Script, ScriptVariables};
 use super::{HostQuery, Inspection, Op};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -11,23 +11,23 @@ use crate::op::DataDirState;
 #[derive(Clone, Debug, PartialEq)]
 pub struct ListOldDataDirs {
     /// Also read the state of each data directory.
-    pub whole: bool,
+    pub read_contents: bool,
 }
 
 impl Op for ListOldDataDirs {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "list old data directories".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(old_data_script(host, include_str!("old_copies.sh"), "op_old_copies").flag("whole", self.whole))
+        Ok(old_data_script(host, include_str!("old_copies.sh"), "op_old_copies").flag("whole", self.read_contents))
     }
 
     fn inspection(&self) -> Option<Inspection> {
         Some(Inspection::Recent)
     }
 
-    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
+    fn script_variables(&self, _host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
         Ok(search_variables(service))
     }
 }
@@ -35,7 +35,7 @@ impl Op for ListOldDataDirs {
 impl HostQuery for ListOldDataDirs {
     type Response = OldDataDirList;
 
-    fn read(records: &Frame) -> Result<OldDataDirList, String> {
+    fn parse_response(records: &Frame) -> Result<OldDataDirList, String> {
         let data_dirs = records.all_texts("copy").iter().map(|text| parse_entry(text)).collect::<Option<_>>();
         Ok(OldDataDirList { entries: data_dirs.ok_or("the host returned an invalid list of old data directories")? })
     }
@@ -58,15 +58,15 @@ pub struct OldDataDir {
     /// Bytes on the disk.
     pub size: u64,
     /// The last change of its data: seconds since the epoch, by the host's clock.
-    pub changed: i64,
+    pub modified: i64,
     /// The SHA-256 of the backup file, or of the backup that this data was restored from.
     pub backup: Option<String>,
     /// The entry holds etcd binaries that were uploaded, or replaced by an upgrade.
     pub is_binary: bool,
     /// The cluster continued from other data, so no member shares this history.
-    pub dead_end: bool,
+    pub is_superseded: bool,
     /// Its content, if requested and if it has a database.
-    pub holds: Option<DataDirState>,
+    pub contents: Option<DataDirState>,
 }
 
 impl OldDataDir {
@@ -86,11 +86,11 @@ fn parse_entry(text: &str) -> Option<OldDataDir> {
         run: known(run),
         in_use: busy == "yes",
         size: size.parse().ok()?,
-        changed: changed.parse().ok()?,
+        modified: changed.parse().ok()?,
         backup: known(made_of),
         is_binary: binary == "yes",
-        dead_end: dead_end == "yes",
-        holds: None,
+        is_superseded: dead_end == "yes",
+        contents: None,
     })
 }
 
@@ -100,7 +100,7 @@ pub(super) fn old_data_script(host: &Host, functions: &'static str, call: &'stat
 }
 
 /// The script variables for etcd's user and directories. Old data is searched for next to these directories.
-pub(super) fn search_variables(service: &ServiceState) -> Values {
+pub(super) fn search_variables(service: &ServiceState) -> ScriptVariables {
     vec![
         ("data", service.data_dir.clone().unwrap_or_default()),
         ("log", service.wal_dir.clone().unwrap_or_default()),

@@ -1,7 +1,7 @@
 //! Code shared by the listening and connecting sides of a peer port test.
 
 use super::peer_probe::Probe;
-use super::script::Values;
+use super::script::ScriptVariables;
 use crate::base::frame::Frame;
 use crate::host::service::{LinkFault, PeerReply, ServiceState};
 use crate::host::settings::tls::{tls_file, tls_switch};
@@ -16,7 +16,7 @@ pub enum PeerVerification {
     /// Verified with the certificates, CAs and names that etcd uses.
     Tls,
     /// Something listens on the port already.
-    There,
+    AlreadyListening,
     /// An etcd in a restart loop has the port at times.
     Intermittent,
 }
@@ -53,16 +53,16 @@ impl PeerState {
 
 /// A host's end of the connection. etcd can have a separate certificate for each.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum End {
+pub(super) enum ConnectionSide {
     Client,
     Server,
 }
 
-pub(super) fn read(records: &Frame) -> PeerState {
+pub(super) fn parse_response(records: &Frame) -> PeerState {
     let verification = match records.text("proof").as_deref() {
         Some("tls") => PeerVerification::Tls,
         Some("tcp") => PeerVerification::Tcp,
-        Some("there") => PeerVerification::There,
+        Some("there") => PeerVerification::AlreadyListening,
         Some("intermittent") => PeerVerification::Intermittent,
         _ => PeerVerification::None,
     };
@@ -75,10 +75,10 @@ pub(super) fn read(records: &Frame) -> PeerState {
 }
 
 /// The script variables for testing a connection with the same user and TLS settings as the host's etcd.
-pub(super) fn values(service: &ServiceState, tls: bool, end: End) -> Values {
+pub(super) fn script_variables(service: &ServiceState, tls: bool, end: ConnectionSide) -> ScriptVariables {
     let settings = &service.config.settings;
     let set = |name: &str| tls_file(settings, "peer-", name).unwrap_or_default().to_owned();
-    let prefix = if end == End::Client && !set("client-cert-file").is_empty() { "client-" } else { "" };
+    let prefix = if end == ConnectionSide::Client && !set("client-cert-file").is_empty() { "client-" } else { "" };
     let mut variables = vec![("user", service.user.clone().unwrap_or_default())];
     let cert = set(&format!("{prefix}cert-file"));
     let mode = match (tls, cert.is_empty(), tls_switch(settings, "peer-", "auto-tls")) {
@@ -105,37 +105,37 @@ mod tests {
     use super::*;
     use crate::host::settings::{ConfigState, Setting, SettingFrom};
 
-    fn variables(settings: &[(&str, &str)], end: End) -> Values {
+    fn variables(settings: &[(&str, &str)], end: ConnectionSide) -> ScriptVariables {
         let mut config = ConfigState::default();
         for (key, value) in settings {
             let setting = Setting { value: (*value).to_owned(), from: SettingFrom::Flag };
             config.settings.insert((*key).to_owned(), setting);
         }
         let service = ServiceState { config: Arc::new(config), ..ServiceState::default() };
-        values(&service, true, end)
+        script_variables(&service, true, end)
     }
 
     /// Whether the listener asks for certificates.
-    fn asks(settings: &[(&str, &str)]) -> bool {
-        variables(settings, End::Server).contains(&("ask", "yes".to_owned()))
+    fn requires_client_certificate(settings: &[(&str, &str)]) -> bool {
+        variables(settings, ConnectionSide::Server).contains(&("ask", "yes".to_owned()))
     }
 
     #[test]
     fn a_separate_client_certificate_is_used_only_to_connect() {
         let settings = [("peer-cert-file", "/server.crt"), ("peer-client-cert-file", "/client.crt")];
         let uses = |settings, end, path: &str| variables(settings, end).contains(&("cert", path.to_owned()));
-        assert!(uses(&settings, End::Client, "/client.crt"));
-        assert!(uses(&settings, End::Server, "/server.crt"));
-        assert!(uses(&settings[..1], End::Client, "/server.crt"));
+        assert!(uses(&settings, ConnectionSide::Client, "/client.crt"));
+        assert!(uses(&settings, ConnectionSide::Server, "/server.crt"));
+        assert!(uses(&settings[..1], ConnectionSide::Client, "/server.crt"));
     }
 
     #[test]
     fn client_certificates_are_required_when_etcd_requires_them() {
         let cert = ("peer-cert-file", "/pki/peer.crt");
-        assert!(!asks(&[cert]));
-        assert!(asks(&[cert, ("peer-client-cert-auth", "true")]));
-        assert!(asks(&[cert, ("peer-trusted-ca-file", "/pki/ca.crt")]));
-        assert!(asks(&[cert, ("peer-transport-security.trusted-ca-file", "/pki/ca.crt")]));
-        assert!(!asks(&[("peer-auto-tls", "true")]));
+        assert!(!requires_client_certificate(&[cert]));
+        assert!(requires_client_certificate(&[cert, ("peer-client-cert-auth", "true")]));
+        assert!(requires_client_certificate(&[cert, ("peer-trusted-ca-file", "/pki/ca.crt")]));
+        assert!(requires_client_certificate(&[cert, ("peer-transport-security.trusted-ca-file", "/pki/ca.crt")]));
+        assert!(!requires_client_certificate(&[("peer-auto-tls", "true")]));
     }
 }

@@ -1,7 +1,7 @@
 //! Listens briefly on the peer port, with the host's peer certificate if peers use TLS. The listener exits after the
 //! expected number of connections, after a few seconds, or when etcdops disconnects.
 
-use super::script::{PEER, Script, Values};
+use super::script::{PEER, Script, ScriptVariables};
 use super::{HostQuery, Inspection, Op, PeerState, peer};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -19,22 +19,22 @@ pub struct PeerListen {
 }
 
 impl Op for PeerListen {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("listen on the peer port {}", self.port)
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
         Ok(Script::new(&[PEER, include_str!("peer_listen.sh")], "op_peer_listen")
             .with("port", self.port)
-            .maybe("count", self.connections))
+            .with_optional("count", self.connections))
     }
 
     fn inspection(&self) -> Option<Inspection> {
         Some(Inspection::Simultaneous)
     }
 
-    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
-        let mut values = peer::values(service, self.tls, peer::End::Server);
+    fn script_variables(&self, _host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
+        let mut values = peer::script_variables(service, self.tls, peer::ConnectionSide::Server);
         values.push(("free", free_address(self, service).unwrap_or_default()));
         Ok(values)
     }
@@ -43,18 +43,18 @@ impl Op for PeerListen {
 impl HostQuery for PeerListen {
     type Response = PeerState;
 
-    fn read(records: &Frame) -> Result<PeerState, String> {
-        Ok(peer::read(records))
+    fn parse_response(records: &Frame) -> Result<PeerState, String> {
+        Ok(peer::parse_response(records))
     }
 }
 
 /// The address and port for the test listener, if the host has that address and etcd does not listen on it.
 fn free_address(PeerListen { address, port, .. }: &PeerListen, service: &ServiceState) -> Option<String> {
-    let called = address.parse().ok()?;
+    let ip = address.parse().ok()?;
     let wanted = Address { is_https: false, host: address.clone(), port: *port };
     let urls = LISTENERS.iter().flat_map(|(key, default)| service.setting(key).unwrap_or(default).split(','));
     let is_taken = urls.filter_map(parse_url).any(|place| excludes(&place, &wanted));
-    let is_own = service.ground.addresses.as_ref().is_some_and(|own| own.contains(&called));
+    let is_own = service.ground.addresses.as_ref().is_some_and(|own| own.contains(&ip));
     (is_own && !is_taken).then(|| wanted.host_and_port())
 }
 

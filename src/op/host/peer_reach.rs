@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::peer;
-use super::script::{PEER, PEER_PROBE, Script, Values};
+use super::script::{PEER, PEER_PROBE, Script, ScriptVariables};
 use super::{HostQuery, Inspection, Op, PeerState};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
@@ -12,7 +12,7 @@ use crate::host::service::ServiceState;
 use crate::host::settings::called::FOR_PEERS;
 
 /// The address to which Debian resolves the host's own name.
-const OWN_NAME: &str = "127.0.1.1";
+const HOSTNAME_LOOPBACK: &str = "127.0.1.1";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct PeerReach {
@@ -24,7 +24,7 @@ pub struct PeerReach {
 }
 
 impl Op for PeerReach {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("reach the peer port {}:{}", self.address, self.port)
     }
 
@@ -39,8 +39,8 @@ impl Op for PeerReach {
         Some(Inspection::Simultaneous)
     }
 
-    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
-        let mut values = peer::values(service, self.tls, peer::End::Client);
+    fn script_variables(&self, _host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
+        let mut values = peer::script_variables(service, self.tls, peer::ConnectionSide::Client);
         values.push(("mine", own_addresses(self, service)));
         Ok(values)
     }
@@ -49,8 +49,8 @@ impl Op for PeerReach {
 impl HostQuery for PeerReach {
     type Response = PeerState;
 
-    fn read(records: &Frame) -> Result<PeerState, String> {
-        Ok(peer::read(records))
+    fn parse_response(records: &Frame) -> Result<PeerState, String> {
+        Ok(peer::parse_response(records))
     }
 }
 
@@ -62,7 +62,7 @@ fn own_addresses(op: &PeerReach, service: &ServiceState) -> String {
     let mut own = Vec::new();
     for listener in listeners.filter(|listener| listener.port == *port) {
         if listener.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
-            own.push(OWN_NAME.to_owned());
+            own.push(HOSTNAME_LOOPBACK.to_owned());
             own.extend(service.ground.addresses.iter().flatten().map(IpAddr::to_string));
         } else {
             own.push(listener.host);

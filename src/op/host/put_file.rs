@@ -14,20 +14,20 @@ pub struct PutFile {
 }
 
 impl Op for PutFile {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("upload {}", self.path)
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(finish(&self.path, &self.sha256, self.mode.as_deref(), self.owner.as_deref()))
+        Ok(finalize_script(&self.path, &self.sha256, self.mode.as_deref(), self.owner.as_deref()))
     }
 }
 
 /// The script that verifies an uploaded file and renames it into place.
-pub(super) fn finish(path: &str, sha256: &str, mode: Option<&str>, owner: Option<&str>) -> Script {
+pub(super) fn finalize_script(path: &str, sha256: &str, mode: Option<&str>, owner: Option<&str>) -> Script {
     Script::new(&[FILE, include_str!("put_file.sh")], "op_put")
         .with("path", path)
-        .maybe("mode", mode)
-        .maybe("owner", owner)
+        .with_optional("mode", mode)
+        .with_optional("owner", owner)
         .with("sha256", sha256)
 }

@@ -1,8 +1,8 @@
 //! Raises the revision in the database of a stopped and fenced member. The transport computes the new pages.
 
-use super::old_data::on_data;
+use super::old_data::data_dir_script;
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::etcd_files::bolt::Patch;
 
@@ -19,8 +19,8 @@ impl RaiseRevision {
     }
 
     /// The script that writes a patch. Its input is the new pages, followed by the meta page.
-    pub fn write(&self, host: &Host, patch: &Patch) -> Script {
-        on_data(host, (include_str!("raise_revision.sh"), "op_patch_database"), &self.data_dir, None)
+    pub fn patch_script(&self, host: &Host, patch: &Patch) -> Script {
+        data_dir_script(host, (include_str!("raise_revision.sh"), "op_patch_database"), &self.data_dir, None)
             .with("page_size", patch.page_size)
             .with("first_page", patch.first_page)
             .with("page_count", patch.pages.len() as u64 / patch.page_size)
@@ -29,11 +29,11 @@ impl RaiseRevision {
 }
 
 impl Op for RaiseRevision {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("raise the revision in {}", self.database())
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec!["# etcd has no tool for this step. Skip it, and restart every kube-apiserver at the end.".to_owned()])
     }
 }

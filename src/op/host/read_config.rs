@@ -2,7 +2,7 @@
 
 use super::inspect_service;
 use super::script::Script;
-use super::{HostPrompt, HostQuery, Op};
+use super::{HostQuery, ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::{Intent, manager};
 use crate::host::settings::ConfigState;
@@ -11,7 +11,7 @@ use crate::host::settings::ConfigState;
 pub struct ReadConfig;
 
 impl Op for ReadConfig {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "read the configuration".to_owned()
     }
 
@@ -22,7 +22,7 @@ impl Op for ReadConfig {
         ))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::ReadConfig)
     }
 }

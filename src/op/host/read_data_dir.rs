@@ -9,7 +9,7 @@ pub const FUNCTIONS: &str = include_str!("read_copy.sh");
 pub struct ReadDataDir;
 
 impl Op for ReadDataDir {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "read the data directory".to_owned()
     }
 }
@@ -23,7 +23,7 @@ impl HostQuery for ReadDataDir {
 pub struct VerifyDataDir;
 
 impl Op for VerifyDataDir {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "verify the database".to_owned()
     }
 }

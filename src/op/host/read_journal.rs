@@ -12,7 +12,7 @@ pub struct ReadJournal {
 }
 
 impl Op for ReadJournal {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "read the journal".to_owned()
     }
 
@@ -20,7 +20,7 @@ impl Op for ReadJournal {
         Ok(Script::new(&[RECORD, include_str!("read_journal.sh")], "op_read_journal"))
     }
 
-    fn run(&self) -> Option<&RunId> {
+    fn run_id(&self) -> Option<&RunId> {
         Some(&self.run)
     }
 }
@@ -28,7 +28,7 @@ impl Op for ReadJournal {
 impl HostQuery for ReadJournal {
     type Response = Option<String>;
 
-    fn read(records: &Frame) -> Result<Option<String>, String> {
+    fn parse_response(records: &Frame) -> Result<Option<String>, String> {
         Ok(records.text("journal"))
     }
 }

@@ -11,7 +11,7 @@ pub(super) const FUNCTIONS: &str = include_str!("read_marker.sh");
 pub struct ReadMarker;
 
 impl Op for ReadMarker {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "read the run marker".to_owned()
     }
 
@@ -23,7 +23,7 @@ impl Op for ReadMarker {
 impl HostQuery for ReadMarker {
     type Response = Option<Marker>;
 
-    fn read(records: &Frame) -> Result<Option<Marker>, String> {
+    fn parse_response(records: &Frame) -> Result<Option<Marker>, String> {
         records.non_empty_text("marker").map(|text| Marker::read(&text)).transpose()
     }
 }

@@ -11,7 +11,7 @@ pub struct ReadPart {
 }
 
 impl Op for ReadPart {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("read {}", self.path)
     }
 }

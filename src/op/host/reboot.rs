@@ -1,7 +1,7 @@
 //! Reboots the host, unless its boot ID has already changed.
 
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 
 /// The kernel's file with the ID of the present boot.
@@ -10,19 +10,19 @@ pub const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reboot {
     /// The content of [`BOOT_ID`].
-    pub boot: String,
+    pub boot_id: String,
 }
 
 impl Op for Reboot {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "reboot the host".to_owned()
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(Script::new(&[include_str!("reboot.sh")], "op_reboot").with("boot", &self.boot))
+        Ok(Script::new(&[include_str!("reboot.sh")], "op_reboot").with("boot", &self.boot_id))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec!["systemctl reboot".to_owned()])
     }
 }

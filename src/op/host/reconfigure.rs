@@ -10,7 +10,7 @@ use crate::host::service::{manager, static_pod};
 pub struct Reconfigure {
     /// Names the saved files within the run. Only letters and digits.
     pub id: String,
-    pub what: Reconfiguration,
+    pub change: Reconfiguration,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -23,7 +23,7 @@ pub enum Reconfiguration {
 
 impl Reconfigure {
     fn edits(&self) -> &[SettingsEdit] {
-        match &self.what {
+        match &self.change {
             Reconfiguration::Apply(edits) => edits,
             Reconfiguration::Restore { .. } => &[],
         }
@@ -31,7 +31,7 @@ impl Reconfigure {
 }
 
 impl Op for Reconfigure {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "apply the settings".to_owned()
     }
 
@@ -44,17 +44,17 @@ impl Op for Reconfigure {
             write_file::FUNCTIONS,
             include_str!("reconfigure.sh"),
         ];
-        let script = match &self.what {
+        let script = match &self.change {
             Reconfiguration::Apply(_) => Script::new(&functions, "op_reconfigure"),
             Reconfiguration::Restore { reason } => {
                 Script::new(&functions, "op_restore_configuration").with("reason", reason)
             }
         };
         let manifest = self.edits().iter().find_map(|edit| static_pod::replaced_by(&edit.path));
-        Ok(script.with("change_id", &self.id).maybe("replaces", manifest))
+        Ok(script.with("change_id", &self.id).with_optional("replaces", manifest))
     }
 
-    fn input(&self) -> Result<Option<String>, String> {
+    fn stdin(&self) -> Result<Option<String>, String> {
         Ok((!self.edits().is_empty()).then(|| self.edits().iter().map(SettingsEdit::line).collect()))
     }
 }

@@ -1,7 +1,7 @@
 //! Makes systemd read its files again.
 
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
 
@@ -9,15 +9,15 @@ use crate::host::service::Intent;
 pub struct Reload;
 
 impl Op for Reload {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "reload systemd".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::of_service(host, "op_reload"))
+        Ok(Script::for_service(host, "op_reload"))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::Reload)
     }
 }

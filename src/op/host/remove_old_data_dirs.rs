@@ -1,7 +1,7 @@
 //! Deletes old data directories. Only paths that `ListOldDataDirs` reports can be deleted.
 
 use super::old_data_dirs::{old_data_script, search_variables};
-use super::script::{Script, Values};
+use super::script::{Script, ScriptVariables};
 use super::{Inspection, Op};
 use crate::cluster::host::Host;
 use crate::host::service::ServiceState;
@@ -12,7 +12,7 @@ pub struct RemoveOldDataDirs {
 }
 
 impl Op for RemoveOldDataDirs {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "remove old data directories".to_owned()
     }
 
@@ -25,7 +25,7 @@ impl Op for RemoveOldDataDirs {
         Some(Inspection::Recent)
     }
 
-    fn values(&self, _host: &Host, service: &ServiceState) -> Result<Values, String> {
+    fn script_variables(&self, _host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
         Ok(search_variables(service))
     }
 }

@@ -1,7 +1,7 @@
 //! Renames a path, by rename(2) only.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
 
@@ -14,7 +14,7 @@ pub struct Rename {
 }
 
 impl Op for Rename {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("rename {} to {}", self.from, self.to)
     }
 
@@ -22,7 +22,7 @@ impl Op for Rename {
         Ok(Script::new(&[FILE, FUNCTIONS], "op_rename").with("from", &self.from).with("to", &self.to))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec![join(["mv", "-n", "-T", &self.from, &self.to])])
     }
 }

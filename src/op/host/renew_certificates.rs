@@ -8,12 +8,12 @@ use crate::base::duration::Span;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RenewCertificates {
     pub files: Vec<Renewed>,
-    pub by: Issuer,
+    pub issuer: Issuer,
     pub valid_for: Span,
 }
 
 impl Op for RenewCertificates {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "renew etcd's certificates".to_owned()
     }
 }

@@ -1,7 +1,7 @@
 //! Removes the named override, if it exists, and restarts etcd.
 
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
 
@@ -11,15 +11,15 @@ pub struct RestartWithout {
 }
 
 impl Op for RestartWithout {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "restart etcd".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Script::of_override(host, "op_drop_override\nop_restart", &self.name)
+        Script::for_override(host, "op_drop_override\nop_restart", &self.name)
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(
             [
                 prompt.service_commands(Intent::DropOverride { name: &self.name })?,

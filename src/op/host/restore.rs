@@ -3,7 +3,7 @@
 
 use super::rename;
 use super::script::{FILE, RUNNABLE, Script};
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::frame::encode_base64;
 use crate::base::hash::sha256_hex;
 use crate::base::quote::join;
@@ -38,7 +38,7 @@ pub struct Restore {
     /// Pack the result into an archive, for a host that lacks the tool.
     pub pack: bool,
     /// The directory within the archive that holds the data.
-    pub inside: Option<String>,
+    pub archive_subdir: Option<String>,
     /// etcdops builds the data directory, and no tool runs.
     pub build: Option<Box<Build>>,
 }
@@ -66,7 +66,7 @@ impl Restore {
     }
 
     /// The path to which a directory is moved if it has only a legacy stamp.
-    pub fn unproved(into: &str) -> String {
+    pub fn unverified_path(into: &str) -> String {
         format!("{into}.unproved")
     }
 
@@ -77,22 +77,22 @@ impl Restore {
 }
 
 impl Op for Restore {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("restore {} into {}", self.file, self.into)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        let inside = self.inside.clone().unwrap_or_default();
+        let inside = self.archive_subdir.clone().unwrap_or_default();
         Ok(Script::new(&[FILE, RUNNABLE, rename::FUNCTIONS, EXTRACT, include_str!("restore.sh")], "op_restore")
             .with("tool", &self.tool)
             .with("file", &self.file)
             .with("sha256", &self.sha256)
             .with("into", &self.into)
-            .maybe("wal_into", self.wal_into.as_ref())
+            .with_optional("wal_into", self.wal_into.as_ref())
             .with("proof", Restore::stamp_path(&host.state_root(), &self.into))
             .with("stamp", self.stamp())
             .with("data_dir", &self.data_dir)
-            .maybe("user", self.user.as_ref())
+            .with_optional("user", self.user.as_ref())
             .with("name", &self.name)
             .with("initial_cluster", &self.initial_cluster)
             .with("peer_urls", &self.peer_urls)
@@ -103,12 +103,12 @@ impl Op for Restore {
             .with("inside", inside))
     }
 
-    fn input(&self) -> Result<Option<String>, String> {
+    fn stdin(&self) -> Result<Option<String>, String> {
         Ok(self.build.as_ref().map(|build| encode_base64(&build.archive)))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        Some(typed(self))
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
+        Some(restore_commands(self))
     }
 }
 
@@ -118,28 +118,28 @@ fn extract_on_one_line() -> String {
     statements.join("; ").replace("; do; ", "; do ").replace("|| return", "|| exit")
 }
 
-fn typed(restore: &Restore) -> Vec<String> {
+fn restore_commands(restore: &Restore) -> Vec<String> {
     let owner = restore.user.as_deref().unwrap_or("root");
-    let dressed = std::iter::once(&restore.into)
+    let chown_commands = std::iter::once(&restore.into)
         .chain(&restore.wal_into)
         .map(|path| join(["chown", "-R", &format!("{owner}:"), path]));
-    if let Some(inside) = &restore.inside {
+    if let Some(inside) = &restore.archive_subdir {
         let mut lines = vec![
             join(["mkdir", "-m", "700", &restore.into]),
             join(["sh", "-c", &extract_on_one_line(), "sh", &restore.file, inside, &restore.into]),
         ];
         let log = format!("{}/member/wal", restore.into);
         lines.extend(restore.wal_into.iter().map(|path| join(["mv", "-T", &log, path])));
-        lines.extend(dressed);
+        lines.extend(chown_commands);
         return lines;
     }
-    let made = if restore.pack { format!("{}.part", restore.into) } else { restore.into.clone() };
+    let output_dir = if restore.pack { format!("{}.part", restore.into) } else { restore.into.clone() };
     let mut argv = vec![
         restore.tool.clone(),
         "snapshot".to_owned(),
         "restore".to_owned(),
         restore.file.clone(),
-        format!("--data-dir={made}"),
+        format!("--data-dir={output_dir}"),
         format!("--name={}", restore.name),
         format!("--initial-cluster={}", restore.initial_cluster),
         format!("--initial-cluster-token={}", restore.token),
@@ -152,8 +152,8 @@ fn typed(restore: &Restore) -> Vec<String> {
     // Never skip the hash check for a snapshot. It is the only integrity check in a manual restore.
     let restored = format!("{}  # for a bare database, add --skip-hash-check", join(argv));
     if restore.pack {
-        let packed = join(["tar", "-C", &made, "-cf", &restore.into, "./member"]);
-        return vec![restored, packed, join(["rm", "-r", &made])];
+        let packed = join(["tar", "-C", &output_dir, "-cf", &restore.into, "./member"]);
+        return vec![restored, packed, join(["rm", "-r", &output_dir])];
     }
-    std::iter::once(restored).chain(dressed).collect()
+    std::iter::once(restored).chain(chown_commands).collect()
 }

@@ -1,7 +1,7 @@
 //! Runs a command from a runbook, and returns its output regardless of the exit status.
 
 use super::script::{COMMAND, Script};
-use super::{Command, HostPrompt, Op};
+use super::{Command, ManualContext, Op};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -11,13 +11,13 @@ pub struct Run {
 }
 
 impl Op for Run {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "run the command".to_owned()
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
         let call = match self.command {
-            Command::Secretly { .. } => "op_run_secretly",
+            Command::WithSecrets { .. } => "op_run_secretly",
             _ => "cd /; as_asked sh -c \"$command\"",
         };
         Ok(Script::new(&[COMMAND, include_str!("run.sh")], call)
@@ -25,7 +25,7 @@ impl Op for Run {
             .flag("elevate", self.become_root))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        Some(self.command.by_hand())
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
+        Some(self.command.manual_commands())
     }
 }

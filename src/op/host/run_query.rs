@@ -1,7 +1,7 @@
 //! Runs a command that changes nothing.
 
 use super::script::{COMMAND, Script};
-use super::{Command, HostPrompt, HostQuery, Op, RunOutput};
+use super::{Command, HostQuery, ManualContext, Op, RunOutput};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 
@@ -12,7 +12,7 @@ pub struct RunQuery {
 }
 
 impl Op for RunQuery {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "run the command".to_owned()
     }
 
@@ -22,15 +22,15 @@ impl Op for RunQuery {
             .flag("elevate", self.become_root))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
-        Some(self.command.by_hand())
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
+        Some(self.command.manual_commands())
     }
 }
 
 impl HostQuery for RunQuery {
     type Response = RunOutput;
 
-    fn read(records: &Frame) -> Result<RunOutput, String> {
+    fn parse_response(records: &Frame) -> Result<RunOutput, String> {
         Ok(RunOutput {
             code: records.number("code").ok_or("the command's status is missing")?,
             stdout: records.text("stdout").unwrap_or_default(),

@@ -12,7 +12,7 @@ use crate::cluster::metrics::{OpenFiles, whole};
 use crate::host::service::manager;
 
 /// A control group says nothing about throttling unless it was active in this many periods.
-const FEWEST_PERIODS: f64 = 3.0;
+const MIN_PERIODS: f64 = 3.0;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
@@ -69,7 +69,7 @@ pub struct Writer {
 }
 
 impl Op for Sample {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "sample the host".to_owned()
     }
 
@@ -85,16 +85,16 @@ impl Op for Sample {
 impl HostQuery for Sample {
     type Response = HostSample;
 
-    fn read(records: &Frame) -> Result<HostSample, String> {
+    fn parse_response(records: &Frame) -> Result<HostSample, String> {
         let growth = |key: &str| -> Vec<f64> {
             let readings = records.all_texts(key);
             let [before, after] = readings.as_slice() else { return Vec::new() };
-            numbers(before).zip(numbers(after)).map(|(old, new)| (new - old).max(0.0)).collect()
+            parse_numbers(before).zip(parse_numbers(after)).map(|(old, new)| (new - old).max(0.0)).collect()
         };
         let centiseconds = growth("clock").first().copied().filter(|length| *length > 0.0);
         let seconds = centiseconds.ok_or("the host did not report its uptime")? / 100.0;
         let (throttling, cpu) = (growth("throttling"), growth("cpu"));
-        let groups = throttling.as_chunks::<2>().0.iter().filter(|[periods, _]| *periods >= FEWEST_PERIODS);
+        let groups = throttling.as_chunks::<2>().0.iter().filter(|[periods, _]| *periods >= MIN_PERIODS);
         let mut sample = HostSample {
             seconds,
             cpu_wait: growth("waited").first().map(|nanoseconds| nanoseconds / 1e9 / seconds),
@@ -102,17 +102,17 @@ impl HostQuery for Sample {
             // The eighth number of /proc/stat is the steal time.
             stolen: cpu.get(..8).map(|ticks| ticks[7] / ticks.iter().sum::<f64>().max(1.0)),
             open_files: records.text("open_files").as_deref().and_then(OpenFiles::parse),
-            writers: records.all_texts("writer").iter().filter_map(|text| writer(text)).collect(),
+            writers: records.all_texts("writer").iter().filter_map(|text| parse_writer(text)).collect(),
             ..HostSample::default()
         };
         for line in records.text("rounds").unwrap_or_default().lines() {
             let (kind, rest) = line.split_once(' ').unwrap_or((line, ""));
             match kind {
                 "listed" => sample.lists_connections = true,
-                "client" => sample.clients.extend(traffic(rest)),
-                "peer" => sample.peers.extend(traffic(rest)),
+                "client" => sample.clients.extend(parse_traffic(rest)),
+                "peer" => sample.peers.extend(parse_traffic(rest)),
                 "threads" => {
-                    if let [rounds, blocked, stopped] = numbers(rest).collect::<Vec<_>>()[..] {
+                    if let [rounds, blocked, stopped] = parse_numbers(rest).collect::<Vec<_>>()[..] {
                         (sample.blocked, sample.stopped) = (blocked / rounds.max(1.0), stopped / rounds.max(1.0));
                     }
                 }
@@ -123,15 +123,15 @@ impl HostQuery for Sample {
     }
 }
 
-fn numbers(text: &str) -> impl Iterator<Item = f64> {
+fn parse_numbers(text: &str) -> impl Iterator<Item = f64> {
     text.split_ascii_whitespace().filter_map(|word| word.parse().ok().filter(|number: &f64| number.is_finite()))
 }
 
 /// `LOCAL REMOTE CONNECTIONS SENT RECEIVED SEGMENTS RETRANSMITTED RTT`
-fn traffic(line: &str) -> Option<Traffic> {
+fn parse_traffic(line: &str) -> Option<Traffic> {
     let (local, rest) = line.split_once(' ')?;
     let (remote, rest) = rest.split_once(' ')?;
-    let mut figures = numbers(rest);
+    let mut figures = parse_numbers(rest);
     Some(Traffic {
         local: escape_line(local),
         remote: escape_line(remote),
@@ -145,10 +145,10 @@ fn traffic(line: &str) -> Option<Traffic> {
 }
 
 /// `PID BYTES NAME`
-fn writer(text: &str) -> Option<Writer> {
+fn parse_writer(text: &str) -> Option<Writer> {
     let (pid, rest) = text.split_once(' ')?;
     let (bytes, name) = rest.split_once(' ')?;
-    Some(Writer { pid: pid.parse().ok()?, name: escape_line(name), bytes: numbers(bytes).next()? })
+    Some(Writer { pid: pid.parse().ok()?, name: escape_line(name), bytes: parse_numbers(bytes).next()? })
 }
 
 #[cfg(test)]
@@ -157,7 +157,7 @@ mod tests {
 
     fn read(records: &[(&str, &str)]) -> Result<HostSample, String> {
         let text: String = records.iter().map(|(key, value)| format!("{key}:{}\n{value}\n", value.len())).collect();
-        Sample::read(&Frame::parse(format!("{text}end n 0\n").as_bytes(), "n").unwrap())
+        Sample::parse_response(&Frame::parse(format!("{text}end n 0\n").as_bytes(), "n").unwrap())
     }
 
     #[test]
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_host_does_not_report_is_unknown() {
+    fn missing_counters_are_unknown() {
         let sample = read(&[("clock", "1"), ("waited", ""), ("clock", "101"), ("waited", "")]).unwrap();
         assert_eq!(sample, HostSample { seconds: 1.0, ..HostSample::default() });
         assert!(read(&[("clock", "1")]).is_err());

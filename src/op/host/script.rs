@@ -18,7 +18,7 @@ pub const RUNNABLE: &str = include_str!("script/runnable.sh");
 pub const RECORD: &str = include_str!("script/record.sh");
 
 /// Shell variables with their values.
-pub type Values = Vec<(&'static str, String)>;
+pub type ScriptVariables = Vec<(&'static str, String)>;
 
 /// The shell text of one operation on one host, or of one step of an operation that takes several.
 pub struct Script {
@@ -26,26 +26,26 @@ pub struct Script {
     pub functions: Vec<&'static str>,
     /// The shell command that calls them.
     pub call: &'static str,
-    pub values: Values,
+    pub values: ScriptVariables,
 }
 
 impl Script {
     pub fn new(functions: &[&'static str], call: &'static str) -> Self {
-        Self { functions: functions.to_vec(), call, values: Values::new() }
+        Self { functions: functions.to_vec(), call, values: ScriptVariables::new() }
     }
 
     /// A script that needs only the functions of the host's service.
-    pub(super) fn of_service(host: &Host, call: &'static str) -> Self {
+    pub(super) fn for_service(host: &Host, call: &'static str) -> Self {
         Self::new(&[manager(host).script()], call)
     }
 
     /// Like `for_service`, for an override or a revert timer. `name` is validated because it becomes part of file and
     /// unit names.
-    pub(super) fn of_override(host: &Host, call: &'static str, name: &str) -> Result<Self, String> {
+    pub(super) fn for_override(host: &Host, call: &'static str, name: &str) -> Result<Self, String> {
         if name.is_empty() || name.len() > 60 || !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-') {
             return Err(format!("`{name}` cannot name an override: only letters, digits and dashes"));
         }
-        Ok(Self::of_service(host, call).with("name", name))
+        Ok(Self::for_service(host, call).with("name", name))
     }
 
     #[must_use]
@@ -60,7 +60,7 @@ impl Script {
     }
 
     /// Sets a variable, using the empty string for `None`.
-    pub(crate) fn maybe(self, name: &'static str, value: Option<impl Display>) -> Self {
+    pub(crate) fn with_optional(self, name: &'static str, value: Option<impl Display>) -> Self {
         self.with(name, value.map_or_else(String::new, |value| value.to_string()))
     }
 }

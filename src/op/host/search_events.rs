@@ -16,7 +16,7 @@ pub struct SearchEvents {
 }
 
 impl Op for SearchEvents {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "search the log".to_owned()
     }
 
@@ -31,7 +31,7 @@ impl Op for SearchEvents {
 impl HostQuery for SearchEvents {
     type Response = RecentLog;
 
-    fn read(records: &Frame) -> Result<RecentLog, String> {
-        SearchLog::read(records)
+    fn parse_response(records: &Frame) -> Result<RecentLog, String> {
+        SearchLog::parse_response(records)
     }
 }

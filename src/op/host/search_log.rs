@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::script::Script;
-use super::{HostPrompt, HostQuery, Op, log};
+use super::{HostQuery, ManualContext, Op, log};
 use crate::base::frame::Frame;
 use crate::cluster::host::Host;
 use crate::host::service::{Intent, ServiceState, manager, signs};
@@ -12,10 +12,10 @@ use crate::host::service::{Intent, ServiceState, manager, signs};
 pub(super) const FUNCTIONS: &str = include_str!("log_search.sh");
 
 /// The age in seconds of the oldest line that counts. etcd repeats the message about a lasting fault at least every 30 seconds.
-pub const RECENT: u64 = 40;
+pub const RECENT_SECONDS: u64 = 40;
 
 /// The search window for a member that exited because it could not join. Its peers logged the failure only once.
-const SINCE_FAILED_JOIN: u64 = 3600;
+const FAILED_JOIN_SECONDS: u64 = 3600;
 
 /// The words in every message about the Raft stream that a member opens to a peer, in all log formats.
 pub const STREAM_READER: [&str; 2] = ["stream Message", "reader"];
@@ -34,11 +34,11 @@ impl SearchLog {
     pub const PEER_STREAMS: Self = Self { within: 900, streams: true };
 
     /// The search that can diagnose an unhealthy member. `None` if the logs would add nothing to the inspection.
-    pub fn about(service: &ServiceState) -> Option<Self> {
+    pub fn for_service(service: &ServiceState) -> Option<Self> {
         if service.could_not_join() {
-            return Some(Self { within: SINCE_FAILED_JOIN, streams: false });
+            return Some(Self { within: FAILED_JOIN_SECONDS, streams: false });
         }
-        service.is_active().then_some(Self { within: RECENT, streams: false })
+        service.is_active().then_some(Self { within: RECENT_SECONDS, streams: false })
     }
 }
 
@@ -56,7 +56,7 @@ pub struct RecentLine {
 }
 
 impl Op for SearchLog {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "search the log".to_owned()
     }
 
@@ -70,7 +70,7 @@ impl Op for SearchLog {
         Ok(Script::new(&functions, "op_search_log").with("since", self.within).with("sign_words", patterns))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::Log { lines: 200 })
     }
 }
@@ -78,21 +78,21 @@ impl Op for SearchLog {
 impl HostQuery for SearchLog {
     type Response = RecentLog;
 
-    fn read(records: &Frame) -> Result<RecentLog, String> {
+    fn parse_response(records: &Frame) -> Result<RecentLog, String> {
         let now: i64 = records.number("now").ok_or("the host did not report its time")?;
         let recent = |line: &String| {
             let (time, text) = line.split_once(' ')?;
             let logged = time.parse::<Timestamp>().ok()?.as_second();
             // A line from the future was logged before the clock was set back.
             let age = u64::try_from(now.saturating_sub(logged)).ok()?;
-            Some(RecentLine { age, text: without_process(text).to_owned() })
+            Some(RecentLine { age, text: strip_process_prefix(text).to_owned() })
         };
         Ok(RecentLog { lines: log::parse_log(records).lines.iter().filter_map(recent).collect() })
     }
 }
 
 /// A line of the journal without its prefix, such as `etcd[7]: `.
-fn without_process(line: &str) -> &str {
+fn strip_process_prefix(line: &str) -> &str {
     line.split_once(' ').filter(|(process, _)| process.ends_with("]:")).map_or(line, |(_, message)| message)
 }
 
@@ -104,7 +104,7 @@ mod tests {
     fn lines_get_their_age_by_the_clock_of_the_host() {
         let log = "1763639000.000000 etcd[7]: old\n1763639997.000000 etcd[7]: new\n1763650000.000000 etcd[7]: future\nwhole\n";
         let output = format!("searched:{}\n{log}\nnow:10\n1763640000\nend n 0\n", log.len());
-        let found = SearchLog::read(&Frame::parse(output.as_bytes(), "n").unwrap()).unwrap();
+        let found = SearchLog::parse_response(&Frame::parse(output.as_bytes(), "n").unwrap()).unwrap();
         assert_eq!(
             found.lines,
             [(1000, "old"), (3, "new")].map(|(age, text)| RecentLine { age, text: text.to_owned() })

@@ -2,7 +2,7 @@
 //! bastion. The archive is renamed into place once its digest is verified.
 
 use super::Op;
-use super::old_data::on_data;
+use super::old_data::data_dir_script;
 use super::script::{FILE, Script};
 use crate::cluster::host::Host;
 
@@ -20,19 +20,19 @@ pub struct SendData {
 }
 
 impl Op for SendData {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("send {} to {}:{}", self.data_dir, self.to, self.path)
     }
 }
 
 impl SendData {
     /// The step that writes the archive to its output.
-    pub fn pack(&self, host: &Host) -> Script {
-        on_data(host, (FUNCTIONS, "op_pack_data"), &self.data_dir, self.wal_dir.as_deref())
+    pub fn pack_script(&self, host: &Host) -> Script {
+        data_dir_script(host, (FUNCTIONS, "op_pack_data"), &self.data_dir, self.wal_dir.as_deref())
     }
 
     /// A script for the destination host, which stages the archive next to its final path.
-    pub fn receive(&self, call: &'static str) -> Script {
+    pub fn receive_script(&self, call: &'static str) -> Script {
         Script::new(&[FILE, FUNCTIONS], call).with("path", &self.path)
     }
 }

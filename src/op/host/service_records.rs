@@ -8,7 +8,7 @@ pub struct ServiceRecords {
 }
 
 impl Op for ServiceRecords {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("ask DNS for {}", self.name)
     }
 }

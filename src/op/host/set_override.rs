@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::script::{Script, Values};
-use super::{HostPrompt, Inspection, Op};
+use super::script::{Script, ScriptVariables};
+use super::{Inspection, ManualContext, Op};
 use crate::base::frame::encode_base64;
 use crate::cluster::host::Host;
 use crate::host::service::{Intent, ServiceState, override_conflict, override_target};
@@ -17,19 +17,19 @@ pub struct SetOverride {
 }
 
 impl Op for SetOverride {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("set the override {}", self.name)
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Script::of_override(host, "op_override", &self.name)
+        Script::for_override(host, "op_override", &self.name)
     }
 
     fn inspection(&self) -> Option<Inspection> {
         Some(Inspection::Recent)
     }
 
-    fn values(&self, host: &Host, service: &ServiceState) -> Result<Values, String> {
+    fn script_variables(&self, host: &Host, service: &ServiceState) -> Result<ScriptVariables, String> {
         let Self { name, settings } = self;
         if let Some(reason) = override_conflict(&service.overrides, name) {
             return Err(reason);
@@ -51,7 +51,7 @@ impl Op for SetOverride {
         Ok(variables)
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::Override { name: &self.name, settings: &self.settings })
     }
 }
@@ -81,7 +81,7 @@ mod tests {
                 ..ServiceState::default()
             };
             let wanted = BTreeMap::from([("heartbeat-interval".to_owned(), "10".to_owned())]);
-            SetOverride { name: name.to_owned(), settings: wanted }.values(&Host::named("h"), &service)
+            SetOverride { name: name.to_owned(), settings: wanted }.script_variables(&Host::named("h"), &service)
         };
         let forced = beside("debug-log", "force-new-cluster").unwrap();
         let text = String::from_utf8(decode_base64(forced[1].1.as_bytes()).unwrap()).unwrap();

@@ -1,7 +1,7 @@
 //! Starts etcd with `--no-block` and a /run drop-in that removes the start limit. Returns once the job is queued.
 
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
 
@@ -13,15 +13,15 @@ pub struct Start {
 }
 
 impl Op for Start {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         if self.unfence { "lift the fence and start etcd" } else { "start etcd" }.to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
-        Ok(Script::of_service(host, "op_start").flag("enable", self.enable).flag("unfence", self.unfence))
+        Ok(Script::for_service(host, "op_start").flag("enable", self.enable).flag("unfence", self.unfence))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::Start { enable: self.enable, unfence: self.unfence })
     }
 }

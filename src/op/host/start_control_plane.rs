@@ -1,8 +1,8 @@
 //! Starts the static pods of the Kubernetes control plane again, and restarts kubelet to reset their back-off.
 
 use super::script::{CONTROL_PLANE, Script};
-use super::stop_control_plane::HELD;
-use super::{HostPrompt, Op};
+use super::stop_control_plane::HELD_MANIFESTS_DIR;
+use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -12,7 +12,7 @@ pub struct StartControlPlane {
 }
 
 impl Op for StartControlPlane {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "start the control plane".to_owned()
     }
 
@@ -21,11 +21,14 @@ impl Op for StartControlPlane {
         Ok(Script::new(&functions, "op_start_control_plane").flag("fresh", self.fresh))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(if self.fresh {
             vec!["kubectl --kubeconfig /etc/kubernetes/admin.conf get --raw /readyz".to_owned()]
         } else {
-            vec![format!("cd {HELD} && mv -n -- * /etc/kubernetes/manifests/"), "systemctl restart kubelet".to_owned()]
+            vec![
+                format!("cd {HELD_MANIFESTS_DIR} && mv -n -- * /etc/kubernetes/manifests/"),
+                "systemctl restart kubelet".to_owned(),
+            ]
         })
     }
 }

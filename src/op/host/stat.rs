@@ -1,7 +1,7 @@
 //! Reads a path's type, size, mode and owner, and the content of a small file.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, HostQuery, Op};
+use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -12,7 +12,7 @@ pub struct Stat {
 }
 
 impl Op for Stat {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("check {}", self.path)
     }
 
@@ -20,7 +20,7 @@ impl Op for Stat {
         Ok(Script::new(&[FILE, include_str!("stat.sh")], "op_stat").with("path", &self.path))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec![join(["stat", &self.path])])
     }
 }
@@ -28,7 +28,7 @@ impl Op for Stat {
 impl HostQuery for Stat {
     type Response = PathState;
 
-    fn read(records: &Frame) -> Result<PathState, String> {
+    fn parse_response(records: &Frame) -> Result<PathState, String> {
         let content = records.bytes("content").map(<[u8]>::to_vec);
         Ok(PathState {
             kind: records.text("kind"),

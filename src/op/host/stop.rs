@@ -1,7 +1,7 @@
 //! Stops etcd.
 
 use super::script::Script;
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::host::service::Intent;
@@ -14,16 +14,16 @@ pub struct Stop {
 }
 
 impl Op for Stop {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "stop etcd".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {
         let again = self.start_again.map_or(0, |after| after.0.as_secs().max(1));
-        Ok(Script::of_service(host, "op_stop").flag("disable", self.disable).with("again", again))
+        Ok(Script::for_service(host, "op_stop").flag("disable", self.disable).with("again", again))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         prompt.service_commands(Intent::Stop { disable: self.disable })
     }
 }

@@ -1,7 +1,7 @@
 //! Stops the static pods of the Kubernetes control plane, and arms a timer that starts them again.
 
 use super::script::{CONTROL_PLANE, Script};
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
 
@@ -9,16 +9,16 @@ use crate::cluster::host::Host;
 pub const IDLE_MINUTES: u64 = 2;
 
 /// The directory of the held manifests, if kubelet uses its default directory.
-pub(super) const HELD: &str = "/etc/kubernetes/manifests.etcdops/control-plane";
+pub(super) const HELD_MANIFESTS_DIR: &str = "/etc/kubernetes/manifests.etcdops/control-plane";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct StopControlPlane {
     /// The number of earlier stops. A run does not repeat an equal call, but a pod that was being created needs another stop.
-    pub earlier: u32,
+    pub previous_stops: u32,
 }
 
 impl Op for StopControlPlane {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "stop the control plane".to_owned()
     }
 
@@ -29,11 +29,11 @@ impl Op for StopControlPlane {
             .with("idle_minutes", IDLE_MINUTES))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec![
-            format!("mkdir -p {HELD}"),
+            format!("mkdir -p {HELD_MANIFESTS_DIR}"),
             format!(
-                "cd /etc/kubernetes/manifests && mv kube-apiserver.yaml kube-controller-manager.yaml kube-scheduler.yaml {HELD}/"
+                "cd /etc/kubernetes/manifests && mv kube-apiserver.yaml kube-controller-manager.yaml kube-scheduler.yaml {HELD_MANIFESTS_DIR}/"
             ),
             "while pgrep -x kube-apiserver; do sleep 1; done".to_owned(),
         ])

@@ -1,7 +1,7 @@
 //! Renames `path` to `old` and `new` to `path`. For a mount point, the contents are moved instead.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use super::{move_aside, rename};
 use crate::base::quote::join;
 use crate::cluster::host::Host;
@@ -14,7 +14,7 @@ pub struct Swap {
 }
 
 impl Op for Swap {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("put {} in the place of {}", self.new, self.path)
     }
 
@@ -23,7 +23,7 @@ impl Op for Swap {
         Ok(Script::new(&functions, "op_swap").with("path", &self.path).with("new", &self.new).with("to", &self.old))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec![join(["mv", "-n", "-T", &self.path, &self.old]), join(["mv", "-n", "-T", &self.new, &self.path])])
     }
 }

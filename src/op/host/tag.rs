@@ -13,7 +13,7 @@ pub struct Tag {
 
 impl Tag {
     /// The tag of a step's call. Every process of a run gets the same tag for the same attempt.
-    pub fn of(run: &RunId, step: &str, host: Option<&str>, attempt: u32) -> Self {
+    pub fn new(run: &RunId, step: &str, host: Option<&str>, attempt: u32) -> Self {
         let path = host.map_or_else(|| step.to_owned(), |host| format!("{step}@{host}"));
         Self { run: run.clone(), key: format!("{}.{attempt}", sanitize_file_name(&path)) }
     }

@@ -2,14 +2,14 @@
 
 use super::freeze;
 use super::script::{COMMAND, Script};
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Thaw;
 
 impl Op for Thaw {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "thaw configuration management".to_owned()
     }
 
@@ -17,10 +17,10 @@ impl Op for Thaw {
         let freeze = freeze::commands(host)?;
         Ok(Script::new(&[COMMAND, include_str!("thaw.sh")], "op_thaw")
             .with("command", &freeze.off)
-            .maybe("check", freeze.check.as_ref()))
+            .with_optional("check", freeze.check.as_ref()))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         Some(vec![freeze::commands(prompt.host).ok()?.off.clone()])
     }
 }

@@ -2,7 +2,7 @@
 
 use super::script::{FILE, Script};
 use super::{FileState, check_flags, inspect_service, read_data_dir, write_file};
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::frame::encode_base64;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::{Host, Install};
@@ -15,7 +15,7 @@ pub const SETTINGS: &str = include_str!("upgrade_settings.sh");
 
 /// The override that makes etcd write Raft snapshots frequently. The upgrade removes it. Without an upgrade, the next
 /// restart does.
-pub const OFTEN: &str = "raft-snapshot";
+pub const SNAPSHOT_OVERRIDE: &str = "raft-snapshot";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Upgrade {
@@ -35,19 +35,23 @@ pub struct SettingsEdit {
     pub path: String,
     pub content: String,
     /// The upgrade is refused if the file no longer has this state.
-    pub was: FileState,
+    pub expected: FileState,
 }
 
 impl SettingsEdit {
     pub fn new(edit: Edit, config: &ConfigState) -> Self {
         let exists = config.files.iter().any(|file| file.target == edit.path && file.there);
-        Self { was: FileState::of(exists.then_some(edit.before.as_str())), path: edit.path, content: edit.after }
+        Self {
+            expected: FileState::from_content(exists.then_some(edit.before.as_str())),
+            path: edit.path,
+            content: edit.after,
+        }
     }
 
     /// The line that `write_settings` reads. The colon keeps an empty content from shifting the fields.
     pub(super) fn line(&self) -> String {
-        let was = match &self.was {
-            FileState::Nothing => "-",
+        let was = match &self.expected {
+            FileState::Absent => "-",
             FileState::File(sha256) => sha256,
         };
         format!("{was} :{} {}\n", encode_base64(self.content.as_bytes()), self.path)
@@ -55,7 +59,7 @@ impl SettingsEdit {
 }
 
 impl Op for Upgrade {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("install etcd {} and restart with it", self.version)
     }
 
@@ -70,7 +74,7 @@ impl Op for Upgrade {
             SETTINGS,
             FUNCTIONS,
         ];
-        let (method, what) = match &self.from {
+        let (method, source) = match &self.from {
             Install::Binaries(dir) => ("programs", dir),
             Install::Package(name) => ("package", name),
             Install::Command(command) => ("command", command),
@@ -78,16 +82,16 @@ impl Op for Upgrade {
         Ok(Script::new(&functions, "op_upgrade")
             .with("version", &self.version)
             .with("way", method)
-            .with("what", what)
+            .with("what", source)
             .with("flags", self.flags.join("\n"))
-            .with("name", OFTEN))
+            .with("name", SNAPSHOT_OVERRIDE))
     }
 
-    fn input(&self) -> Result<Option<String>, String> {
+    fn stdin(&self) -> Result<Option<String>, String> {
         Ok((!self.edits.is_empty()).then(|| self.edits.iter().map(SettingsEdit::line).collect()))
     }
 
-    fn by_hand(&self, prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         let version = &self.version;
         let install = match &self.from {
             Install::Binaries(dir) => join(["install", &format!("{dir}/etcd-{version}"), "/usr/bin/etcd"]),

@@ -8,7 +8,7 @@ use crate::op::DataDirState;
 pub const FUNCTIONS: &str = include_str!("upgrade_backups.sh");
 
 /// The name of such a copy starts with this, and ends with the time of the upgrade.
-pub const NAME: &str = "kubeadm-backup-etcd-";
+pub const NAME_PREFIX: &str = "kubeadm-backup-etcd-";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct UpgradeBackups {
@@ -19,12 +19,12 @@ pub struct UpgradeBackups {
 impl UpgradeBackups {
     /// All copies in kubeadm's own directory.
     pub fn all() -> Self {
-        Self { prefix: format!("/etc/kubernetes/tmp/{NAME}") }
+        Self { prefix: format!("/etc/kubernetes/tmp/{NAME_PREFIX}") }
     }
 }
 
 impl Op for UpgradeBackups {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "read the backups of kubeadm upgrade".to_owned()
     }
 }
@@ -48,7 +48,7 @@ pub struct UpgradeBackup {
 impl UpgradeBackup {
     /// Whether no damage was found in the database. kubeadm copies it while etcd runs, so it may be torn.
     pub fn is_usable(&self) -> bool {
-        self.data_dir.sound_database || self.data_dir.unread.is_some()
+        self.data_dir.database_intact || self.data_dir.unread_reason.is_some()
     }
 
     /// The name that it gets in the backup store.

@@ -1,7 +1,7 @@
 //! Replaces a file atomically. The old file is kept in the run's directory on the host.
 
 use super::script::{FILE, Script};
-use super::{HostPrompt, Op};
+use super::{ManualContext, Op};
 use crate::base::hash::sha256_hex;
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
@@ -16,33 +16,33 @@ pub struct WriteFile {
     pub mode: Option<String>,
     pub owner: Option<String>,
     /// If set, the write is refused unless the file still has this state.
-    pub was: Option<FileState>,
+    pub expected: Option<FileState>,
 }
 
 impl Op for WriteFile {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         format!("write {}", self.path)
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        let was = match &self.was {
+        let was = match &self.expected {
             None => "",
-            Some(FileState::Nothing) => "-",
+            Some(FileState::Absent) => "-",
             Some(FileState::File(sha256)) => sha256,
         };
         Ok(Script::new(&[FILE, FUNCTIONS], "op_write")
             .with("path", &self.path)
-            .maybe("mode", self.mode.as_ref())
-            .maybe("owner", self.owner.as_ref())
+            .with_optional("mode", self.mode.as_ref())
+            .with_optional("owner", self.owner.as_ref())
             .with("was", was)
-            .maybe("replaces", static_pod::replaced_by(&self.path)))
+            .with_optional("replaces", static_pod::replaced_by(&self.path)))
     }
 
-    fn input(&self) -> Result<Option<String>, String> {
+    fn stdin(&self) -> Result<Option<String>, String> {
         Ok(Some(self.content.clone()))
     }
 
-    fn by_hand(&self, _prompt: &HostPrompt<'_>) -> Option<Vec<String>> {
+    fn manual_commands(&self, _prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         let mut lines = vec![format!("printf %s {} >{}", quote(&self.content), quote(&self.path))];
         lines.extend(self.mode.iter().map(|mode| join(["chmod", mode, &self.path])));
         lines.extend(self.owner.iter().map(|owner| join(["chown", owner, &self.path])));
@@ -53,14 +53,14 @@ impl Op for WriteFile {
 /// The state of a file when it was read, for detecting concurrent changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FileState {
-    Nothing,
+    Absent,
     /// A file with this SHA-256, 64 hex digits.
     File(String),
 }
 
 impl FileState {
     /// The state for a file with this text; `None`: there was no file.
-    pub fn of(text: Option<&str>) -> Self {
-        text.map_or(Self::Nothing, |text| Self::File(sha256_hex(text.as_bytes())))
+    pub fn from_content(text: Option<&str>) -> Self {
+        text.map_or(Self::Absent, |text| Self::File(sha256_hex(text.as_bytes())))
     }
 }

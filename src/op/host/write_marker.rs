@@ -14,7 +14,7 @@ pub struct WriteMarker {
 }
 
 impl Op for WriteMarker {
-    fn what(&self) -> String {
+    fn description(&self) -> String {
         "write the run marker".to_owned()
     }
 
@@ -24,11 +24,11 @@ impl Op for WriteMarker {
             .with("life", in_marker(only.as_ref())?))
     }
 
-    fn input(&self) -> Result<Option<String>, String> {
+    fn stdin(&self) -> Result<Option<String>, String> {
         Ok(Some(format!("{}\n", self.marker.stored()?)))
     }
 
-    fn run(&self) -> Option<&RunId> {
+    fn run_id(&self) -> Option<&RunId> {
         Some(&self.marker.run)
     }
 }

@@ -3,17 +3,16 @@
 use crate::cluster::member::{Id, Member};
 use crate::etcd_files::{Agreement, Manifest};
 use crate::observe::Evidence;
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 
 /// Whether a backup is suspect only because of a loss or a split, and comes from the data that the cluster has now.
 pub fn has_accepted_data(manifest: &Manifest, evidence: &Evidence) -> bool {
     let (observed, source) = (&evidence.observed, &manifest.source);
     let Some(member) = source.member_id.and_then(|id| observed.by_id(id)) else { return false };
-    let is_kept = evidence
-        .compared
-        .as_ref()
-        .filter(|found| found.differs())
-        .is_none_or(|found| found.majority().is_some_and(|(most, _)| most.places.contains(&place_of(member))));
+    let is_kept =
+        evidence.compared.as_ref().filter(|found| found.differs()).is_none_or(|found| {
+            found.majority().is_some_and(|(most, _)| most.names.contains(&host_or_endpoint(member)))
+        });
     let listed = observed.members.iter().filter_map(|state| state.member.as_ref());
     // A backup from the time when the keys were missing does not have the keys that were put back since.
     let keys = observed.permanent_keys.map(|keys| keys.at_least).or(evidence.keys());

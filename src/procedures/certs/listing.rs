@@ -9,7 +9,7 @@ use crate::base::hint::{Command, etcdops};
 use crate::cluster::certificate::{Certificate, all, chain};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
-use crate::op::host::certificates::OF_CLIENT;
+use crate::op::host::certificates::CLIENT_SETTING;
 use crate::op::host::{CertificateState, CertificatesState};
 
 /// The name of this machine in lists of hosts.
@@ -55,7 +55,7 @@ fn used_as(setting: &str) -> &'static str {
         "auto-tls" => "server, made by etcd",
         "peer-auto-tls" => "peer, made by etcd",
         "cert" => "client",
-        OF_CLIENT => "client on the host",
+        CLIENT_SETTING => "client on the host",
         _ => "CA of the client",
     }
 }
@@ -144,7 +144,7 @@ impl Overview {
     /// Whether a host has the client certificate that kubeadm issues for the API server.
     pub fn is_of_kubeadm(&self) -> bool {
         self.found.iter().any(|found| {
-            found.uses.contains(&used_as(OF_CLIENT)) && found.certificate.subject == "kube-apiserver-etcd-client"
+            found.uses.contains(&used_as(CLIENT_SETTING)) && found.certificate.subject == "kube-apiserver-etcd-client"
         })
     }
 
@@ -273,7 +273,7 @@ mod tests {
         let hints = |own: &str| {
             let seen = |file| Ok(CertificatesState { files: vec![file], ..CertificatesState::default() });
             let overview = Overview::of(&[
-                ("cp-1".to_owned(), seen(file(OF_CLIENT, "/pki/client.crt", &pem))),
+                ("cp-1".to_owned(), seen(file(CLIENT_SETTING, "/pki/client.crt", &pem))),
                 (HERE.to_owned(), seen(file("cert", own, &pem))),
             ]);
             let due = overview.due("2025-12-20T00:00:00Z".parse().unwrap(), SignedDuration::ZERO);

@@ -27,7 +27,7 @@ impl HostAccess<'_> {
     /// `None`: the operation has nothing to do with certificates or DNS.
     pub(crate) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Option<Result<HostResponse, CallError>> {
         Some(match op {
-            HostOp::ShownCertificates(_) => self.served_certificates().await.map(HostResponse::ShownCertificates),
+            HostOp::ServedCertificates(_) => self.served_certificates().await.map(HostResponse::ServedCertificates),
             HostOp::FindCa(op::FindCa(key)) => self.signer(key, "").await.map(|signer| {
                 let pem = pem(&[signer.ca.certificate]);
                 HostResponse::Ca(CaState { pem, key: signer.key_location })
@@ -131,7 +131,7 @@ impl HostAccess<'_> {
     async fn renew(&self, renewal: &op::RenewCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
         let state = self.ask(op::Certificates).await?;
         let open: Vec<&Renewed> = renewal.files.iter().filter(|file| is_old(file, &state)).collect();
-        match &renewal.by {
+        match &renewal.issuer {
             _ if open.is_empty() => {}
             Issuer::Ca(key) => {
                 let signer = self.signer(key, "").await?;
@@ -174,7 +174,7 @@ impl HostAccess<'_> {
             content: signer.renew_file(&text, terms).map_err(|reason| self.refused(&what, reason))?,
             mode: None,
             owner: None,
-            was: Some(FileState::File(sha256)),
+            expected: Some(FileState::File(sha256)),
         }
         .into())
     }
@@ -189,7 +189,7 @@ impl HostAccess<'_> {
         self.change(&keep.into(), sub_tag(tag, 0).as_ref()).await?;
         let run = op::Run { command: Command::Script(command.to_owned()), become_root: true };
         let reason = match self.change(&run.into(), sub_tag(tag, 1).as_ref()).await? {
-            HostResponse::Ran(ran) if ran.code == 0 => {
+            HostResponse::CommandOutput(ran) if ran.code == 0 => {
                 let state = self.ask(op::Certificates).await?;
                 match renewal.files.iter().find(|file| is_old(file, &state)) {
                     None => return Ok(()),
@@ -198,7 +198,7 @@ impl HostAccess<'_> {
                     }
                 }
             }
-            HostResponse::Ran(ran) => ran.failure(),
+            HostResponse::CommandOutput(ran) => ran.failure_message(),
             _ => "unexpected reply from the host".to_owned(),
         };
         self.put_back(renewal, tag).await?;
@@ -206,7 +206,7 @@ impl HostAccess<'_> {
     }
 
     async fn put_back(&self, renewal: &op::RenewCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
-        let back = op::PutBack { paths: paths(renewal) };
+        let back = op::RestoreFiles { paths: paths(renewal) };
         self.change(&back.into(), sub_tag(tag, "back").as_ref()).await.map(drop)
     }
 

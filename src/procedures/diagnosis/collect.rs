@@ -15,7 +15,7 @@ use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{MemberState, Observed, Role};
 use crate::op::etcd::EndpointStatus;
 use crate::op::host::sample::HostSample;
-use crate::op::{self, Call, CallError, EtcdOp, EtcdResponse, Fault, HttpRequest, Reply, To, Unwatched};
+use crate::op::{self, Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, HttpRequest, NoProgress, Reply};
 use crate::procedures::health::problems::name;
 use crate::transport::{Transport, ask_host};
 
@@ -93,8 +93,8 @@ pub async fn collect(transport: &dyn Transport, observed: &Observed, request: Re
     }
 }
 
-fn etcd(state: &MemberState, op: EtcdOp) -> To {
-    To::Etcd { endpoint: state.endpoint.clone(), op }
+fn etcd(state: &MemberState, op: EtcdOp) -> CallTarget {
+    CallTarget::Etcd { endpoint: state.endpoint.clone(), op }
 }
 
 /// The probes of one kind, with the last reply and the last error.
@@ -106,8 +106,8 @@ struct Series {
 }
 
 impl Sampler<'_> {
-    async fn perform(&self, to: To, timeout: Span) -> Result<Reply, CallError> {
-        self.transport.perform(&Call { to, timeout }, &Unwatched).await
+    async fn perform(&self, to: CallTarget, timeout: Span) -> Result<Reply, CallError> {
+        self.transport.perform(&Call { to, timeout }, &NoProgress).await
     }
 
     fn elapsed(&self, since: Timestamp) -> Duration {
@@ -119,7 +119,7 @@ impl Sampler<'_> {
         let learner = state.role == Some(Role::Learner);
         let window = async {
             let (pings, statuses, reads) = tokio::join!(
-                self.probe(To::Http(HttpRequest::get(&state.endpoint, PING))),
+                self.probe(CallTarget::Http(HttpRequest::get(&state.endpoint, PING))),
                 self.probe(etcd(state, EtcdOp::Status)),
                 // A learner rejects linearizable reads.
                 async {
@@ -133,7 +133,7 @@ impl Sampler<'_> {
         let ((pings, statuses, reads, after, peer_port_responds), (on_host, events)) =
             tokio::join!(window, self.host(state));
         let denied = reads.error.filter(|error| error.fault == Fault::Auth && !has_responded(&reads.probes));
-        let no_access = statuses.error.filter(|error| matches!(error.fault, Fault::Tls | Fault::Name));
+        let no_access = statuses.error.filter(|error| matches!(error.fault, Fault::Tls | Fault::Dns));
         let no_ss = on_host.as_ref().is_ok_and(|host| !host.lists_connections);
         let gaps = [
             (Source::Metrics, after.as_ref().err().cloned()),
@@ -167,7 +167,7 @@ impl Sampler<'_> {
     }
 
     async fn scrape(&self, state: &MemberState) -> Result<Scrape, String> {
-        match self.perform(To::Http(HttpRequest::get(&state.endpoint, "/metrics")), METRICS_TIMEOUT).await {
+        match self.perform(CallTarget::Http(HttpRequest::get(&state.endpoint, "/metrics")), METRICS_TIMEOUT).await {
             Ok(Reply::Http(response)) if response.status == 200 => {
                 Ok(Scrape { at: self.elapsed(self.began).as_secs_f64(), metrics: Metrics::parse(&response.body) })
             }
@@ -177,7 +177,7 @@ impl Sampler<'_> {
     }
 
     /// Repeats a request throughout the window, one at a time.
-    async fn probe(&self, to: To) -> Series {
+    async fn probe(&self, to: CallTarget) -> Series {
         let (start, mut series) = (self.transport.now(), Series::default());
         loop {
             let sent = self.transport.now();
@@ -185,9 +185,11 @@ impl Sampler<'_> {
             let ms = self.elapsed(sent).as_secs_f64() * 1000.0;
             let outcome = match &reply {
                 Ok(_) => Outcome::Responded,
-                Err(error) if error.fault == Fault::Silent => Outcome::TimedOut,
+                Err(error) if error.fault == Fault::NoResponse => Outcome::TimedOut,
                 // On an open connection, a timeout cannot be one of connecting.
-                Err(error) if error.fault == Fault::Timeout && matches!(to, To::Etcd { .. }) => Outcome::TimedOut,
+                Err(error) if error.fault == Fault::Timeout && matches!(to, CallTarget::Etcd { .. }) => {
+                    Outcome::TimedOut
+                }
                 Err(_) => Outcome::Failed,
             };
             series.probes.push(Probe { ms, outcome });
@@ -208,7 +210,7 @@ impl Sampler<'_> {
     async fn peer_port_responds(&self, state: &MemberState) -> bool {
         let Some(url) = state.member.as_ref().and_then(|member| member.peer_urls.first()) else { return false };
         // A peer port that rejects the certificate of a client has responded too.
-        let reply = self.perform(To::Http(HttpRequest::get(url, "/raft/probing")), TIMEOUT).await;
+        let reply = self.perform(CallTarget::Http(HttpRequest::get(url, "/raft/probing")), TIMEOUT).await;
         reply.err().is_none_or(|error| error.fault == Fault::Tls)
     }
 

@@ -9,7 +9,7 @@ use crate::cluster::inventory::address::{Address, HOST_LOOPBACK, parse_url};
 use crate::cluster::member::Id;
 use crate::cluster::observed::Symptom;
 use crate::host::service::ServiceState;
-use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Fault, Reply, To, Unwatched};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, NoProgress, Reply};
 
 const DIRECT_TIMEOUT: Span = Span::seconds(4);
 /// It includes the SSH login.
@@ -117,13 +117,15 @@ impl Prober<'_> {
             .connector
             .connect(&with_only(self.draft, self.ssh, access).cluster().map_err(DiscoveryError::Draft)?)?;
         let timeout = if access.through_ssh { TUNNEL_TIMEOUT } else { DIRECT_TIMEOUT };
-        let call = Call { to: To::Etcd { endpoint: access.url.clone(), op: EtcdOp::Status }, timeout };
-        let reply = transport.perform(&call, &Unwatched).await;
+        let call = Call { to: CallTarget::Etcd { endpoint: access.url.clone(), op: EtcdOp::Status }, timeout };
+        let reply = transport.perform(&call, &NoProgress).await;
         Ok(match reply {
             Ok(Reply::Etcd(EtcdResponse::Status(status))) if self.member.is_none_or(|id| id.0 == status.member_id) => {
                 Ok(())
             }
-            Ok(_) => Err(CallError::new(Fault::Garbage, "check the member", &access.url, "another member responds")),
+            Ok(_) => {
+                Err(CallError::new(Fault::InvalidResponse, "check the member", &access.url, "another member responds"))
+            }
             Err(error) if self.member.is_none() && lacks_credentials(&error) => Ok(()),
             Err(error) => Err(error),
         })

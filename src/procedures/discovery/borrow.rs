@@ -44,7 +44,7 @@ impl HostFiles {
         match ask_host(&self.host, part, &*self.transport, HOST_QUERY_TIMEOUT).await {
             Ok(part) => Some(part.bytes).filter(|bytes| !bytes.is_empty()),
             Err(error) => {
-                if matches!(error.fault, Fault::Connect | Fault::Timeout | Fault::Silent | Fault::Lost) {
+                if matches!(error.fault, Fault::Connect | Fault::Timeout | Fault::NoResponse | Fault::ConnectionLost) {
                     self.failure.get_or_init(|| error);
                 }
                 None

@@ -41,7 +41,7 @@ pub(crate) struct FoundHost {
 impl FoundHost {
     /// Whether SSH failed because it does not know the host's name.
     pub(crate) fn lacks_ssh_name(&self) -> bool {
-        self.ssh.as_ref().is_err_and(|error| error.fault == Fault::Name)
+        self.ssh.as_ref().is_err_and(|error| error.fault == Fault::Dns)
     }
 }
 
@@ -197,7 +197,7 @@ fn from_responses(
     let reason = "the member has no usable host name";
     let mut found = FoundHost {
         member,
-        ssh: Err(CallError::new(Fault::Name, "use the shell", &name, reason)),
+        ssh: Err(CallError::new(Fault::Dns, "use the shell", &name, reason)),
         name,
         service: None,
         no_sudo: None,
@@ -216,8 +216,8 @@ fn from_responses(
             Err(error) if place == 0 => found.ssh = Err(error),
             // An unknown name says little if another name or an address failed for a reason of its own.
             Err(error) => {
-                if let Some(first) = found.ssh.as_mut().err().filter(|first| first.fault == Fault::Name)
-                    && error.fault != Fault::Name
+                if let Some(first) = found.ssh.as_mut().err().filter(|first| first.fault == Fault::Dns)
+                    && error.fault != Fault::Dns
                 {
                     first.message = format!("{}\nAs {ssh}: {}", first.message, error.message);
                 }

@@ -45,7 +45,7 @@ fn grouped<'a>(errors: impl Iterator<Item = (&'a str, &'a CallError)>, is_sudo: 
 /// The words of a message, without the host's name, addresses and ports.
 fn common_words(error: &CallError) -> Vec<&str> {
     let words = error.message.split([' ', '@', ':', '`']);
-    words.filter(|word| *word != error.place && !word.contains(|letter: char| letter.is_ascii_digit())).collect()
+    words.filter(|word| *word != error.target && !word.contains(|letter: char| letter.is_ascii_digit())).collect()
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use crate::cluster::observed::{Observed, Standing};
 use crate::findings::Gap;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::ask_hosts;
-use crate::op::host::upgrade::OFTEN;
+use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use crate::op::host::{LeftoversState, Marker};
 use crate::op::{self, CallError, Fault};
 use crate::transport::Transport;
@@ -128,7 +128,7 @@ fn on_host(left: &LeftoversState, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Left
     }
     let revert = |name: &str| match name {
         "debug-log" => etcdops("debug-log off").arg(ALL).into(),
-        OFTEN => run_hint_or(etcdops("restart").arg(ALL).into()),
+        SNAPSHOT_OVERRIDE => run_hint_or(etcdops("restart").arg(ALL).into()),
         _ => run_hint_or(etcdops("runs list").into()),
     };
     // Up to etcd 3.4, debug logging has a timer but no override. Later versions keep the timer until the restart.
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn a_restart_ends_what_an_upgrade_has_left() {
-        let left = LeftoversState { overrides: vec![OFTEN.to_owned()], ..LeftoversState::default() };
+        let left = LeftoversState { overrides: vec![SNAPSHOT_OVERRIDE.to_owned()], ..LeftoversState::default() };
         let told = "The raft-snapshot override is active on etcd-1 and does not expire. -> etcdops restart etcd-1";
         assert_eq!(texts(left), [told]);
     }

@@ -32,7 +32,7 @@ use crate::cluster::observed::{MemberState, Role};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::Evidence;
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 
 use self::advertised::advertised;
 use self::groups::{TroubledMembers, groups};
@@ -102,7 +102,7 @@ pub(super) fn all(
     found.extend(ill.iter().map(TroubledMembers::result));
     let strays = members.iter().filter_map(|state| Some((state, stray(evidence, state)?)));
     found.extend(groups(evidence, strays).iter().map(TroubledMembers::result));
-    let lagging = members.iter().filter_map(|state| Some((place_of(state), behind(evidence, state)?)));
+    let lagging = members.iter().filter_map(|state| Some((host_or_endpoint(state), behind(evidence, state)?)));
     found.extend(lagging.map(|(host, problem)| CheckResult::failed(vec![host], problem)));
     let unreachable = members.iter().filter_map(|state| Some((state, advertised(cluster, state)?)));
     found.extend(groups(evidence, unreachable).iter().map(TroubledMembers::result));

@@ -6,11 +6,14 @@ use crate::cluster::observed::{Observed, Standing};
 
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Check, CheckResult, Effect, Gap, Outcome};
-use crate::op::comparison::{place_of, votes};
+use crate::op::comparison::{host_or_endpoint, is_started_voter};
 
 fn healthy_voters(observed: &Observed) -> Vec<String> {
     let members = observed.members.iter();
-    members.filter(|state| votes(state) && state.standing == Standing::Healthy).map(place_of).collect()
+    members
+        .filter(|state| is_started_voter(state) && state.standing == Standing::Healthy)
+        .map(host_or_endpoint)
+        .collect()
 }
 
 fn effect(result: &CheckResult) -> Effect {

@@ -5,7 +5,7 @@ use super::verdict::{ClusterVerdict, Health};
 use crate::cluster::observed::{Observed, Standing};
 use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 
 /// The checks that need SSH.
 const ON_HOSTS: [Check; 5] =
@@ -66,7 +66,8 @@ fn unexplained_hosts<'a>(health: &Health, observed: &Observed, result: &'a Check
         return None;
     }
     let is_explained = |host: &str| {
-        let standing = observed.members.iter().find(|state| place_of(state) == host).map(|state| state.standing);
+        let standing =
+            observed.members.iter().find(|state| host_or_endpoint(state) == host).map(|state| state.standing);
         health.verdict != ClusterVerdict::Healthy
             && (standing == Some(Standing::Unreachable)
                 || standing == Some(Standing::Unhealthy) && !needs_ssh && result.check != Check::Hashes)

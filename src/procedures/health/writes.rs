@@ -68,12 +68,12 @@ pub(super) fn outcome(evidence: &Evidence, writes: &Writes) -> Outcome {
     match (&evidence.tried_write, writes.refusal()) {
         (Some(Err(error)), _) if exceeds_limit(error) => Outcome::Failed(critical(
             Code::WriteFailed,
-            format!("A test write of 4 KiB through {} failed: {}.", error.place, error.message),
+            format!("A test write of 4 KiB through {} failed: {}.", error.target, error.message),
             Hint::when("Check max-request-bytes", etcdops("settings")),
         )),
         (Some(Err(error)), _) if is_conclusive(error) => Outcome::Failed(critical(
             Code::WriteFailed,
-            format!("A test write through {} failed: {}. The cause is unknown.", error.place, error.message),
+            format!("A test write through {} failed: {}. The cause is unknown.", error.target, error.message),
             Hint::when("Look for slow disk writes or lost peers", etcdops("logs").args(["--since", "10m"])),
         )),
         (Some(Err(error)), _) => Outcome::NotChecked(Gap::Failed(error.message.clone())),

@@ -28,7 +28,7 @@ pub type OldDataOnHost = (String, Result<OldDataDirList, CallError>);
 
 /// Queries the hosts in parallel. `with_last_entry` also reads the last entry of each data directory, which is slower.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span, whole: bool) -> Vec<OldDataOnHost> {
-    ask_hosts(hosts, op::ListOldDataDirs { whole }, transport, timeout).await
+    ask_hosts(hosts, op::ListOldDataDirs { read_contents: whole }, transport, timeout).await
 }
 
 /// Reports old data directories and their size. Hosts that do not respond are reported elsewhere.
@@ -76,8 +76,8 @@ struct Cover {
 impl Cover {
     fn has_all_of(&self, data_dir: &OldDataDir, history: &History) -> bool {
         // If etcd began again without its data, it has the same IDs and low indexes, and what was written then is in no earlier backup.
-        let may_include = self.taken.is_none_or(|taken| data_dir.changed <= taken);
-        let needs_v2_data = data_dir.holds.as_ref().is_some_and(|held| held.v2_data);
+        let may_include = self.taken.is_none_or(|taken| data_dir.modified <= taken);
+        let needs_v2_data = data_dir.contents.as_ref().is_some_and(|held| held.v2_data);
         (self.v2_data || !needs_v2_data)
             && (self.history.is_same(history) || may_include && self.history.includes(history))
     }
@@ -90,7 +90,7 @@ pub fn decide(found: &[OldDataOnHost], observed: &Observed, backup_list: &Backup
     let mut data_dirs: Vec<(&String, &OldDataDir)> =
         states.flat_map(|(host, data_dirs)| data_dirs.iter().map(move |data_dir| (host, data_dir))).collect();
     // The newest first: it may cover the others.
-    let last = |data_dir: &OldDataDir| data_dir.holds.as_ref().map(|held| (held.last_index, held.last_term));
+    let last = |data_dir: &OldDataDir| data_dir.contents.as_ref().map(|held| (held.last_index, held.last_term));
     data_dirs.sort_by_key(|(host, data_dir)| (Reverse(last(data_dir)), *host, &data_dir.path));
     let mut covers = member_covers(observed);
     covers.extend(backup_covers(backup_list));
@@ -128,13 +128,13 @@ pub async fn mark_other_histories(
         found.iter().find(|(host, state)| state.is_ok() && healthy_on(observed, host)).map(|(host, _)| host.clone());
     let data_dirs = found.iter_mut().filter_map(|(_, state)| state.as_mut().ok()).flat_map(|state| &mut state.entries);
     let data_dirs: Vec<&mut OldDataDir> = data_dirs
-        .filter(|data_dir| data_dir.holds.as_ref().is_some_and(|held| held.cluster == observed.cluster_id))
+        .filter(|data_dir| data_dir.contents.as_ref().is_some_and(|held| held.cluster == observed.cluster_id))
         .collect();
     let Some(host) = serving.filter(|_| !data_dirs.is_empty()) else { return };
     let kept = ask_host(&host, op::ReadDataDir, transport, timeout).await;
     for data_dir in data_dirs {
-        data_dir.dead_end |= data_dir
-            .holds
+        data_dir.is_superseded |= data_dir
+            .contents
             .as_ref()
             .zip(kept.as_ref().ok())
             .is_none_or(|(held, kept)| held.relation_to(kept) == Relation::Diverged);
@@ -151,13 +151,13 @@ pub async fn find_put_back(
 ) {
     let hosts: BTreeSet<String> = fates
         .iter()
-        .filter(|fate| fate.goes && fate.data_dir.holds.is_some() && !healthy_on(observed, &fate.host))
+        .filter(|fate| fate.goes && fate.data_dir.contents.is_some() && !healthy_on(observed, &fate.host))
         .map(|fate| fate.host.clone())
         .collect();
     let queries = hosts.iter().map(async |host| (host, ask_host(host, op::ReadDataDir, transport, timeout).await));
     let read: BTreeMap<&String, Result<DataDirState, CallError>> = join_all(queries).await.into_iter().collect();
     for fate in fates.iter_mut().filter(|fate| fate.goes) {
-        let startable = read.get(&fate.host).into_iter().flatten().flat_map(|data_dir| &data_dir.beside);
+        let startable = read.get(&fate.host).into_iter().flatten().flat_map(|data_dir| &data_dir.set_aside);
         fate.put_back = startable.into_iter().any(|copy| copy.path == fate.data_dir.path);
     }
 }
@@ -225,10 +225,10 @@ fn judge(data_dir: &OldDataDir, covering: Option<&str>, backup_list: &BackupList
             None => Err("no verified backup has the same content".to_owned()),
         };
     }
-    let Some(held) = &data_dir.holds else {
+    let Some(held) = &data_dir.contents else {
         return Err("contains no database".to_owned());
     };
-    let Some(cluster) = held.cluster.filter(|_| held.intact()) else {
+    let Some(cluster) = held.cluster.filter(|_| held.is_intact()) else {
         return Err(format!("it cannot be read: {}", held.damage.join("; ")));
     };
     if held.is_blank() {
@@ -247,10 +247,10 @@ fn judge(data_dir: &OldDataDir, covering: Option<&str>, backup_list: &BackupList
 fn keep_logs_with_their_data(fates: &mut [CleanupDecision]) {
     let ending =
         |fate: &CleanupDecision| Some((fate.host.clone(), fate.data_dir.path.rsplit_once(".etcdops-")?.1.to_owned()));
-    let data: Vec<_> = fates.iter().filter(|fate| fate.data_dir.holds.is_some()).cloned().collect();
+    let data: Vec<_> = fates.iter().filter(|fate| fate.data_dir.contents.is_some()).cloned().collect();
     for fate in fates
         .iter_mut()
-        .filter(|fate| fate.data_dir.holds.is_none() && fate.data_dir.backup.is_none() && !fate.data_dir.is_binary)
+        .filter(|fate| fate.data_dir.contents.is_none() && fate.data_dir.backup.is_none() && !fate.data_dir.is_binary)
     {
         let own = ending(fate);
         if let Some(data) = data.iter().find(|data| own.is_some() && ending(data) == own) {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::base::files::sanitize_file_name;
 use crate::etcd_files::{BackupList, Form, Manifest, Rewound, StoredBackup};
 use crate::op::BackupStoreOp;
-use crate::op::host::upgrade_backups::NAME;
+use crate::op::host::upgrade_backups::NAME_PREFIX;
 
 /// The value of `--from-backup`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ pub fn is_url(text: &str) -> bool {
 fn kubeadm_backup(text: &str) -> Option<(&str, &str)> {
     let (host, _) = text.split_once(":/").filter(|(host, _)| !host.contains('/'))?;
     let path = &text[host.len() + 1..];
-    let name = path.find(&format!("/{NAME}"))? + 1;
+    let name = path.find(&format!("/{NAME_PREFIX}"))? + 1;
     let end = path[name..].find('/').map_or(path.len(), |length| name + length);
     Some((host, &path[..end]))
 }

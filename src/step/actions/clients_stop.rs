@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::cluster::host::Clients;
-use crate::op::{Call, Observations, Reply, To};
+use crate::op::{Call, CallTarget, Observations, Reply};
 use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, StepContext, not_yet};
 
 /// The note of a plan for a cluster without `clients` commands.
@@ -70,7 +70,7 @@ impl ClientsGoal {
 
     fn call(self, context: &StepContext<'_>) -> Option<Call> {
         let clients = context.cluster.clients.as_ref()?;
-        let to = To::Bastion { command: self.command(clients).to_owned(), change: true };
+        let to = CallTarget::Bastion { command: self.command(clients).to_owned(), change: true };
         Some(Call { to, timeout: context.timeout.max(Span::seconds(300)) })
     }
 }
@@ -101,7 +101,7 @@ macro_rules! clients {
 
             /// Without a `check` command, the reply is the only evidence of success.
             fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
-                matches!(reply, Reply::Ran(_)).then(|| json!({}))
+                matches!(reply, Reply::CommandOutput(_)).then(|| json!({}))
             }
 
             fn repeatable(&self) -> bool {

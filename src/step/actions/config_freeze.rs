@@ -66,10 +66,11 @@ struct FreezeState {
 /// If `waits` is set, also checks whether the agent is running.
 fn read(context: &StepContext<'_>, observations: &Observations, waits: bool) -> FreezeState {
     let (host, freeze) = (context.host_name(), commands(context));
-    let frozen = freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| observations.ask(host, op::FreezeCheck));
+    let frozen =
+        freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| observations.query_host(host, op::FreezeCheck));
     let busy = freeze.filter(|_| waits).and_then(FreezeCommands::busy_command);
-    let busy =
-        busy.map(|busy| observations.ask(host, op::RunQuery { command: Command::Script(busy), become_root: true }));
+    let busy = busy
+        .map(|busy| observations.query_host(host, op::RunQuery { command: Command::Script(busy), become_root: true }));
     let last = freeze.and_then(|_| observation::last_call(context, observations));
     let error = last.and_then(Result::err).or(busy.and_then(Result::err)).or(frozen.and_then(Result::err));
     FreezeState {

@@ -139,7 +139,7 @@ impl Action for EtcdConfigure {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let config = observations.ask(context.host_name(), op::ReadConfig)?;
+        let config = observations.query_host(context.host_name(), op::ReadConfig)?;
         if !config.exists {
             return conflict(NO_UNIT);
         }
@@ -162,7 +162,7 @@ impl Action for EtcdConfigure {
 
     /// Records the step's output in advance, because the diff cannot be computed after the edits.
     fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
-        let config = observations.ask(context.host_name(), op::ReadConfig).ok();
+        let config = observations.query_host(context.host_name(), op::ReadConfig).ok();
         let edits = config.and_then(|config| self.edits(context, config).ok()).unwrap_or_default();
         let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
         let diff: Vec<String> = edits.iter().flat_map(Edit::diff).collect();
@@ -170,7 +170,7 @@ impl Action for EtcdConfigure {
     }
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let config = observations.ask(context.host_name(), op::ReadConfig).ok()?;
+        let config = observations.query_host(context.host_name(), op::ReadConfig).ok()?;
         if config.stale {
             return Some(observation::on_host(context, op::Reload));
         }
@@ -181,7 +181,7 @@ impl Action for EtcdConfigure {
             |later| later.there,
         );
         let op = op::WriteFile {
-            was: Some(FileState::of(there.then_some(edit.before.as_str()))),
+            expected: Some(FileState::from_content(there.then_some(edit.before.as_str()))),
             path: later.map_or(edit.path, |later| later.path.clone()),
             content: edit.after,
             mode: later.map(|_| "600".to_owned()),

@@ -53,7 +53,7 @@ impl Action for FileCarry {
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        let op = op::Carry {
+        let op = op::RelayFile {
             from: self.from.clone(),
             file: self.file.known()?.clone(),
             path: self.path(context)?,
@@ -64,7 +64,7 @@ impl Action for FileCarry {
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let file = self.file.to_string();
-        let op = op::Carry {
+        let op = op::RelayFile {
             from: self.from.clone(),
             path: self.path(context).unwrap_or_else(|| file.clone()),
             file,

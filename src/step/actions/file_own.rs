@@ -49,8 +49,11 @@ impl Action for FileOwn {
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        let op =
-            op::Own { path: self.path.known()?.clone(), owner: self.owner.known()?.clone(), mode: self.mode.clone() };
+        let op = op::SetOwner {
+            path: self.path.known()?.clone(),
+            owner: self.owner.known()?.clone(),
+            mode: self.mode.clone(),
+        };
         Some(observation::on_host(context, op))
     }
 

@@ -57,8 +57,8 @@ impl Action for FileWrite {
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let there = observations.stat(context.host_name(), self.path.known()?).ok()?;
         let op = op::WriteFile {
-            was: match (&there.kind, &there.sha256) {
-                (None, _) => Some(FileState::Nothing),
+            expected: match (&there.kind, &there.sha256) {
+                (None, _) => Some(FileState::Absent),
                 (_, sha256) => sha256.clone().map(FileState::File),
             },
             path: self.path.known()?.clone(),

@@ -92,7 +92,7 @@ fn change() -> Risk {
 /// The command of an action or condition with these parameters.
 pub fn command(script: Option<&String>, argv: &[String], secrets: &BTreeMap<String, String>) -> Command {
     let command = script.map_or_else(|| Command::Argv(argv.to_vec()), |script| Command::Script(script.clone()));
-    command.with(secrets)
+    command.with_secrets(secrets)
 }
 
 impl HostRun {
@@ -129,8 +129,8 @@ impl Action for HostRun {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         if self.risk == Risk::ReadOnly {
             let ran = observations
-                .ask(context.host_name(), op::RunQuery { command: self.command(), become_root: self.as_root })?;
-            return if ran.code == 0 { Ok(output(ran)) } else { conflict(ran.failure()) };
+                .query_host(context.host_name(), op::RunQuery { command: self.command(), become_root: self.as_root })?;
+            return if ran.code == 0 { Ok(output(ran)) } else { conflict(ran.failure_message()) };
         }
         match observation::last_call(context, observations) {
             None => not_yet("not run yet"),
@@ -156,7 +156,7 @@ impl HostRun {
     fn ended(&self, state: &DetachedState) -> Probe {
         match state {
             DetachedState::Ended(ran) if ran.code == 0 => Ok(output(ran)),
-            DetachedState::Ended(ran) => not_yet(ran.failure()),
+            DetachedState::Ended(ran) => not_yet(ran.failure_message()),
             DetachedState::Absent => not_yet("it was never started"),
             DetachedState::Running { seconds } => unknown(format!("running for {seconds} s")),
             DetachedState::Vanished if self.repeatable => not_yet("the command was interrupted"),
@@ -190,7 +190,7 @@ mod tests {
             "tar: /backups/a.tar: Cannot open: No such file or directory\ntar: Error is not recoverable: exiting now\n";
         let ran = RunOutput { code: 2, stdout: "begins\n".to_owned(), stderr: stderr.to_owned() };
         crate::step::membership::tests::with_context(|context| {
-            let observations = [Observation::Host(HostResponse::Ran(ran.clone()))];
+            let observations = [Observation::Host(HostResponse::CommandOutput(ran.clone()))];
             let Err(Undone::Conflict(reason)) =
                 parsed(json!({ "argv": ["x"], "risk": "look" })).probed(context, None, &observations)
             else {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::op::http::HttpRequest;
-use crate::op::{Call, HttpResponse, Observations, Reply, To};
+use crate::op::{Call, CallTarget, HttpResponse, Observations, Reply};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, StepContext, not_yet};
 
 /// Sends an HTTP request from this machine. The request may be retried, so it must be idempotent.
@@ -83,7 +83,7 @@ impl Action for HttpRequestAction {
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let request = self.request().filter(|request| request.change)?;
-        Some(context.call(To::Http(request)))
+        Some(context.call(CallTarget::Http(request)))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {

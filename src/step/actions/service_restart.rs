@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::service_start;
 use crate::host::service::ServiceState;
-use crate::op::host::upgrade::OFTEN;
+use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
 
@@ -70,7 +70,7 @@ impl Action for ServiceRestart {
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         // An abandoned upgrade may have left this override, and nothing else removes it.
-        Some(observation::on_host(context, op::RestartWithout { name: OFTEN.to_owned() }))
+        Some(observation::on_host(context, op::RestartWithout { name: SNAPSHOT_OVERRIDE.to_owned() }))
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {

@@ -88,7 +88,7 @@ impl Action for ServiceStart {
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
-        (self.unfence || !service.fenced).then(|| match op::MakeDirectories::of(service, |_| true) {
+        (self.unfence || !service.fenced).then(|| match op::MakeDirectories::for_service(service, |_| true) {
             Some(create) => observation::on_host(context, create),
             None => self.start(context, service.fenced),
         })

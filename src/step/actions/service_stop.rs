@@ -185,7 +185,7 @@ mod tests {
     use crate::host::service::ServiceState;
     use crate::op::host::{HostOp, HostResponse};
 
-    use crate::op::{self, Observation, To};
+    use crate::op::{self, CallTarget, Observation};
     use crate::step::membership::tests::{ActionTestExt, with_context};
     use crate::step::{StepContext, Undone};
 
@@ -205,7 +205,9 @@ mod tests {
             let enabled = seen(Some(true));
             assert!(matches!(stop.probed(context, None, &enabled), Err(Undone::NotYet(_))));
             let call = stop.called(context, &enabled).map(|call| call.to);
-            let disables = |to: &To| matches!(to, To::Host { op: HostOp::Stop(op::Stop { disable: true, .. }), .. });
+            let disables = |to: &CallTarget| {
+                matches!(to, CallTarget::Host { op: HostOp::Stop(op::Stop { disable: true, .. }), .. })
+            };
             assert!(call.as_ref().is_some_and(disables), "{call:?}");
             // A disabled unit, or one that cannot be enabled, needs no further call.
             for enabled in [Some(false), None] {
@@ -242,7 +244,7 @@ mod tests {
             with_context(|context| {
                 assert!(matches!(stop.probed(context, None, &observations), Err(Undone::NotYet(_))));
                 let call = stop.called(context, &observations).map(|call| call.to);
-                let arms = |to: &To| matches!(to, To::Host { op, .. } if *op == stop.stop());
+                let arms = |to: &CallTarget| matches!(to, CallTarget::Host { op, .. } if *op == stop.stop());
                 assert!(call.as_ref().is_some_and(arms), "{call:?}");
                 let called = StepContext { attempts: 1, ..*context };
                 assert!(stop.probed(&called, None, &observations).is_ok());

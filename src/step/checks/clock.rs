@@ -44,7 +44,7 @@ impl Condition for ClocksAgree {
         let allowed = self.within.0.as_secs_f64() * 1000.0;
         let mut messages = Vec::new();
         let mut worst = 0.0_f64;
-        for (host, clock) in observations.ask_each(hosts(&self.of, context), &op::Clock) {
+        for (host, clock) in observations.query_hosts(hosts(&self.of, context), &op::Clock) {
             let clock = clock?;
             let (off, error) = (clock.offset_ms.abs(), clock.round_trip_ms / 2.0);
             worst = worst.max(off);

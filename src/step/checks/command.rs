@@ -66,7 +66,7 @@ impl Condition for CommandSucceeds {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let command = command(self.script.as_ref(), &self.argv, &self.secrets);
-        let ran = observations.ask(self.host(context), op::RunQuery { command, become_root: self.as_root })?;
+        let ran = observations.query_host(self.host(context), op::RunQuery { command, become_root: self.as_root })?;
         let wanted = self.contains.as_ref();
         let found = wanted.is_none_or(|text| ran.stdout.contains(text.as_str()));
         let mut texts = [&ran.stdout, &ran.stderr].into_iter();

@@ -105,7 +105,7 @@ impl Condition for Configurable {
     ) -> Verdict {
         let mut holds = Vec::new();
         let (configs, observed) =
-            (observations.ask_each(self.hosts(context), &op::ReadConfig), observations.cluster().ok());
+            (observations.query_hosts(self.hosts(context), &op::ReadConfig), observations.cluster().ok());
         for (host, config) in configs {
             let config = config?;
             if !config.exists {

@@ -114,7 +114,7 @@ impl Condition for NextStartContinues {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let observed = observations.cluster().ok();
-        for (host, service) in observations.ask_each(&self.on, &op::InspectService) {
+        for (host, service) in observations.query_hosts(&self.on, &op::InspectService) {
             let service = service?;
             // Do not write new data to a mount point whose volume is missing.
             if let Some(obstacle) = service.directories.obstacle.as_ref().filter(|_| self.prepared) {

@@ -107,7 +107,7 @@ pub(crate) mod tests {
     /// Evaluates a condition against canned responses, given in query order.
     pub(crate) trait ConditionTestExt: Condition {
         fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
-            Observations::wanted(|observations| self.judge(context, observations, None))
+            Observations::required_queries(|observations| self.judge(context, observations, None))
         }
 
         fn judged(&self, context: &StepContext<'_>, responses: &[Observation]) -> Verdict {

@@ -8,7 +8,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::host::service::ServiceState;
 use crate::host::service::signs::{HAS_LEADER, HOST, RAFT_STATE, READY, When, start};
-use crate::op::host::search_log::{RECENT, RecentLine, RecentLog};
+use crate::op::host::search_log::{RECENT_SECONDS, RecentLine, RecentLog};
 use crate::op::{Observations, SearchLog};
 
 /// A fault counts as permanent only while its message is at most this many seconds old. An older one may have been repaired.
@@ -83,7 +83,7 @@ impl<'a> Case<'a> {
         observations: &'a Observations,
     ) -> Self {
         let with_log = |party: Party<'a>| Party {
-            log: SearchLog::about(service).and_then(|search| observations.ask(party.host, search).ok()),
+            log: SearchLog::for_service(service).and_then(|search| observations.query_host(party.host, search).ok()),
             ..party
         };
         let others = cluster.hosts.iter().filter(|other| other.name != host);
@@ -137,7 +137,7 @@ impl<'a> Case<'a> {
         &self,
         log: Option<&'a RecentLog>,
     ) -> impl DoubleEndedIterator<Item = &'a RecentLine> + use<'a> {
-        let age = self.subject.service.and_then(|service| service.age).unwrap_or(RECENT).min(RECENT);
+        let age = self.subject.service.and_then(|service| service.age).unwrap_or(RECENT_SECONDS).min(RECENT_SECONDS);
         log.into_iter().flat_map(|log| &log.lines).filter(move |line| line.age <= age)
     }
 

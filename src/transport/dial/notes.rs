@@ -69,14 +69,12 @@ pub fn with_notes<T>(notes: &SharedNotes, change: impl FnOnce(&mut Notes) -> T) 
 pub fn timeout_error(notes: &SharedNotes, timeout: Duration) -> DialError {
     let length = format_elapsed(timeout);
     with_notes(notes, |notes| match notes.stage {
-        Stage::Nothing | Stage::Resolving => {
-            DialError::new(Fault::Name, format!("DNS lookup timed out after {length}"))
-        }
+        Stage::Nothing | Stage::Resolving => DialError::new(Fault::Dns, format!("DNS lookup timed out after {length}")),
         Stage::Connecting => {
             DialError::new(Fault::Timeout, "connection timed out (host down or blocked by a firewall)")
         }
         Stage::Accepted | Stage::Secured if notes.first_bytes.is_empty() => {
-            DialError::new(Fault::Silent, format!("connection accepted, but no response within {length}"))
+            DialError::new(Fault::NoResponse, format!("connection accepted, but no response within {length}"))
         }
         Stage::Accepted | Stage::Secured => DialError::new(Fault::Timeout, format!("request timed out after {length}")),
     })

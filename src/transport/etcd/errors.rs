@@ -44,8 +44,8 @@ const TABLE: &[KnownError] = &[
     KnownError(Some(Code::Unauthenticated), "", Fault::Auth, ""),
     KnownError(None, "etcdserver: request timed out", Fault::Timeout, "etcd timed out waiting for quorum"),
     KnownError(None, "etcdserver: no leader", Fault::Refused, "no quorum right now"),
-    KnownError(None, "leader changed", Fault::Lost, "the request may have been applied"),
-    KnownError(None, "server stopped", Fault::Lost, "the request may have been applied"),
+    KnownError(None, "leader changed", Fault::ConnectionLost, "the request may have been applied"),
+    KnownError(None, "server stopped", Fault::ConnectionLost, "the request may have been applied"),
     KnownError(None, "member not found", Fault::Missing, ""),
     KnownError(None, "database space exceeded", Fault::Refused, "alarm NOSPACE: etcd accepts no writes"),
     KnownError(None, "not supported for learner", Fault::Refused, ""),
@@ -53,7 +53,7 @@ const TABLE: &[KnownError] = &[
     KnownError(Some(Code::NotFound), "", Fault::Missing, ""),
     KnownError(Some(Code::DeadlineExceeded), "", Fault::Timeout, ""),
     KnownError(Some(Code::Cancelled), "", Fault::Timeout, ""),
-    KnownError(Some(Code::DataLoss), "", Fault::Garbage, ""),
+    KnownError(Some(Code::DataLoss), "", Fault::InvalidResponse, ""),
 ];
 
 /// Messages of the gRPC client about a server that is not etcd, each with its explanation.
@@ -138,7 +138,7 @@ fn classify_error(error: &Error, notes: &SharedNotes) -> DialError {
     match error {
         Error::GRpcStatus(status) => status_meaning(status, notes),
         Error::TransportError(error) => dial_error(error).unwrap_or_else(|| connection_error(&chain(error), notes)),
-        other => DialError::new(Fault::Garbage, other.to_string()),
+        other => DialError::new(Fault::InvalidResponse, other.to_string()),
     }
 }
 
@@ -165,7 +165,7 @@ fn status_meaning(status: &Status, notes: &SharedNotes) -> DialError {
 }
 
 fn not_etcd(message: &str) -> DialError {
-    DialError::new(Fault::Garbage, message).with_symptom(Symptom::NotEtcd)
+    DialError::new(Fault::InvalidResponse, message).with_symptom(Symptom::NotEtcd)
 }
 
 /// etcd's message, or the description of the code if there is none.
@@ -201,7 +201,7 @@ fn connection_error(text: &str, notes: &SharedNotes) -> DialError {
     }
     if stage == Stage::Accepted {
         if first.is_empty() {
-            return DialError::new(Fault::Lost, "server closed the connection without a response");
+            return DialError::new(Fault::ConnectionLost, "server closed the connection without a response");
         }
         if let Some(found) = other_protocol(&first) {
             return found;
@@ -211,9 +211,9 @@ fn connection_error(text: &str, notes: &SharedNotes) -> DialError {
         return not_etcd("this TLS server is not etcd");
     }
     if text.contains("stream closed because of a broken pipe") {
-        return DialError::new(Fault::Lost, "connection lost or stalled during the transfer");
+        return DialError::new(Fault::ConnectionLost, "connection lost or stalled during the transfer");
     }
-    DialError::new(Fault::Lost, format!("connection lost: {text}"))
+    DialError::new(Fault::ConnectionLost, format!("connection lost: {text}"))
 }
 
 /// The error if the first bytes of a plain connection are not HTTP/2.
@@ -281,7 +281,7 @@ mod tests {
             (Code::FailedPrecondition, "etcdserver: Peer URLs already exists", Fault::Refused),
             (Code::NotFound, "etcdserver: member not found", Fault::Missing),
             (Code::Unimplemented, "unknown method AuthStatus", Fault::Missing),
-            (Code::Unavailable, "etcdserver: leader changed", Fault::Lost),
+            (Code::Unavailable, "etcdserver: leader changed", Fault::ConnectionLost),
         ] {
             assert_eq!(of(code, text).fault, fault, "{code:?} {text}");
         }
@@ -313,8 +313,8 @@ mod tests {
     #[test]
     fn first_bytes_identify_the_server() {
         assert_eq!(other_protocol(&[0x15, 3, 1]).unwrap().fault, Fault::Tls);
-        assert_eq!(other_protocol(b"HTTP/1.0").unwrap().fault, Fault::Garbage);
-        assert_eq!(other_protocol(b"SSH-2.0-").unwrap().fault, Fault::Garbage);
+        assert_eq!(other_protocol(b"HTTP/1.0").unwrap().fault, Fault::InvalidResponse);
+        assert_eq!(other_protocol(b"SSH-2.0-").unwrap().fault, Fault::InvalidResponse);
         assert!(other_protocol(&[0, 0, 6, 4, 0]).is_none());
     }
 }

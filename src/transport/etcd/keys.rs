@@ -72,7 +72,7 @@ fn guards(write: &KeyWrite) -> impl Iterator<Item = Compare> {
 }
 
 fn without_content(key: &KeyValue) -> KeyState {
-    KeyState { key: key.key().to_vec(), modified: unsigned(key.mod_revision()), content: None }
+    KeyState { key: key.key().to_vec(), mod_revision: unsigned(key.mod_revision()), content: None }
 }
 
 fn with_content(key: &KeyValue) -> KeyState {

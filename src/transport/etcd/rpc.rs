@@ -12,7 +12,7 @@ use super::link::Link;
 use super::{errors, keys, snapshot};
 use crate::cluster::member::Id;
 use crate::op::etcd::TEST_WRITE_BYTES;
-use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, Watch};
+use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
 
 /// The key of the linearizable read: etcdctl reads the same one, so the permissions that it needs are known.
 const PROBE_KEY: &str = "health";
@@ -30,15 +30,15 @@ impl From<Error> for RpcError {
     }
 }
 
-pub(super) async fn carry_out(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdResponse, CallError> {
+pub(super) async fn carry_out(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<EtcdResponse, CallError> {
     send(link, op, watch).await.or_else(|error| match error {
-        RpcError::Client(error) => errors::classify(&error, op, op.what(), link),
+        RpcError::Client(error) => errors::classify(&error, op, op.description(), link),
         RpcError::Call(error) => Err(error),
     })
 }
 
 /// Operations of several calls are boxed: `health` has many of these futures at a time, and each has the size of its largest branch.
-async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdResponse, RpcError> {
+async fn send(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<EtcdResponse, RpcError> {
     let client = &mut link.client.clone();
     Ok(match op {
         EtcdOp::Status => convert::status(&client.status().await?, &link.notes),
@@ -72,7 +72,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn Watch) -> Result<EtcdRespons
         EtcdOp::AlarmDisarm { member, alarm } => {
             let alarm = alarm_type(alarm).ok_or_else(|| {
                 let reason = format!("`{alarm}` is not an alarm of etcd (NOSPACE, CORRUPT)");
-                RpcError::Call(CallError::new(Fault::Unsupported, op.what(), &link.endpoint, reason))
+                RpcError::Call(CallError::new(Fault::Unsupported, op.description(), &link.endpoint, reason))
             })?;
             Box::pin(disarm(client, alarm, *member)).await?
         }

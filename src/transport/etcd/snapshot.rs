@@ -8,7 +8,7 @@ use super::errors;
 use super::link::Link;
 use crate::base::directory;
 use crate::base::hash::{Sha256, hex};
-use crate::op::{CallError, EtcdResponse, Fault, THIS_MACHINE, Watch};
+use crate::op::{CallError, EtcdResponse, Fault, ProgressSink, THIS_MACHINE};
 
 /// Length of the digest that ends each snapshot.
 const TRAILER: usize = 32;
@@ -48,10 +48,10 @@ impl StreamDigests {
 }
 
 /// The revision in the response is a lower bound, requested right before: the stream has none.
-pub(super) async fn take(link: &Link, path: &Path, watch: &dyn Watch) -> Result<EtcdResponse, CallError> {
+pub(super) async fn take(link: &Link, path: &Path, watch: &dyn ProgressSink) -> Result<EtcdResponse, CallError> {
     let failed = |error: etcd_client::Error| errors::failure(&error, WHAT, link);
     let on_disk = |error: io::Error| {
-        let fault = Fault::of_disk(&error);
+        let fault = Fault::from_disk_error(&error);
         CallError::new(fault, WHAT, THIS_MACHINE, format!("{}: {error}", path.display()))
     };
     let mut file = directory::create(path).map_err(on_disk)?;
@@ -66,7 +66,7 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn Watch) -> Result<
     }
     let bytes = digests.bytes;
     let (sha256, blake3) =
-        digests.finish().map_err(|reason| CallError::new(Fault::Garbage, WHAT, &link.endpoint, reason))?;
+        digests.finish().map_err(|reason| CallError::new(Fault::InvalidResponse, WHAT, &link.endpoint, reason))?;
     Ok(EtcdResponse::Snapshot { bytes, sha256, blake3, revision })
 }
 

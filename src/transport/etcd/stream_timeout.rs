@@ -8,18 +8,18 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use crate::base::duration::format_elapsed;
-use crate::op::{Fault, Watch};
+use crate::op::{Fault, ProgressSink};
 use crate::transport::dial::{SharedNotes, timeout_error};
 use crate::transport::target::DialError;
 
 /// Notices incoming data, and passes the progress on.
 pub(super) struct StallDetector<'a> {
-    watch: &'a dyn Watch,
+    watch: &'a dyn ProgressSink,
     came: Notify,
     begun: AtomicBool,
 }
 
-impl Watch for StallDetector<'_> {
+impl ProgressSink for StallDetector<'_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
         self.begun.store(true, Ordering::Relaxed);
         self.came.notify_one();
@@ -32,7 +32,7 @@ impl Watch for StallDetector<'_> {
 }
 
 impl<'a> StallDetector<'a> {
-    pub(super) fn new(watch: &'a dyn Watch) -> Self {
+    pub(super) fn new(watch: &'a dyn ProgressSink) -> Self {
         Self { watch, came: Notify::new(), begun: AtomicBool::new(false) }
     }
 
@@ -66,7 +66,7 @@ mod tests {
 
     use super::*;
     use crate::cluster::host::{Route, TlsFiles};
-    use crate::op::{EtcdOp, Unwatched};
+    use crate::op::{EtcdOp, NoProgress};
     use crate::transport::dial::Dialer;
     use crate::transport::etcd::Etcd;
     use crate::transport::tls::Tls;
@@ -83,14 +83,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("snapshot.db");
         let op = EtcdOp::Snapshot { path: file.display().to_string() };
-        let error = etcd.perform(&endpoint, &op, LIMIT, &Unwatched).await.unwrap_err();
-        assert_eq!(error.fault, Fault::Silent, "{error:?}");
+        let error = etcd.perform(&endpoint, &op, LIMIT, &NoProgress).await.unwrap_err();
+        assert_eq!(error.fault, Fault::NoResponse, "{error:?}");
         assert_eq!(file.metadata().unwrap().len(), 0, "the caller's file is empty");
     }
 
     #[tokio::test]
     async fn a_stream_may_continue_as_long_as_data_comes() {
-        let detector = StallDetector::new(&Unwatched);
+        let detector = StallDetector::new(&NoProgress);
         let steady = async {
             // Longer than the limit in all.
             for done in 0..12 {

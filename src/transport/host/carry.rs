@@ -55,7 +55,7 @@ pub(super) async fn stream(
         let (read, (sha256, size)) = tokio::try_join!(reading.map(Ok), relay(from, portions, announce_size, hand_on))?;
         read?;
         if size == 0 {
-            return Err(from.error(Fault::Garbage, "the source sent no data"));
+            return Err(from.error(Fault::InvalidResponse, "the source sent no data"));
         }
         Ok((sha256, size))
     });

@@ -80,7 +80,7 @@ impl HostCall<'_> {
                 .with("sign_words", signs::startup_patterns())
                 .with("lasting_words", signs::persistent_patterns())
                 .flag("for_upgrade", for_upgrade)
-                .maybe("tool_probes", (!known.meets_requirements).then(requirements::build_probes))
+                .with_optional("tool_probes", (!known.meets_requirements).then(requirements::build_probes))
                 .with("programs_then", known.files)
                 .with("versions_then", known.versions);
             let inspect = match links {
@@ -96,8 +96,8 @@ impl HostCall<'_> {
             *lock(&self.state.binary_versions) = BinaryVersions::read(&frame);
             let service = inspect::read(host, &frame);
             if let Some(op) = links.take() {
-                peer_links = op.links(&frame, &service);
-                leftovers = op.leftovers.then(|| op::Leftovers::within(&frame).map(Arc::new));
+                peer_links = op.parse_links(&frame, &service);
+                leftovers = op.leftovers.then(|| op::Leftovers::parse_from_inspection(&frame).map(Arc::new));
             }
             // A directory that the script could not guess is inspected in a second round.
             let missed: Vec<String> = inspect::find_uninspected_paths(host, &service, &frame, &dirs);

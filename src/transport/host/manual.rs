@@ -9,22 +9,22 @@ use crate::cluster::host::{Become, ClusterConfig, Host, Shell, TlsFiles, cluster
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceState;
 use crate::op::etcd::EtcdOp;
-use crate::op::host::{HostOp, HostPrompt};
+use crate::op::host::{HostOp, ManualContext};
 use crate::op::http::HttpRequest;
-use crate::op::{self, Call, To};
+use crate::op::{self, Call, CallTarget};
 
 /// The call as shell commands, one per line. A line with `#` describes a step without a short command. `seen`: the service on the host,
 /// if it was inspected; it decides the form of an override.
 pub fn manual(call: &Call, cluster: &ClusterConfig, service: Option<&ServiceState>) -> String {
     match &call.to {
-        To::Host { host, op, .. } => match cluster.host(host) {
+        CallTarget::Host { host, op, .. } => match cluster.host(host) {
             Some(host) => on_host(host, cluster, op, service),
-            None => format!("# {} on {}", op.what(), quote(host)),
+            None => format!("# {} on {}", op.description(), quote(host)),
         },
-        To::Etcd { endpoint, op } => etcdctl(cluster, endpoint, op),
-        To::Http(request) => curl(cluster, request),
-        To::Bastion { command, .. } => command.clone(),
-        To::BackupStore(op) => backup_store::manual(cluster, op),
+        CallTarget::Etcd { endpoint, op } => etcdctl(cluster, endpoint, op),
+        CallTarget::Http(request) => curl(cluster, request),
+        CallTarget::Bastion { command, .. } => command.clone(),
+        CallTarget::BackupStore(op) => backup_store::manual(cluster, op),
     }
 }
 
@@ -44,7 +44,7 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&S
         }
         return format!("{ssh} {put} <{} >/dev/null", quote(local));
     }
-    if let HostOp::Carry(op::Carry { from, file, path, .. }) = op
+    if let HostOp::RelayFile(op::RelayFile { from, file, path, .. }) = op
         && let Some(source) = cluster.host(from)
     {
         let read = typed(source, vec![join(["cat", file])]);
@@ -58,8 +58,8 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&S
         return format!("{pack} | {}", typed(goal, vec![keep]));
     }
     let fence = format!("{}/{}.fenced", host.state_root(), cluster_word(&cluster.name));
-    let lines = op.by_hand(&HostPrompt { host, fence: &fence, service });
-    typed(host, lines.unwrap_or_else(|| vec![format!("# {}", op.what())]))
+    let lines = op.manual_commands(&ManualContext { host, fence: &fence, service });
+    typed(host, lines.unwrap_or_else(|| vec![format!("# {}", op.description())]))
 }
 
 /// Packs a data directory; a separate log gets its default place in the archive.
@@ -118,7 +118,7 @@ fn tls_args(tls: &TlsFiles) -> Vec<String> {
 
 /// Up to 3.3 etcdctl uses the old API unless a variable is set; from 3.6 on that variable only causes a warning.
 fn etcdctl(cluster: &ClusterConfig, endpoint: &str, op: &EtcdOp) -> String {
-    let Some(verb) = op.by_hand(cluster) else { return String::new() };
+    let Some(verb) = op.etcdctl_args(cluster) else { return String::new() };
     match op {
         EtcdOp::Compact { revision: 0 } => compact(cluster, endpoint),
         EtcdOp::LogEntries { count } => format!("# {count} times: {}", etcdctl_command(cluster, endpoint, &verb)),

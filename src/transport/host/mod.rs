@@ -34,9 +34,9 @@ use tokio::sync::{Mutex, Semaphore};
 use crate::base::frame;
 use crate::base::secret::Secret;
 use crate::cluster::host::{ClusterConfig, Host, Route, Shell};
-use crate::op::host::script::Values;
+use crate::op::host::script::ScriptVariables;
 use crate::op::host::{FilePart, HostOp, HostResponse, Tag};
-use crate::op::{self, CallError, Fault, HostQuery, Reply, Watch, extract_response};
+use crate::op::{self, CallError, Fault, HostQuery, ProgressSink, Reply, extract_response};
 use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 use crate::transport::target::target_of;
@@ -87,7 +87,7 @@ struct HostCall<'a> {
     deadline: Instant,
     /// Time spent waiting for a slot. It extends the deadline, because other calls caused the wait.
     queued: &'a AtomicU64,
-    watch: &'a dyn Watch,
+    watch: &'a dyn ProgressSink,
 }
 
 impl<'a> HostCall<'a> {
@@ -120,9 +120,9 @@ impl Hosts {
         op: &HostOp,
         tag: Option<&Tag>,
         timeout: Duration,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<HostResponse, CallError> {
-        let what = op.what();
+        let what = op.description();
         let state = self.state_of(host, &what)?;
         let queued = AtomicU64::new(0);
         let request = HostCall {
@@ -165,7 +165,7 @@ impl Hosts {
                 };
                 Box::pin(read).await.map(|data_dir| HostResponse::DataDir(Box::new(data_dir)))
             }
-            HostOp::Carry(op::Carry { from, file, path, sha256 }) => {
+            HostOp::RelayFile(op::RelayFile { from, file, path, sha256 }) => {
                 let owner = self.state_of(from, &request.what)?;
                 let there = request.subquery(&owner, format!("read {file}, to carry it over to {host}"));
                 if request.is_not_started(tag).await? {
@@ -178,14 +178,14 @@ impl Hosts {
                 let there = HostCall { state: &other, what: request.what.clone(), ..request };
                 old_data::send(send, &request, &there).await
             }
-            HostOp::DeleteData(op::DeleteData { kept_on, kept, sha256, size, .. }) => {
+            HostOp::DeleteData(op::DeleteData { archive_host: kept_on, archive_path: kept, sha256, size, .. }) => {
                 let other = self.state_of(kept_on, &request.what)?;
                 let there = request.subquery(&other, format!("check {kept}"));
                 old_data::is_whole(&there, kept, sha256, *size).await?;
                 request.perform(op, tag).await
             }
             HostOp::RaiseRevision(raise) => request.raise_revision(raise).await,
-            HostOp::ListOldDataDirs(op::ListOldDataDirs { whole: true }) => {
+            HostOp::ListOldDataDirs(op::ListOldDataDirs { read_contents: true }) => {
                 old_data_dirs::with_content(&request, op).await
             }
             _ => request.perform(op, tag).await,
@@ -198,7 +198,7 @@ impl Hosts {
         host: &str,
         query: Q,
         timeout: Duration,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<Q::Response, CallError> {
         extract_response(Box::pin(self.perform(host, &query.into(), None, timeout, watch)).await.map(Reply::Host))
     }
@@ -209,7 +209,7 @@ impl Hosts {
         host: &str,
         (path, offset, length): (&str, u64, u64),
         timeout: Duration,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<(Vec<u8>, u64), CallError> {
         let part = self.ask(host, op::ReadPart { path: path.to_owned(), offset, length }, timeout, watch).await?;
         Ok((part.bytes, part.size))

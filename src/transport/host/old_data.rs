@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use super::carry::stream;
 use super::shell::Feed;
-use super::{HostCall, Values};
+use super::{HostCall, ScriptVariables};
 use crate::op::host::HostResponse;
 use crate::op::{self, CallError, Fault};
 
@@ -18,22 +18,22 @@ pub(super) async fn send(
     from: &HostCall<'_>,
     to: &HostCall<'_>,
 ) -> Result<HostResponse, CallError> {
-    let pack = data.pack(&from.state.host);
+    let pack = data.pack_script(&from.state.host);
     // These are queries: until the archive has its name, nothing has changed anywhere.
     let reading = from.subquery(from.state, "pack what is sent");
     let writing = to.subquery(to.state, "take in what is sent");
-    let (sha256, size) = match stream((&reading, &pack), (&writing, data.receive("take_in"))).await {
+    let (sha256, size) = match stream((&reading, &pack), (&writing, data.receive_script("take_in"))).await {
         Ok(sent) => sent,
         Err(error) => {
             // An incomplete archive only takes up space. If this fails, the next attempt removes it.
             let clearing =
                 HostCall { deadline: Instant::now() + CLEARING, ..to.subquery(to.state, "clear what arrived") };
-            let script = clearing.scripts().step(&data.receive("let_go"), Feed::Bytes(Vec::new()));
+            let script = clearing.scripts().step(&data.receive_script("let_go"), Feed::Bytes(Vec::new()));
             let _ = clearing.exchange(script).await;
             return Err(error);
         }
     };
-    let keep = data.receive("keep_archive").with("sha256", sha256).with("size", size);
+    let keep = data.receive_script("keep_archive").with("sha256", sha256).with("size", size);
     to.run(to.scripts().step(&keep, Feed::Bytes(Vec::new()))).await?;
     Ok(HostResponse::Done)
 }
@@ -41,7 +41,7 @@ pub(super) async fn send(
 /// Checks, right before the deletion, that the archive exists and is what was sent.
 pub(super) async fn is_whole(there: &HostCall<'_>, kept: &str, sha256: &str, size: u64) -> Result<(), CallError> {
     let query = op::Stat { path: kept.to_owned() };
-    let frame = there.run(there.scripts().direct(&query.into(), &Values::new())).await?;
+    let frame = there.run(there.scripts().direct(&query.into(), &ScriptVariables::new())).await?;
     let whole = frame.text("kind").as_deref() == Some("file")
         && frame.text("sha256").as_deref() == Some(sha256)
         && frame.number("size") == Some(size);

@@ -22,7 +22,7 @@ pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<
             ..ServiceState::default()
         };
         let held = request.read_data_dir(place).await?;
-        data_dir.holds = Some(held).filter(|held| held.there);
+        data_dir.contents = Some(held).filter(|held| held.has_data);
     }
     Ok(HostResponse::OldDataDirs(state))
 }

@@ -15,12 +15,12 @@ impl HostCall<'_> {
         let Some(patch) = self.missing_patch(raise).await? else { return Ok(HostResponse::Done) };
         let (metas, _) = self.range(&raise.database(), 0, patch.page_size * 2).await?;
         let input = [patch.pages.as_slice(), &patch.meta].concat();
-        let write = raise.write(&self.state.host, &patch);
+        let write = raise.patch_script(&self.state.host, &patch);
         let write = write.with("sha256", sha256_hex(&input)).with("metas", sha256_hex(&metas));
         self.run(self.scripts().step(&write, Feed::Bytes(input))).await?;
         match self.missing_patch(raise).await? {
             None => Ok(HostResponse::Done),
-            Some(_) => Err(self.error(Fault::Garbage, "the database still has its old revision")),
+            Some(_) => Err(self.error(Fault::InvalidResponse, "the database still has its old revision")),
         }
     }
 

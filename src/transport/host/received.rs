@@ -19,23 +19,27 @@ pub fn read_all(output: &[u8]) {
         op::Disk { path: path() }.into(),
         op::ReadMarker.into(),
         op::Log { since: None, lines: 10, contains: None }.into(),
-        op::Detached { tag: Tag::of(&run, "x", None, 1) }.into(),
+        op::Detached { tag: Tag::new(&run, "x", None, 1) }.into(),
         op::Leftovers { any_freeze: true }.into(),
         op::OldData { data_dir: path(), wal_dir: None }.into(),
-        op::ListOldDataDirs { whole: false }.into(),
+        op::ListOldDataDirs { read_contents: false }.into(),
         op::ReadJournal { run }.into(),
         op::RunQuery { command: Command::Argv(Vec::new()), become_root: false }.into(),
     ];
     for query in &queries {
         // An error is a response, too.
-        let _ = query.read(&frame);
+        let _ = query.parse_response(&frame);
     }
     let mut host = Host::named("x");
     for (_, kind) in ServiceKind::NAMES {
         host.service.kind = kind;
         let service = inspect::read(&host, &frame);
         let _ = inspect::find_uninspected_paths(&host, &service, &frame, &[]);
-        let _ = certificates::read(&certificates::of(&service), &service.config.settings, &frame);
+        let _ = certificates::parse_response(
+            &certificates::list_certificate_files(&service),
+            &service.config.settings,
+            &frame,
+        );
         let _ = inspect::read_config(&host, &frame);
     }
     let _ = BinaryVersions::read(&frame);

@@ -11,7 +11,7 @@ use super::frame::Frame;
 use super::inspection::{PARALLEL, RECENT};
 use super::shell::{Feed, Payload, Scripts};
 use super::wire::{Exchange, ExchangeError, Flow, Sudo};
-use super::{HostCall, Values, inspect, local, revert_timer, ssh, sudo};
+use super::{HostCall, ScriptVariables, inspect, local, revert_timer, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
 use crate::cluster::observed::Symptom;
@@ -57,7 +57,12 @@ impl HostCall<'_> {
         response
     }
 
-    async fn execute(&self, op: &HostOp, tag: Option<&Tag>, values: &Values) -> Result<HostResponse, CallError> {
+    async fn execute(
+        &self,
+        op: &HostOp,
+        tag: Option<&Tag>,
+        values: &ScriptVariables,
+    ) -> Result<HostResponse, CallError> {
         if let HostOp::PutFile(op::PutFile { local, path, sha256, .. }) = op
             && self.is_not_started(tag).await?
         {
@@ -67,13 +72,13 @@ impl HostCall<'_> {
             Some(tag) if self.change && !is_bookkeeping(op) => self.detached(op, tag, values).await,
             _ => {
                 let frame = self.run(self.scripts().direct(op, values)).await?;
-                op.read(&frame).map_err(|reason| self.error(Fault::Garbage, reason))
+                op.parse_response(&frame).map_err(|reason| self.error(Fault::InvalidResponse, reason))
             }
         }
     }
 
     /// Shell variables whose values depend on an inspection of the service.
-    async fn values(&self, op: &HostOp) -> Result<Values, CallError> {
+    async fn values(&self, op: &HostOp) -> Result<ScriptVariables, CallError> {
         let values = match (op, op.inspection()) {
             (HostOp::ArmRevertTimer(revert_timer), _) => {
                 let service = self.inspected(RECENT).await?;
@@ -86,9 +91,11 @@ impl HostCall<'_> {
                 );
                 values.map(|values| [values, vec![sent]].concat())
             }
-            (_, Some(Inspection::Simultaneous)) => op.values(&self.state.host, &self.inspected(PARALLEL).await?),
-            (_, Some(Inspection::Recent)) => op.values(&self.state.host, &self.inspected(RECENT).await?),
-            (_, None) => Ok(Values::new()),
+            (_, Some(Inspection::Simultaneous)) => {
+                op.script_variables(&self.state.host, &self.inspected(PARALLEL).await?)
+            }
+            (_, Some(Inspection::Recent)) => op.script_variables(&self.state.host, &self.inspected(RECENT).await?),
+            (_, None) => Ok(ScriptVariables::new()),
         };
         values.map_err(|reason| self.not_sent(Fault::Refused, reason))
     }
@@ -97,7 +104,7 @@ impl HostCall<'_> {
     pub(super) async fn is_not_started(&self, tag: Option<&Tag>) -> Result<bool, CallError> {
         let Some(tag) = tag else { return Ok(true) };
         let query = op::Detached { tag: tag.clone() };
-        let frame = self.exchange(self.scripts().direct(&query.into(), &Values::new())).await?;
+        let frame = self.exchange(self.scripts().direct(&query.into(), &ScriptVariables::new())).await?;
         Ok(frame.text("state").as_deref() == Some("absent"))
     }
 
@@ -110,13 +117,14 @@ impl HostCall<'_> {
         self.run(script).await.map(drop)
     }
 
-    async fn detached(&self, op: &HostOp, tag: &Tag, values: &Values) -> Result<HostResponse, CallError> {
+    async fn detached(&self, op: &HostOp, tag: &Tag, values: &ScriptVariables) -> Result<HostResponse, CallError> {
         // The host reports "still running" shortly before our time limit.
         let bound = self.left().saturating_sub(Duration::from_millis(500)).as_secs().max(1);
         let frame = self.run(self.scripts().detached(op, tag, values, bound)).await?;
-        match op::Detached::read(&frame).map_err(|reason| self.error(Fault::Garbage, reason))? {
+        match op::Detached::parse_response(&frame).map_err(|reason| self.error(Fault::InvalidResponse, reason))? {
             DetachedState::Ended(ran) => {
-                let (response, frame) = parse_detached(op, ran).map_err(|reason| self.error(Fault::Garbage, reason))?;
+                let (response, frame) =
+                    parse_detached(op, ran).map_err(|reason| self.error(Fault::InvalidResponse, reason))?;
                 self.check(&frame)?;
                 Ok(response)
             }
@@ -124,43 +132,43 @@ impl HostCall<'_> {
                 Err(self.error(Fault::Timeout, format!("it still runs on the host, for {seconds} s now")))
             }
             DetachedState::Absent => Err(self.not_sent(Fault::Unsupported, "it could not be started")),
-            DetachedState::Vanished => {
-                Err(self.error(Fault::Lost, "it was started and broke off without a trace; the host was restarted?"))
-            }
+            DetachedState::Vanished => Err(self
+                .error(Fault::ConnectionLost, "it was started and broke off without a trace; the host was restarted?")),
         }
     }
 
     pub(super) async fn clock(&self) -> Result<HostResponse, CallError> {
-        let script = self.scripts().direct(&op::Clock.into(), &Values::new());
+        let script = self.scripts().direct(&op::Clock.into(), &ScriptVariables::new());
         // The first exchange may have to connect; only the second is timed.
         self.exchange(script.clone()).await?;
         let (before, began) = (Instant::now(), clock::now());
         let frame = self.exchange(script).await?;
         let round_trip_ms = before.elapsed().as_secs_f64() * 1000.0;
         let there: Option<i128> = frame.number("nanos");
-        let there = there.ok_or_else(|| self.error(Fault::Garbage, "the host's `date` shows no nanoseconds"))?;
+        let there =
+            there.ok_or_else(|| self.error(Fault::InvalidResponse, "the host's `date` shows no nanoseconds"))?;
         let offset_ms = milliseconds(there - began.as_nanosecond()) - round_trip_ms / 2.0;
         Ok(HostResponse::Clock(ClockState { round_trip_ms, offset_ms }))
     }
 
     pub(super) async fn certificates(&self) -> Result<HostResponse, CallError> {
         let service = self.inspect().await?;
-        let named = certificates::of(&service);
-        let script = self.scripts().direct(&op::Certificates.into(), &certificates::values(&named));
+        let named = certificates::list_certificate_files(&service);
+        let script = self.scripts().direct(&op::Certificates.into(), &certificates::script_variables(&named));
         let frame = self.run(script).await?;
         let completed = |state: CertificatesState| CertificatesState {
             now: state.now,
-            files: [state.files, certificates::of_clients(&service)].concat(),
-            unusable: certificates::unusable(&service),
+            files: [state.files, certificates::list_client_certificates(&service)].concat(),
+            unusable: certificates::find_unusable_files(&service),
         };
-        certificates::read(&named, &service.config.settings, &frame)
+        certificates::parse_response(&named, &service.config.settings, &frame)
             .map(completed)
             .map(HostResponse::Certificates)
-            .ok_or_else(|| self.error(Fault::Garbage, "the host's `date` shows no time"))
+            .ok_or_else(|| self.error(Fault::InvalidResponse, "the host's `date` shows no time"))
     }
 
     pub(super) async fn read_config(&self) -> Result<ConfigState, CallError> {
-        let frame = self.run(self.scripts().direct(&op::ReadConfig.into(), &Values::new())).await?;
+        let frame = self.run(self.scripts().direct(&op::ReadConfig.into(), &ScriptVariables::new())).await?;
         Ok(inspect::read_config(&self.state.host, &frame))
     }
 
@@ -286,10 +294,11 @@ impl HostCall<'_> {
             ExchangeError::NotStarted(message) => {
                 self.not_sent(Fault::Connect, message).with_symptom(Symptom::SshRestricted)
             }
-            ExchangeError::Disconnected => {
-                CallError { maybe_done: self.change, ..self.error(Fault::Lost, "the connection ended in the middle") }
-            }
-            ExchangeError::Malformed(reason) => self.error(Fault::Garbage, reason),
+            ExchangeError::Disconnected => CallError {
+                maybe_done: self.change,
+                ..self.error(Fault::ConnectionLost, "the connection ended in the middle")
+            },
+            ExchangeError::Malformed(reason) => self.error(Fault::InvalidResponse, reason),
             ExchangeError::Incomplete(reason) => {
                 CallError { maybe_done: self.change, ..self.error(Fault::Refused, reason) }
             }
@@ -312,7 +321,7 @@ fn nonce() -> String {
 /// The records that a detached change wrote. The command of a runbook writes none, and is a response whatever its status.
 fn parse_detached(op: &HostOp, ran: RunOutput) -> Result<(HostResponse, Frame), String> {
     if matches!(op, HostOp::Run(_)) {
-        return Ok((HostResponse::Ran(ran), Frame::default()));
+        return Ok((HostResponse::CommandOutput(ran), Frame::default()));
     }
     let framed = format!("{}\nend detached {}\n", ran.stdout, ran.code);
     let frame =

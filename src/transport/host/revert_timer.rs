@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Values;
+use super::ScriptVariables;
 use super::frame::encode_base64;
 use super::script::REVERT_TIMER;
 use super::shell::{Feed, Scripts};
@@ -32,7 +32,7 @@ pub(super) fn values(
     service: &ServiceState,
     name: &str,
     (turn, round): (Span, Span),
-) -> Result<Values, String> {
+) -> Result<ScriptVariables, String> {
     let version = service.version.ok_or("the version of etcd on this host is not known")?;
     let by_restart = version >= Version::new(3, 5, 0);
     let settings = &service.settings;
@@ -119,7 +119,7 @@ mod tests {
         }
     }
 
-    fn revert_timer_values(service: &ServiceState) -> Result<Values, String> {
+    fn revert_timer_values(service: &ServiceState) -> Result<ScriptVariables, String> {
         let host = Host::named("h");
         let scripts = Scripts { host: &host, cluster: "c" };
         values(scripts, service, "debug-log", ALONE)

@@ -25,7 +25,7 @@ use crate::base::quote::quote;
 use crate::cluster::host::{Host, cluster_word};
 use crate::host::service;
 use crate::op;
-use crate::op::host::script::{Script, Values};
+use crate::op::host::script::{Script, ScriptVariables};
 use crate::op::host::{HostOp, Tag, detached};
 
 /// What a script reads from its input.
@@ -54,8 +54,8 @@ pub(super) struct Scripts<'a> {
 
 impl Scripts<'_> {
     /// A query, or a change that is made in place: bookkeeping, or a change without a tag.
-    pub(super) fn direct(&self, op: &HostOp, values: &Values) -> Result<Payload, String> {
-        let feed = match op.input()? {
+    pub(super) fn direct(&self, op: &HostOp, values: &ScriptVariables) -> Result<Payload, String> {
+        let feed = match op.stdin()? {
             Some(text) => Feed::Bytes(text.into_bytes()),
             None if op.is_change() => Feed::Bytes(Vec::new()),
             None => Feed::Lifeline,
@@ -68,7 +68,7 @@ impl Scripts<'_> {
             | HostOp::Restore(_)
             | HostOp::AppendWal(_),
             Some(content),
-        ) = (op, op.input()?)
+        ) = (op, op.stdin()?)
         {
             let place = "scratch=$(new_scratch) || fail disk-full 'no temporary folder'\nat_end 'rm -rf -- \"$scratch\"'\ninput=$scratch/input\n";
             text = text.replacen(INPUT, &format!("{place}{}", take(&content)), 1);
@@ -77,14 +77,20 @@ impl Scripts<'_> {
     }
 
     /// Starts the change detached, unless it was started already, and waits at most `timeout` seconds for its end.
-    pub(super) fn detached(&self, op: &HostOp, tag: &Tag, values: &Values, bound: u64) -> Result<Payload, String> {
+    pub(super) fn detached(
+        &self,
+        op: &HostOp,
+        tag: &Tag,
+        values: &ScriptVariables,
+        bound: u64,
+    ) -> Result<Payload, String> {
         let body = self.body(op, Some(&tag.run), values)?;
         let mut text = self.preamble(Some(&tag.run))?;
         self.name_tag(&mut text, tag)?;
         set(&mut text, "bound", &bound.to_string())?;
         set(&mut text, "body", &encode_base64(body.as_bytes()))?;
         append(&mut text, detached::FUNCTIONS);
-        let feed = match op.input()? {
+        let feed = match op.stdin()? {
             Some(content) => {
                 text.push_str("umask 077; private_dir \"$root\"; try mkdir -p \"$dir\"; input=$dir/input\n");
                 text.push_str(&format!("if [ ! -e \"$dir/started\" ]; then\n{}fi\n", take(&content)));
@@ -146,9 +152,9 @@ impl Scripts<'_> {
     }
 
     /// The script that carries out the operation and reports its response. With a `run` it is stored on the host.
-    fn body(&self, op: &HostOp, run: Option<&RunId>, values: &Values) -> Result<String, String> {
+    fn body(&self, op: &HostOp, run: Option<&RunId>, values: &ScriptVariables) -> Result<String, String> {
         let script = op.script(self.host)?;
-        let mut text = self.preamble(run.or(op.run()))?;
+        let mut text = self.preamble(run.or(op.run_id()))?;
         text.push_str(INPUT);
         // All values of these two are among those that a stored script must not contain.
         if !matches!(op, HostOp::Freeze(_) | HostOp::Thaw(_)) {
@@ -161,7 +167,7 @@ impl Scripts<'_> {
         match op {
             HostOp::Stop(op::Stop { start_again: Some(_), .. }) => {
                 let start = op::Start { enable: false, unfence: false };
-                set(&mut text, "start_script", &self.body(&start.into(), None, &Values::new())?)?;
+                set(&mut text, "start_script", &self.body(&start.into(), None, &ScriptVariables::new())?)?;
             }
             HostOp::Detached(op::Detached { tag }) => self.name_tag(&mut text, tag)?,
             _ => {}
@@ -198,7 +204,7 @@ fn append(text: &mut String, functions: &str) {
     text.extend(lines.filter(|line| !line.trim_start().starts_with("# ")));
 }
 
-fn set_all(text: &mut String, values: &Values) -> Result<(), String> {
+fn set_all(text: &mut String, values: &ScriptVariables) -> Result<(), String> {
     values.iter().try_for_each(|(name, value)| set(text, name, value))
 }
 

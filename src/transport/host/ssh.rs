@@ -326,7 +326,7 @@ mod tests {
             ("Host key verification failed.", Fault::HostKey),
             ("REMOTE HOST IDENTIFICATION HAS CHANGED!; Host key verification failed.", Fault::HostKey),
             ("ops@h: Permission denied (publickey).", Fault::Auth),
-            ("Could not resolve hostname nope: Name or service not known", Fault::Name),
+            ("Could not resolve hostname nope: Name or service not known", Fault::Dns),
             ("connect to host 10.0.0.1 port 22: Connection timed out", Fault::Timeout),
             ("connect to host h port 22: Connection refused", Fault::Connect),
             ("connect to host h port 22: No route to host", Fault::Connect),

@@ -31,7 +31,7 @@ use crate::cluster::host::{Become, ClusterConfig, FreezeCommands, Host, Service,
 use crate::op::host::{
     Command, DetachedState, FileState, HostOp, HostResponse, Marker, PathState, Restore, RunOutput, Tag,
 };
-use crate::op::{self, CallError, Fault, Unwatched};
+use crate::op::{self, CallError, Fault, NoProgress};
 
 /// Longer than any of this takes on a busy machine.
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -85,11 +85,11 @@ impl World {
     }
 
     async fn ask(&self, op: HostOp) -> Result<HostResponse, CallError> {
-        self.hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await
+        self.hosts.perform("h", &op, None, TIMEOUT, &NoProgress).await
     }
 
     async fn change(&self, op: HostOp, key: &str) -> Result<HostResponse, CallError> {
-        self.hosts.perform("h", &op, Some(&tag(key)), TIMEOUT, &Unwatched).await
+        self.hosts.perform("h", &op, Some(&tag(key)), TIMEOUT, &NoProgress).await
     }
 
     async fn stat(&self, path: &str) -> PathState {
@@ -115,7 +115,7 @@ fn replace_text(path: &str, old: Option<&str>, new: &str) -> HostOp {
         content: new.to_owned(),
         mode: None,
         owner: None,
-        was: Some(FileState::of(old)),
+        expected: Some(FileState::from_content(old)),
     }
     .into()
 }
@@ -129,7 +129,7 @@ async fn files_are_replaced_as_a_whole_and_the_old_one_is_kept() {
         content: content.to_owned(),
         mode: Some("640".to_owned()),
         owner: None,
-        was: None,
+        expected: None,
     };
     assert_eq!(world.stat(&path).await.kind, None);
     for (key, content) in [("one", "first\n"), ("two", "second `x` ${Y} 'z'\n\n")] {
@@ -216,7 +216,7 @@ async fn a_link_to_a_file_stays_and_the_file_is_replaced() {
     write(&file, "old");
     std::os::unix::fs::symlink("ca.crt", &link).unwrap();
     let new = replace_text(&link, Some("old"), "new");
-    for (key, op, content) in [("1", new, "new"), ("2", op::PutBack { paths: vec![link.clone()] }.into(), "old")] {
+    for (key, op, content) in [("1", new, "new"), ("2", op::RestoreFiles { paths: vec![link.clone()] }.into(), "old")] {
         assert_eq!(world.change(op, key).await.unwrap(), HostResponse::Done);
         assert_eq!(std::fs::read_to_string(&file).unwrap(), content);
         assert!(std::fs::symlink_metadata(&link).unwrap().is_symlink());
@@ -245,17 +245,17 @@ async fn a_change_continues_after_a_timeout_and_is_never_started_twice() {
         quoted("count")
     ));
     let tag = tag("slow@h");
-    let error = world.hosts.perform("h", &op, Some(&tag), Duration::from_secs(3), &Unwatched).await.unwrap_err();
+    let error = world.hosts.perform("h", &op, Some(&tag), Duration::from_secs(3), &NoProgress).await.unwrap_err();
     assert!(error.fault == Fault::Timeout && error.maybe_done, "{error:?}");
     let query = op::Detached { tag: tag.clone() };
     let observed = world.ask(query.clone().into()).await.unwrap();
     assert!(matches!(observed, HostResponse::Detached(DetachedState::Running { .. })), "{observed:?}");
     std::fs::File::create(world.path("go")).unwrap();
     let (first, second) = tokio::join!(
-        world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &Unwatched),
-        world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &Unwatched),
+        world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &NoProgress),
+        world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &NoProgress),
     );
-    let ran = HostResponse::Ran(RunOutput { code: 0, stdout: "out\n".to_owned(), stderr: String::new() });
+    let ran = HostResponse::CommandOutput(RunOutput { code: 0, stdout: "out\n".to_owned(), stderr: String::new() });
     assert_eq!((first.unwrap(), second.unwrap()), (ran.clone(), ran));
     assert_eq!(std::fs::read_to_string(world.path("count")).unwrap(), "x\n");
     let Ok(HostResponse::Detached(DetachedState::Ended(ended))) = world.ask(query.into()).await else {
@@ -271,8 +271,8 @@ async fn a_killed_change_has_vanished() {
     let world = World::new();
     let tag = tag("dies");
     let op = run("kill -KILL $(cut -d' ' -f4 /proc/$PPID/stat); sleep 0.2");
-    let error = world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &Unwatched).await.unwrap_err();
-    assert!(error.fault == Fault::Lost && error.maybe_done, "{error:?}");
+    let error = world.hosts.perform("h", &op, Some(&tag), TIMEOUT, &NoProgress).await.unwrap_err();
+    assert!(error.fault == Fault::ConnectionLost && error.maybe_done, "{error:?}");
     let observed = world.ask(op::Detached { tag }.into()).await.unwrap();
     assert_eq!(observed, HostResponse::Detached(DetachedState::Vanished));
 }
@@ -282,7 +282,8 @@ async fn the_output_of_a_failed_command_is_returned_whatever_its_status() {
     let world = World::new();
     for status in [1, 126, 127, 255] {
         let key = format!("s{status}");
-        let Ok(HostResponse::Ran(output)) = world.change(run(&format!("echo sad >&2; exit {status}")), &key).await
+        let Ok(HostResponse::CommandOutput(output)) =
+            world.change(run(&format!("echo sad >&2; exit {status}")), &key).await
         else {
             panic!("a command ran");
         };
@@ -291,7 +292,7 @@ async fn the_output_of_a_failed_command_is_returned_whatever_its_status() {
             command: Command::Script(format!("echo out; echo err >&2; exit {status}")),
             become_root: true,
         };
-        let HostResponse::Ran(output) = world.ask(query.into()).await.unwrap() else {
+        let HostResponse::CommandOutput(output) = world.ask(query.into()).await.unwrap() else {
             panic!("a command ran");
         };
         assert_eq!((output.code, output.stdout.as_str(), output.stderr.as_str()), (status, "out\n", "err\n"));
@@ -304,7 +305,7 @@ async fn a_hanging_query_ends_in_time_and_leaves_no_process() {
     let mark = format!("sleep 61.{}", std::process::id());
     let query = op::RunQuery { command: Command::Script(mark.clone()), become_root: true };
     let error =
-        world.hosts.perform("h", &query.into(), None, Duration::from_millis(400), &Unwatched).await.unwrap_err();
+        world.hosts.perform("h", &query.into(), None, Duration::from_millis(400), &NoProgress).await.unwrap_err();
     assert!(error.fault == Fault::Timeout && !error.maybe_done, "{error:?}");
     let is_alive = || {
         std::fs::read_dir("/proc").unwrap().flatten().any(|entry| {
@@ -345,10 +346,10 @@ async fn at_most_8_calls_run_at_a_time_and_waiting_does_not_use_up_their_limit()
     std::fs::create_dir(world.path("turns")).unwrap();
     let script = format!("cd {dir}; : >in.$$; set -- in.*; echo $#; sleep 4; rm in.$$");
     let slow = op::RunQuery { command: Command::Script(script), become_root: false }.into();
-    let ask = || world.hosts.perform("h", &slow, None, Duration::from_secs(12), &Unwatched);
+    let ask = || world.hosts.perform("h", &slow, None, Duration::from_secs(12), &NoProgress);
     let responses = futures_util::future::join_all((0..=3 * super::AT_ONCE).map(|_| ask())).await;
     let at_once = responses.into_iter().map(|response| match response {
-        Ok(HostResponse::Ran(RunOutput { code: 0, stdout, .. })) => stdout.trim().parse().unwrap(),
+        Ok(HostResponse::CommandOutput(RunOutput { code: 0, stdout, .. })) => stdout.trim().parse().unwrap(),
         other => panic!("{other:?}"),
     });
     assert_eq!(at_once.max(), Some(8));
@@ -383,7 +384,7 @@ fn restore_into(world: &World, into: String) -> Restore {
         token: "t".to_owned(),
         bump: 0,
         pack: false,
-        inside: None,
+        archive_subdir: None,
         build: None,
     }
 }

@@ -18,7 +18,7 @@ use super::shell::{Feed, Payload};
 use super::sudo;
 use crate::base::quote::{join, quote};
 use crate::base::secret::Secret;
-use crate::op::Watch;
+use crate::op::ProgressSink;
 
 /// The longest reply of a script, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
@@ -73,7 +73,7 @@ pub(super) struct Exchange<'a> {
     pub(super) limit: u64,
     /// Set when the script may have started.
     pub(super) sent: &'a AtomicBool,
-    pub(super) watch: &'a dyn Watch,
+    pub(super) watch: &'a dyn ProgressSink,
 }
 
 /// Why there is no reply.

@@ -42,25 +42,25 @@ fn natural_order(host: &str) -> (&str, usize, &str) {
 }
 
 fn cells(data_dir: &DataDirState, verbose: bool) -> Vec<Cell> {
-    let (state, tone) = match (data_dir.there, data_dir.intact()) {
+    let (state, tone) = match (data_dir.has_data, data_dir.is_intact()) {
         (false, _) => ("empty", Tone::Bad),
-        (true, true) if data_dir.unread.is_some() => ("unverified", Tone::Warning),
+        (true, true) if data_dir.unread_reason.is_some() => ("unverified", Tone::Warning),
         (true, true) => ("intact", Tone::Good),
         (true, false) => ("corrupt", Tone::Bad),
     };
-    let role = match data_dir.part {
+    let role = match data_dir.role {
         MemberRole::Voter => None,
         MemberRole::Learner => Some("learner"),
         MemberRole::Removed => Some("removed"),
         MemberRole::Unknown => Some("role unknown"),
     };
     let running = (data_dir.running && verbose).then_some("running");
-    let labels = [Some(state), role.filter(|_| data_dir.there), running, data_dir.fenced.then_some("fenced")];
+    let labels = [Some(state), role.filter(|_| data_dir.has_data), running, data_dir.fenced.then_some("fenced")];
     let mut cells = vec![Cell::toned(labels.into_iter().flatten().collect::<Vec<_>>().join(", "), tone)];
-    if data_dir.there {
+    if data_dir.has_data {
         cells.push(Cell::new(revision(data_dir)));
     }
-    if data_dir.there && verbose {
+    if data_dir.has_data && verbose {
         cells.push(Cell::new(data_dir.member.map(|id| id.to_string()).unwrap_or_default()));
         cells.extend(
             [data_dir.committed(), data_dir.uncommitted(), data_dir.last_term]
@@ -85,7 +85,7 @@ fn notes(data_dir: Result<&DataDirState, &CallError>, verbose: bool) -> Vec<Stri
         Err(error) if verbose || error.is_removable_obstacle() => return vec![error.message.clone()],
         Err(_) => return Vec::new(),
     };
-    let found = data_dir.damage.iter().chain(&data_dir.unread).chain(&data_dir.notes).chain(&data_dir.alarms);
+    let found = data_dir.damage.iter().chain(&data_dir.unread_reason).chain(&data_dir.notes).chain(&data_dir.alarms);
     let mut notes: Vec<String> = found.cloned().collect();
     if data_dir.v2_data {
         notes.push("has data of the v2 API, which snapshots do not contain".to_owned());
@@ -102,7 +102,7 @@ mod tests {
 
     #[test]
     fn requests_in_the_wal_are_not_shown_as_revisions() {
-        let unreadable = DataDirState { there: true, commit: 1010, unapplied: 1004, ..DataDirState::default() };
+        let unreadable = DataDirState { has_data: true, commit: 1010, unapplied: 1004, ..DataDirState::default() };
         assert_eq!(revision(&unreadable), "unknown");
         let behind = DataDirState { revision: 616, consistent_index: 900, unapplied: 65, ..unreadable };
         assert_eq!(revision(&behind), "616-681");

@@ -6,7 +6,7 @@ use etcdops::base::duration::Span;
 use etcdops::base::secret::Secret;
 use etcdops::cluster::observed::CauseKind;
 use etcdops::observe::{Depth, Evidence, observe_with_evidence};
-use etcdops::op::{Call, EtcdOp, To, Unwatched};
+use etcdops::op::{Call, CallTarget, EtcdOp, NoProgress};
 use etcdops::procedures::health::verdict::ClusterVerdict;
 use etcdops::transport::Transport;
 use etcdops::transport::etcd::Credentials;
@@ -47,11 +47,11 @@ async fn a_member_that_also_advertises_a_url_without_tls_gets_no_password_there(
     assert_eq!(*heard.lock().unwrap(), b"", "the member was contacted without TLS");
 
     // A call that names this URL is sent, but without the password.
-    let to = To::Etcd { endpoint: wire.url("http"), op: EtcdOp::LinearizableRead };
+    let to = CallTarget::Etcd { endpoint: wire.url("http"), op: EtcdOp::LinearizableRead };
     let call = Call { to, timeout: Span::seconds(2) };
     while heard.lock().unwrap().is_empty() {
         assert!(Instant::now() < deadline, "nothing arrived at the other URL");
-        assert!(known.perform(&call, &Unwatched).await.is_err());
+        assert!(known.perform(&call, &NoProgress).await.is_err());
     }
     let heard = heard.lock().unwrap();
     let message = String::from_utf8_lossy(&heard);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::observe::{Depth, observe_with_evidence, see};
-use etcdops::op::{Call, EtcdOp, EtcdResponse, HttpRequest, Observation, Query, Reply, To, Unwatched};
+use etcdops::op::{Call, CallTarget, EtcdOp, EtcdResponse, HttpRequest, NoProgress, Observation, Query, Reply};
 use etcdops::transport::Transport;
 
 use super::{all_healthy, cluster_of, transport, until};
@@ -14,9 +14,9 @@ use crate::support::etcd::Etcds;
 
 const TIMEOUT: Span = Span(Duration::from_secs(5));
 
-async fn ask(transport: &dyn Transport, to: To) -> Reply {
+async fn ask(transport: &dyn Transport, to: CallTarget) -> Reply {
     let call = Call { to, timeout: TIMEOUT };
-    transport.perform(&call, &Unwatched).await.unwrap()
+    transport.perform(&call, &NoProgress).await.unwrap()
 }
 
 async fn get(cluster: &ClusterConfig, path: &str) -> String {
@@ -27,7 +27,7 @@ async fn get(cluster: &ClusterConfig, path: &str) -> String {
         cluster_tls: false,
         change: false,
     };
-    match ask(&transport(cluster, None), To::Http(request)).await {
+    match ask(&transport(cluster, None), CallTarget::Http(request)).await {
         Reply::Http(response) => response.body,
         other => panic!("{other:?}"),
     }
@@ -37,7 +37,7 @@ async fn get(cluster: &ClusterConfig, path: &str) -> String {
 async fn index(cluster: &ClusterConfig) -> u64 {
     let endpoint = cluster.endpoints[0].clone();
     let op = EtcdOp::Status;
-    match ask(&transport(cluster, None), To::Etcd { endpoint, op }).await {
+    match ask(&transport(cluster, None), CallTarget::Etcd { endpoint, op }).await {
         Reply::Etcd(EtcdResponse::Status(status)) => status.raft_index,
         other => panic!("{other:?}"),
     }

@@ -75,9 +75,9 @@ fn a_change_that_outlasts_its_call_is_waited_for_and_not_begun_beside_itself() {
 struct Mute(World);
 
 impl Transport for Mute {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> transport::FutureReply<'a> {
         match &call.to {
-            To::Host { op: HostOp::Stat(_), .. } => Box::pin(std::future::pending()),
+            CallTarget::Host { op: HostOp::Stat(_), .. } => Box::pin(std::future::pending()),
             _ => self.0.perform(call, watch),
         }
     }

@@ -42,9 +42,11 @@ fn a_host_that_another_tool_has_thawed_is_frozen_again_before_the_next_step() {
     let inside =
         |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step == "host_work/stopped/hold");
     let kept = killed_behind(&world, &plan, inside);
-    let thaw =
-        Call { to: To::Host { host: "etcd-1".to_owned(), op: op::Thaw.into(), tag: None }, timeout: Span::seconds(10) };
-    world.drive(world.perform(&thaw, &Unwatched)).unwrap().unwrap();
+    let thaw = Call {
+        to: CallTarget::Host { host: "etcd-1".to_owned(), op: op::Thaw.into(), tag: None },
+        timeout: Span::seconds(10),
+    };
+    world.drive(world.perform(&thaw, &NoProgress)).unwrap().unwrap();
 
     let ending = carried_out(&world, &plan, &kept).unwrap();
     let events = kept.events.lock().unwrap();
@@ -163,9 +165,9 @@ struct Counted {
 }
 
 impl Transport for Counted {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> transport::FutureReply<'a> {
         let change = match &call.to {
-            To::Host { tag, .. } => tag.is_some(),
+            CallTarget::Host { tag, .. } => tag.is_some(),
             other => other.is_change(),
         };
         self.made.fetch_add(usize::from(change), Ordering::SeqCst);

@@ -3,7 +3,7 @@
 use super::*;
 use etcdops::engine::plan::request::Refusal;
 use etcdops::op;
-use etcdops::op::host::upgrade::OFTEN;
+use etcdops::op::host::upgrade::SNAPSHOT_OVERRIDE;
 
 const ENV: &str = "/etc/default/etcd";
 const UNIT: &str = "/lib/systemd/system/etcd.service";
@@ -90,10 +90,12 @@ fn a_restart_does_not_leave_the_data_behind() {
 fn a_restart_takes_away_what_an_upgrade_that_was_given_up_has_left() {
     let (world, cluster) = world();
     let settings = [("snapshot-count".to_owned(), "10".to_owned())].into();
-    let op = op::SetOverride { name: OFTEN.to_owned(), settings };
-    let call =
-        Call { to: To::Host { host: "etcd-2".to_owned(), op: op.into(), tag: None }, timeout: Span::seconds(10) };
-    world.drive(world.perform(&call, &Unwatched)).unwrap().unwrap();
+    let op = op::SetOverride { name: SNAPSHOT_OVERRIDE.to_owned(), settings };
+    let call = Call {
+        to: CallTarget::Host { host: "etcd-2".to_owned(), op: op.into(), tag: None },
+        timeout: Span::seconds(10),
+    };
+    world.drive(world.perform(&call, &NoProgress)).unwrap().unwrap();
     assert!(world.essence().contains("snapshot-count"));
     ends_well(&world, &cluster, "restart", &restart_all());
     assert!(!world.essence().contains("snapshot-count"), "{}", world.essence());

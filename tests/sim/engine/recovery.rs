@@ -156,7 +156,7 @@ fn with_v2_data_a_host_without_etcd_does_not_join() {
 struct Filled<'a>(&'a World, u64);
 
 impl Transport for Filled<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> transport::FutureReply<'a> {
         Box::pin(async move {
             let mut reply = self.0.perform(call, watch).await?;
             if let Reply::Host(HostResponse::DataDir(data_dir)) = &mut reply {
@@ -350,8 +350,8 @@ fn what_only_an_old_proof_vouches_for_is_put_aside_and_restored_again() {
     let ending = carried_out(&world, &plan, &kept).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     assert_eq!(world.check_promises(), Vec::<String>::new());
-    assert!(world.read_file("etcd-1", &Restore::unproved(into)).is_some());
-    assert!(world.read_file("etcd-2", &Restore::unproved(into)).is_none());
+    assert!(world.read_file("etcd-1", &Restore::unverified_path(into)).is_some());
+    assert!(world.read_file("etcd-2", &Restore::unverified_path(into)).is_none());
 }
 
 /// Until then nobody may serve: `resume` looks whether the old members are back before it asks.

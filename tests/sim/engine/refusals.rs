@@ -188,10 +188,10 @@ struct Swapped<'a> {
 }
 
 impl Transport for Swapped<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> transport::FutureReply<'a> {
         Box::pin(async move {
             let mut call = call.clone();
-            if let To::Host { host, .. } = &mut call.to
+            if let CallTarget::Host { host, .. } = &mut call.to
                 && let Some(at) = self.hosts.iter().position(|one| *one == host.as_str())
             {
                 self.hosts[1 - at].clone_into(host);

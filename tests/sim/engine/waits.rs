@@ -192,9 +192,9 @@ fn an_addition_waits_until_the_url_of_a_member_just_removed_may_come_back() {
             world.pass(Duration::from_millis(1000 - begun));
             let endpoint = format!("http://{}:2379", world.leader().unwrap());
             let ask = |op| {
-                let to = To::Etcd { endpoint: endpoint.clone(), op };
+                let to = CallTarget::Etcd { endpoint: endpoint.clone(), op };
                 let call = Call { to, timeout: Span::seconds(10) };
-                world.drive(world.perform(&call, &Unwatched)).unwrap().unwrap()
+                world.drive(world.perform(&call, &NoProgress)).unwrap().unwrap()
             };
             let peer_urls = vec!["http://etcd-4:2380".to_owned()];
             let added = ask(EtcdOp::MemberAdd { peer_urls, learner: true });
@@ -222,12 +222,12 @@ struct PeerPorts<'a> {
 }
 
 impl Transport for PeerPorts<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> transport::FutureReply<'a> {
         match &call.to {
-            To::Host { op: HostOp::PeerListen(listen), .. } => {
+            CallTarget::Host { op: HostOp::PeerListen(listen), .. } => {
                 self.listened.lock().unwrap().push((listen.address.clone(), self.now()));
             }
-            To::Host { op: HostOp::PeerReach(reach), .. } if reach.retry_refused => {
+            CallTarget::Host { op: HostOp::PeerReach(reach), .. } if reach.retry_refused => {
                 self.connected.lock().unwrap().push((reach.address.clone(), self.now()));
             }
             _ => {}
@@ -245,10 +245,10 @@ impl Transport for PeerPorts<'_> {
 }
 
 impl Transport for Deferred<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> transport::FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> transport::FutureReply<'a> {
         Box::pin(async move {
             match &call.to {
-                To::Host { host, .. } if host == self.host => {
+                CallTarget::Host { host, .. } if host == self.host => {
                     let until = self.now() + self.takes.min(call.timeout.0);
                     // In small steps: who begins to wait meanwhile has a turn.
                     while self.now() < until {
@@ -258,7 +258,7 @@ impl Transport for Deferred<'_> {
                         return Err(CallError::new(Fault::Timeout, "look", host, "no answer in time"));
                     }
                 }
-                To::Host { op: HostOp::PeerReach(_), .. } => {
+                CallTarget::Host { op: HostOp::PeerReach(_), .. } => {
                     self.tried.lock().unwrap().get_or_insert_with(|| self.now());
                 }
                 _ => {}

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use etcdops::cli::{Simulated, simulate};
-use etcdops::op::{Call, To, Watch};
+use etcdops::op::{Call, CallTarget, ProgressSink};
 use etcdops::transport::{FutureReply, Transport};
 use tokio::runtime::{Builder, Runtime};
 
@@ -113,10 +113,10 @@ impl Bastion {
 }
 
 impl Transport for Bastion {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move {
             let reply = self.world.perform(call, watch).await;
-            if matches!(call.to, To::BackupStore(_)) {
+            if matches!(call.to, CallTarget::BackupStore(_)) {
                 self.mirror_backups();
             }
             reply

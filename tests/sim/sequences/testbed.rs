@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use etcdops::cli::{Simulated, simulate};
 use etcdops::cluster::version::Version;
-use etcdops::op::{BackupStoreOp, Call, To, Watch};
+use etcdops::op::{BackupStoreOp, Call, CallTarget, ProgressSink};
 use etcdops::transport::{FutureReply, Transport};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
@@ -193,12 +193,12 @@ impl Connection {
 }
 
 impl Transport for Connection {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move {
             let mut call = call.clone();
             let target = match &mut call.to {
-                To::Host { host, .. } => Some(host),
-                To::BackupStore(BackupStoreOp::Fetch(fetch)) => Some(&mut fetch.host),
+                CallTarget::Host { host, .. } => Some(host),
+                CallTarget::BackupStore(BackupStoreOp::Fetch(fetch)) => Some(&mut fetch.host),
                 _ => None,
             };
             if let Some((target, (from, to))) = target.zip(self.detour.as_ref())
@@ -207,7 +207,7 @@ impl Transport for Connection {
                 target.clone_from(to);
             }
             let reply = self.bastion.perform(&call, watch).await;
-            let is_step = call.to.is_change() && !matches!(call.to, To::Host { tag: None, .. });
+            let is_step = call.to.is_change() && !matches!(call.to, CallTarget::Host { tag: None, .. });
             if is_step && !self.is_paused() {
                 self.changes_left.fetch_sub(1, Ordering::Relaxed);
             }

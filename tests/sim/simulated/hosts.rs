@@ -16,7 +16,7 @@ fn the_log_level_is_set_live_up_to_3_4_and_not_at_all_later() {
             cluster_tls: false,
             change: true,
         };
-        let Ok(Reply::Http(response)) = perform(&world, To::Http(put)) else {
+        let Ok(Reply::Http(response)) = perform(&world, CallTarget::Http(put)) else {
             panic!("an answer");
         };
         let live = !version.log_level_needs_restart();
@@ -137,7 +137,7 @@ fn a_file_that_somebody_else_has_changed_is_not_written_over() {
         content: content.to_owned(),
         mode: None,
         owner: None,
-        was: Some(FileState::of(Some(&observed))),
+        expected: Some(FileState::from_content(Some(&observed))),
     };
     world.write_file("etcd-1", path, "theirs");
     let error = on(&world, "etcd-1", write("ours").into()).unwrap_err();
@@ -166,8 +166,9 @@ fn misfortunes_strike_before_or_after_the_effect() {
     }
     let (world, _) = World::of(V3535, 3).build();
     world.inject(1, When::After, Mishap::Killed);
-    let call = Call { to: To::Host { host: "etcd-3".to_owned(), op: STOP, tag: None }, timeout: Span::seconds(10) };
-    assert!(world.drive(world.perform(&call, &Unwatched)).is_none());
+    let call =
+        Call { to: CallTarget::Host { host: "etcd-3".to_owned(), op: STOP, tag: None }, timeout: Span::seconds(10) };
+    assert!(world.drive(world.perform(&call, &NoProgress)).is_none());
     world.revive();
     assert!(!service(&world, "etcd-3").is_active());
 }
@@ -194,10 +195,10 @@ fn a_slow_change_outlives_the_caller() {
     world.inject(1, When::Before, Mishap::Killed);
     let tag = etcdops::op::Tag { run: "2026-11-20-1304-k3f9".parse().unwrap(), key: "stop.1".to_owned() };
     let call = Call {
-        to: To::Host { host: "etcd-3".to_owned(), op: STOP, tag: Some(tag.clone()) },
+        to: CallTarget::Host { host: "etcd-3".to_owned(), op: STOP, tag: Some(tag.clone()) },
         timeout: Span::seconds(30),
     };
-    assert!(world.drive(world.perform(&call, &Unwatched)).is_none());
+    assert!(world.drive(world.perform(&call, &NoProgress)).is_none());
     world.revive();
     let query = || op::Detached { tag: tag.clone() };
     let running = on(&world, "etcd-3", query().into()).unwrap();

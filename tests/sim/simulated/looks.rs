@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use etcdops::cluster::observed::Standing;
 use etcdops::observe::{self, Depth};
-use etcdops::op::{Observation, Query, Watch};
+use etcdops::op::{Observation, ProgressSink, Query};
 use etcdops::transport::FutureReply;
 
 use super::*;
@@ -18,9 +18,9 @@ struct Odd<'a> {
 }
 
 impl Transport for Odd<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move {
-            let odd = matches!(&call.to, To::Etcd { endpoint, .. } if endpoint.contains(self.endpoint));
+            let odd = matches!(&call.to, CallTarget::Etcd { endpoint, .. } if endpoint.contains(self.endpoint));
             match self.silent {
                 Some(_) if odd => {
                     let until = self.now() + call.timeout.0;
@@ -106,10 +106,10 @@ struct Slow<'a> {
 }
 
 impl Transport for Slow<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move {
             let first = match &call.to {
-                To::Etcd { endpoint, op } => self.asked.lock().unwrap().insert(format!("{endpoint} {op:?}")),
+                CallTarget::Etcd { endpoint, op } => self.asked.lock().unwrap().insert(format!("{endpoint} {op:?}")),
                 _ => false,
             };
             if !first {
@@ -149,9 +149,9 @@ fn without_any_answer_in_time_all_are_asked_once_more() {
 struct Large<'a>(&'a World);
 
 impl Transport for Large<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move {
-            let hashes = matches!(&call.to, To::Etcd { op: EtcdOp::HashKv { .. }, .. });
+            let hashes = matches!(&call.to, CallTarget::Etcd { op: EtcdOp::HashKv { .. }, .. });
             if hashes && call.timeout < Span::seconds(60) {
                 return Err(CallError::new(Fault::Timeout, "hash the keys", "etcd", "no answer in time"));
             }

@@ -27,7 +27,7 @@ fn without_quorum_reads_fail_status_answers_and_a_restarted_member_is_mute() {
     assert!(rpc(&world, "etcd-1", EtcdOp::MemberList).is_ok());
     on(&world, "etcd-1", op::Restart.into()).unwrap();
     pass(&world, 30);
-    assert_eq!(rpc(&world, "etcd-1", EtcdOp::Status).unwrap_err().fault, Fault::Silent);
+    assert_eq!(rpc(&world, "etcd-1", EtcdOp::Status).unwrap_err().fault, Fault::NoResponse);
     let service_state = service(&world, "etcd-1");
     assert_eq!((service_state.active.as_str(), service_state.ports_open.len()), ("activating", 2));
     let members = HttpRequest {
@@ -37,7 +37,7 @@ fn without_quorum_reads_fail_status_answers_and_a_restarted_member_is_mute() {
         cluster_tls: false,
         change: false,
     };
-    assert!(perform(&world, To::Http(members)).is_ok(), "the peer port answers");
+    assert!(perform(&world, CallTarget::Http(members)).is_ok(), "the peer port answers");
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::engine::plan::types::PlannedCall;
 use crate::engine::run::left;
 use crate::engine::run::store::Stored;
 use crate::op::host::stop_control_plane::IDLE_MINUTES;
-use crate::op::{self, Unwatched};
+use crate::op::{self, NoProgress};
 use crate::procedures::recovery::steps::control_plane_start::{CALL_TIMEOUT, KIND};
 use crate::session::Context;
 use crate::session::calls::on_host;
@@ -22,7 +22,7 @@ pub(super) async fn start(context: &Context, stored: &Stored, transport: &dyn Tr
     let owed = left::owed(&stored.plan, &stored.state).into_iter().flat_map(|step| &step.calls);
     let starts = owed.filter(|call| is_start(call)).filter_map(|call| call.host.as_deref()).map(async |host| {
         let call = on_host(host, op::StartControlPlane { fresh: false }, CALL_TIMEOUT);
-        (host, transport.perform(&call, &Unwatched).await)
+        (host, transport.perform(&call, &NoProgress).await)
     });
     for (host, reply) in join_all(starts).await {
         match reply {

@@ -132,7 +132,7 @@ impl Builder<'_> {
     pub(super) fn check_majority(&mut self, action: &dyn Action, host: Option<&str>, path: &str) {
         let context = self.context(host, path);
         let Some(Err(risk)) =
-            self.known.decide(|observations| action.check_majority(&context, &self.model, observations))
+            self.known.try_evaluate(|observations| action.check_majority(&context, &self.model, observations))
         else {
             return;
         };
@@ -154,7 +154,7 @@ impl Builder<'_> {
             return;
         };
         let context = self.context(None, path);
-        let (saw, hint) = match self.known.decide(|observations| condition.judge(&context, observations, None)) {
+        let (saw, hint) = match self.known.try_evaluate(|observations| condition.judge(&context, observations, None)) {
             None | Some(Ok(_)) => return,
             Some(Err(Unmet::No { saw, hint })) => (saw, hint),
             Some(Err(Unmet::Unknown(reason))) => {
@@ -200,7 +200,7 @@ impl Builder<'_> {
     }
 
     fn is_of_removed_member(&self, host: &str, cluster: Id) -> bool {
-        let data_dir = self.known.ask(host, op::ReadDataDir).ok();
+        let data_dir = self.known.query_host(host, op::ReadDataDir).ok();
         let is_removed = |member: Id| self.observed.by_id(member).is_none();
         data_dir.is_some_and(|data_dir| data_dir.cluster == Some(cluster) && data_dir.member.is_some_and(is_removed))
     }

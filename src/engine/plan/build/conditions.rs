@@ -105,7 +105,7 @@ impl Builder<'_> {
             let mut alone = failed.clone();
             alone.with[field] = if named.is_array() { Value::Array(vec![host.clone()]) } else { host.clone() };
             let (host, alone) = (host.as_str()?, condition(&alone).ok()?);
-            match self.known.decide(|observations| alone.judge(&self.context(None, at), observations, None))? {
+            match self.known.try_evaluate(|observations| alone.judge(&self.context(None, at), observations, None))? {
                 Err(Unmet::No { saw, hint }) => Some(HostFault::new(host, Basis::Guard, saw, hint.unwrap_or_default())),
                 _ => None,
             }
@@ -149,11 +149,11 @@ impl Builder<'_> {
             Some(verdict) if !untouched => verdict,
             _ => {
                 let judge = |observations: &Observations| condition.judge(&context, observations, None);
-                let Some(verdict) = self.known.decide(judge) else {
+                let Some(verdict) = self.known.try_evaluate(judge) else {
                     return Ok(());
                 };
                 if matches!(verdict, Err(Unmet::Unknown(_))) {
-                    silent = self.silent_hosts(&Observations::wanted(judge));
+                    silent = self.silent_hosts(&Observations::required_queries(judge));
                 }
                 may_accept = condition.may_accept(&context, self.known);
                 verdict

@@ -146,7 +146,7 @@ impl Builder<'_> {
         let named = self.named(&fact.action, scope)?;
         let action = registry::action(&named)?;
         let context = self.context(host, "facts");
-        match self.known.decide(|observations| action.probe(&context, None, observations)).transpose() {
+        match self.known.try_evaluate(|observations| action.probe(&context, None, observations)).transpose() {
             Ok(value) => Ok(value),
             Err(Undone::NotYet(reason) | Undone::Conflict(reason) | Undone::Unknown(reason)) => Err(reason),
         }

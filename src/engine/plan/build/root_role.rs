@@ -71,7 +71,7 @@ impl<'a> Builder<'a> {
         let reads_anonymously = !has_password && cluster.tls.cert.is_none() && observed.read_revision.is_some();
         // Without quorum, only the data directories that a recovery has read show whether authentication is enabled.
         let data_dir = |host: &str| self.known.peek::<DataDirState>(&Query::on_host(host, op::ReadDataDir));
-        let on_disk = cluster.hosts.iter().filter_map(|host| Some(data_dir(&host.name)?.auth)).max();
+        let on_disk = cluster.hosts.iter().filter_map(|host| Some(data_dir(&host.name)?.auth_enabled)).max();
         if reads_anonymously || !observed.quorum_verified && on_disk == Some(false) {
             return if restores_users { Access::Unknown("the users come from the backup") } else { Access::Granted };
         }

@@ -55,7 +55,7 @@ impl Driver<'_, '_> {
             None => Some(found.cluster) == self.plan.baseline.cluster_id,
         };
         // A host that boots without data may bootstrap an empty cluster.
-        if is_expected || observations.ask(host, op::ReadDataDir).is_ok_and(DataDirState::is_blank) {
+        if is_expected || observations.query_host(host, op::ReadDataDir).is_ok_and(DataDirState::is_blank) {
             return None;
         }
         let planned = target.ids.map_or_else(|| "no data".to_owned(), |ids| ids.to_string());
@@ -122,7 +122,7 @@ impl Driver<'_, '_> {
             excess.reasons.push(format!("{} has quorum again.", self.plan.cluster.name));
         }
         for &(host, mark) in marks {
-            match observations.ask(host, op::ReadDataDir).map(DataMark::of) {
+            match observations.query_host(host, op::ReadDataDir).map(DataMark::of) {
                 Ok(now) => {
                     excess.reasons.extend(mark.excess(host, &now));
                     excess.served.extend((mark.intact && now.last_entry > mark.last_entry).then(|| host.clone()));

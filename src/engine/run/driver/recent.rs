@@ -9,7 +9,7 @@ use super::Driver;
 use crate::engine::run::lock::LockLost;
 use crate::engine::run::queries::together;
 use crate::op::host::HostOp;
-use crate::op::{Call, Observation, Observations, Query, To};
+use crate::op::{Call, CallTarget, Observation, Observations, Query};
 
 /// How long a service state is cached. The query itself takes about half as long, so repeating it would gain little.
 const FRESH: SignedDuration = SignedDuration::from_millis(200);
@@ -31,7 +31,7 @@ impl Recent {
     pub(super) fn forget(&self, call: &Call) {
         let mut units = self.units();
         match &call.to {
-            To::Host { host, .. } => drop(units.remove(host)),
+            CallTarget::Host { host, .. } => drop(units.remove(host)),
             _ => units.clear(),
         }
     }
@@ -67,7 +67,7 @@ impl Driver<'_, '_> {
         &self,
         read: impl Fn(&Observations) -> T,
     ) -> (T, Observations) {
-        let queries = Observations::wanted(&read);
+        let queries = Observations::required_queries(&read);
         let observations = self.see_or_recall(&queries).await;
         self.complete(queries.into_iter().zip(observations).collect(), read).await
     }

@@ -8,7 +8,7 @@ use super::{CallExecutor, MAX_POLL_INTERVAL, SHORTEST_PAUSE, Turn, later};
 use crate::engine::event::CallEnd;
 use crate::engine::run::driver::Halt;
 use crate::op::host::{DetachedState, HostResponse};
-use crate::op::{self, Call, CallError, Fault, Observation, Observations, Query, To};
+use crate::op::{self, Call, CallError, CallTarget, Fault, Observation, Observations, Query};
 
 impl CallExecutor<'_, '_, '_> {
     /// Decides whether to retry a failed call whose effect the probe does not show.
@@ -60,7 +60,8 @@ impl CallExecutor<'_, '_, '_> {
         if settled {
             self.last_call = None;
         } else {
-            self.failure = Some(CallError::new(Fault::Lost, &self.call.describe, self.place(), "the reply was lost"));
+            self.failure =
+                Some(CallError::new(Fault::ConnectionLost, &self.call.describe, self.place(), "the reply was lost"));
         }
     }
 
@@ -94,5 +95,5 @@ impl CallExecutor<'_, '_, '_> {
 }
 
 pub(super) fn is_change_on_host(call: &Call) -> bool {
-    matches!(&call.to, To::Host { op, .. } if op.is_change())
+    matches!(&call.to, CallTarget::Host { op, .. } if op.is_change())
 }

@@ -60,8 +60,10 @@ impl<'d> CallExecutor<'d, '_, '_> {
             return Ok((probe, observations, None));
         }
         let guards = self.collect_guards()?;
-        let (probed, guarded) =
-            (Observations::wanted(ask), Observations::wanted(|observations| self.refusal(&guards, observations)));
+        let (probed, guarded) = (
+            Observations::required_queries(ask),
+            Observations::required_queries(|observations| self.refusal(&guards, observations)),
+        );
         let queries = [&probed[..], &guarded].concat();
         let driver: &'d Driver<'_, '_> = self.driver;
         // The lock is read only before the first change. After that, copying the journal to the hosts verifies it.

@@ -5,9 +5,9 @@ use std::sync::PoisonError;
 use super::CallExecutor;
 use crate::engine::event::EventKind;
 use crate::op::host::{HostOp, HostResponse};
-use crate::op::{Call, CallError, Fault, Reply, THIS_MACHINE, To, Watch};
+use crate::op::{Call, CallError, CallTarget, Fault, ProgressSink, Reply, THIS_MACHINE};
 
-impl Watch for CallExecutor<'_, '_, '_> {
+impl ProgressSink for CallExecutor<'_, '_, '_> {
     fn bytes(&self, done: u64, total: Option<u64>) {
         if !self.is_progress_due(done, total) {
             return;
@@ -45,11 +45,13 @@ pub(super) fn check_exit_status(
     place: &str,
 ) -> Result<Reply, CallError> {
     match (reply?, &call.to) {
-        (Reply::Host(HostResponse::Ran(ran)), To::Host { op: HostOp::Run(_), .. }) if ran.code != 0 => {
-            Err(CallError::new(Fault::Refused, what, place, ran.failure()))
+        (Reply::Host(HostResponse::CommandOutput(ran)), CallTarget::Host { op: HostOp::Run(_), .. })
+            if ran.code != 0 =>
+        {
+            Err(CallError::new(Fault::Refused, what, place, ran.failure_message()))
         }
-        (Reply::Ran(ran), To::Bastion { .. }) if ran.code != 0 => {
-            Err(CallError::new(Fault::Refused, what, THIS_MACHINE, ran.failure()))
+        (Reply::CommandOutput(ran), CallTarget::Bastion { .. }) if ran.code != 0 => {
+            Err(CallError::new(Fault::Refused, what, THIS_MACHINE, ran.failure_message()))
         }
         (reply, _) => Ok(reply),
     }

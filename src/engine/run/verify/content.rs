@@ -8,7 +8,7 @@ use crate::engine::plan::promises::{Content, Promise};
 use crate::engine::run::driver::Driver;
 use crate::observe::stores::StoreReader;
 use crate::op::CallError;
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 use crate::op::etcd::COMPACTED;
 
 impl Driver<'_, '_> {
@@ -43,7 +43,7 @@ impl Driver<'_, '_> {
 
     async fn compare_content(&self, member: &MemberState, wanted: Content) -> Result<(), Issue> {
         let store = StoreReader::new(member, self.transport, self.plan.cluster.call_timeout);
-        let (host, revision) = (place_of(member), wanted.revision);
+        let (host, revision) = (host_or_endpoint(member), wanted.revision);
         let broken = |found: String| Issue::broken(Promise::Data, RETRY, found).on(&host);
         let failed = |verb: &str, error: CallError| {
             let timeout = if error.message.contains(COMPACTED) { AT_ONCE } else { RETRY };

@@ -14,7 +14,9 @@ use crate::observe::streams::{self, Logs, Stream};
 use crate::observe::{Depth, Evidence, compare, observe_with_metrics, stores};
 use crate::op::comparison::Comparison;
 use crate::op::host::inspect_control_plane::Readiness;
-use crate::op::{self, Call, CallError, DataDirState, EtcdOp, EtcdResponse, Observations, Reply, To, Unwatched};
+use crate::op::{
+    self, Call, CallError, CallTarget, DataDirState, EtcdOp, EtcdResponse, NoProgress, Observations, Reply,
+};
 use crate::step::api_server::ApiServer;
 use crate::transport::ask_host;
 
@@ -75,7 +77,7 @@ impl Driver<'_, '_> {
     pub(super) async fn on_disk(&self, step: &PlannedStep) -> Option<OnDisk> {
         let hosts = step.service_hosts().filter(|host| self.locked.hosts.iter().any(|locked| locked == host));
         let read = join_all(hosts.map(|host| ask_host(host, op::ReadDataDir, self.transport, READ_WITHIN))).await;
-        let data_dirs: Vec<DataDirState> = read.into_iter().flatten().filter(DataDirState::intact).collect();
+        let data_dirs: Vec<DataDirState> = read.into_iter().flatten().filter(DataDirState::is_intact).collect();
         let cluster_id =
             data_dirs.first()?.cluster.filter(|id| data_dirs.iter().all(|data_dir| data_dir.cluster == Some(*id)));
         Some(OnDisk { cluster_id, revision: data_dirs.iter().map(|data_dir| data_dir.revision).min()? })
@@ -87,7 +89,7 @@ impl Driver<'_, '_> {
         let may_have_one =
             |name: &&String| cluster.host(name).is_some_and(|host| host.service.kind != ServiceKind::Process);
         let hosts = self.locked.hosts.iter().filter(may_have_one).filter(|_| self.promises.changes_members());
-        let found = observations.ask_each(hosts, &READYZ).into_iter().filter_map(|(host, plane)| {
+        let found = observations.query_hosts(hosts, &READYZ).into_iter().filter_map(|(host, plane)| {
             let readiness = match plane {
                 Ok(plane) => plane.readiness.clone().filter(|found| *found != Readiness::ABSENT)?,
                 Err(_) => Readiness::Unverified("the query failed"),
@@ -136,7 +138,7 @@ impl Driver<'_, '_> {
 
     pub(super) async fn client_issues(&self, expected: &Expected<'_>) -> Vec<Issue> {
         let judged = |observations: &Observations| -> Vec<Issue> {
-            let planes = observations.ask_each(expected.api_servers(), &READYZ).into_iter();
+            let planes = observations.query_hosts(expected.api_servers(), &READYZ).into_iter();
             planes.filter_map(|(host, plane)| judge::api_server(host, plane)).collect()
         };
         self.observe(judged).await.0
@@ -144,7 +146,7 @@ impl Driver<'_, '_> {
 
     pub(super) async fn unit_issues(&self, expected: &Expected<'_>) -> Vec<Issue> {
         let judged = |observations: &Observations| -> Vec<Issue> {
-            let units = observations.ask_each(&expected.started, &op::InspectService).into_iter();
+            let units = observations.query_hosts(&expected.started, &op::InspectService).into_iter();
             units.filter_map(|(host, unit)| expected.unit(host, unit.ok()?)).collect()
         };
         self.observe(judged).await.0
@@ -161,10 +163,10 @@ impl Driver<'_, '_> {
 
     pub(super) async fn ask_member(&self, member: &MemberState, op: EtcdOp) -> Result<EtcdResponse, CallError> {
         let timeout = stores::time_limit(member, self.plan.cluster.call_timeout);
-        let (what, endpoint) = (op.what(), member.endpoint.clone());
-        match self.perform(&Call { to: To::Etcd { endpoint, op }, timeout }, &Unwatched).await? {
+        let (what, endpoint) = (op.description(), member.endpoint.clone());
+        match self.perform(&Call { to: CallTarget::Etcd { endpoint, op }, timeout }, &NoProgress).await? {
             Reply::Etcd(response) => Ok(response),
-            _ => Err(CallError::new(op::Fault::Garbage, what, &member.endpoint, "unexpected reply")),
+            _ => Err(CallError::new(op::Fault::InvalidResponse, what, &member.endpoint, "unexpected reply")),
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
 use crate::observe::streams::{Stream, StreamState};
 use crate::op::QueryResult;
-use crate::op::comparison::{Comparison, place_of, votes};
+use crate::op::comparison::{Comparison, host_or_endpoint, is_started_voter};
 use crate::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use crate::step::membership::{is_healthy_voter, same_urls};
 
@@ -259,7 +259,7 @@ impl<'p> Expected<'p> {
         let recorded =
             observed.recorded_revision.filter(|_| self.promises.data == Data::Kept && self.before.revision.is_none());
         let Some((found, member)) =
-            healthy_voters(observed).filter_map(|state| Some((state.revision?, place_of(state)))).min()
+            healthy_voters(observed).filter_map(|state| Some((state.revision?, host_or_endpoint(state)))).min()
         else {
             return unverified("No member reports its revision.");
         };
@@ -303,8 +303,9 @@ impl<'p> Expected<'p> {
             blocks_writes: kind == NOSPACE,
             ..Issue::broken(Promise::Availability, AT_ONCE, found).on(member)
         };
-        let name =
-            |id: Option<Id>| id.and_then(|id| evidence.observed.by_id(id)).map_or_else(|| "etcd".to_owned(), place_of);
+        let name = |id: Option<Id>| {
+            id.and_then(|id| evidence.observed.by_id(id)).map_or_else(|| "etcd".to_owned(), host_or_endpoint)
+        };
         let raised =
             alarms.iter().filter(|alarm| is_new(&alarm.kind) || self.disarms(&alarm.kind)).map(|Alarm { kind, by }| {
                 issue(&name(*by), kind, format!("{} raised the alarm {kind}, which stops all writes.", name(*by)))
@@ -347,9 +348,9 @@ impl<'p> Expected<'p> {
 
     pub(super) fn hashes(&self, found: &Comparison) -> Option<Issue> {
         if found.differs() {
-            let groups: Vec<String> = found.groups.iter().map(|group| and_list(&group.places)).collect();
+            let groups: Vec<String> = found.groups.iter().map(|group| and_list(&group.names)).collect();
             let differ = format!("The data on {} differs from the data on {}", groups[1..].join(", "), groups[0]);
-            let known = found.groups.iter().filter(|group| !group.places.iter().all(|place| self.was_down(place)));
+            let known = found.groups.iter().filter(|group| !group.names.iter().all(|place| self.was_down(place)));
             let is_new = self.before.hashes_agree != Some(false) && known.count() > 1 && !self.only_stops();
             return Some(if is_new {
                 Issue::broken(Promise::Data, DIAL, format!("{differ}."))
@@ -358,7 +359,7 @@ impl<'p> Expected<'p> {
                 Issue::unverified(Promise::Data, RETRY, older)
             });
         }
-        let compacted = found.by_count.iter().map(|member| (member, "it has another compact revision"));
+        let compacted = found.matched_by_count.iter().map(|member| (member, "it has another compact revision"));
         let (member, reason) =
             found.unknown.iter().map(|(member, reason)| (member, reason.as_str())).chain(compacted).next()?;
         let timeout = if self.before.hashes_agree.is_some() { RETRY } else { AT_ONCE };
@@ -424,7 +425,8 @@ pub(super) fn healthy_voters(observed: &Observed) -> impl Iterator<Item = &Membe
 
 /// A revision that all healthy voters have reached. Without quorum, all responding voters count.
 pub(super) fn common_revision(observed: &Observed) -> Option<u64> {
-    let responding = || observed.members.iter().filter(|state| votes(state)).filter_map(|state| state.revision).min();
+    let responding =
+        || observed.members.iter().filter(|state| is_started_voter(state)).filter_map(|state| state.revision).min();
     healthy_voters(observed).filter_map(|state| state.revision).min().or_else(responding)
 }
 
@@ -434,7 +436,7 @@ pub(super) fn over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u
         let metric =
             evidence.metrics.get(&state.endpoint).and_then(|metrics| metrics.value("etcd_server_quota_backend_bytes"));
         let (size, quota) = (state.db_size?, metric.map(whole).or(state.db_quota)?);
-        (quota > 0 && size >= quota).then(|| (place_of(state), size, quota))
+        (quota > 0 && size >= quota).then(|| (host_or_endpoint(state), size, quota))
     })
 }
 

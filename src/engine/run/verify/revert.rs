@@ -10,7 +10,7 @@ use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::run::driver::{Driver, Halt};
 use crate::engine::run::guard;
 use crate::engine::run::lock::LockLost;
-use crate::op::{self, Call, EtcdOp, Tag, To, Unwatched};
+use crate::op::{self, Call, CallTarget, EtcdOp, NoProgress, Tag};
 use crate::procedures::settings::steps::settings_apply;
 use crate::step::observation;
 
@@ -76,12 +76,12 @@ impl Driver<'_, '_> {
         {
             return Err(Halt::Taken(reason));
         }
-        if let To::Host { tag, .. } = &mut call.to {
+        if let CallTarget::Host { tag, .. } = &mut call.to {
             let number = self.recorder.with_state(|state| u32::try_from(state.last_seq).unwrap_or(u32::MAX));
-            *tag = Some(Tag::of(&self.plan.run, &format!("{}/revert", step.path), Some(host), number));
+            *tag = Some(Tag::new(&self.plan.run, &format!("{}/revert", step.path), Some(host), number));
         }
         // A host reports the outcome of a rollback as an error.
-        if let Err(error) = self.perform(&call, &Unwatched).await {
+        if let Err(error) = self.perform(&call, &NoProgress).await {
             self.recorder.record(EventKind::Message { text: format!("{host}: {}", error.message) })?;
         }
         Ok(())

@@ -8,7 +8,7 @@ use super::backup_take::output;
 use crate::etcd_files::{Agreement, BackupSource, Form};
 use crate::findings::Change;
 use crate::op::backup_store::Fetch;
-use crate::op::{BackupStoreOp, Call, CallError, Observations, To};
+use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Observations};
 use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet};
 
@@ -98,7 +98,7 @@ impl Action for BackupFetch {
             run: Some(context.run.clone()),
             step: Some(context.step.to_owned()),
         };
-        Some(context.call(To::BackupStore(BackupStoreOp::Fetch(fetch))))
+        Some(context.call(CallTarget::BackupStore(BackupStoreOp::Fetch(fetch))))
     }
 
     fn is_temporary(&self, error: &CallError) -> bool {

@@ -7,7 +7,7 @@ use crate::base::id::RunId;
 use crate::cluster::host::Keep;
 use crate::etcd_files::BackupList;
 use crate::etcd_files::backup_list::Upcoming;
-use crate::op::{BackupStoreOp, Call, Observations, To};
+use crate::op::{BackupStoreOp, Call, CallTarget, Observations};
 use crate::procedures::backup::retention;
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SUMMARY_KEY, StepContext, not_yet};
 
@@ -71,7 +71,7 @@ impl Action for BackupPrune {
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let names = self.expired(context, observations);
-        Some(context.call(To::BackupStore(BackupStoreOp::Remove { names })))
+        Some(context.call(CallTarget::BackupStore(BackupStoreOp::Remove { names })))
     }
 }
 

@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::backup_take::output;
 use crate::etcd_files::BackupSource;
 use crate::host::service::ServiceState;
-use crate::op::backup_store::{Damaged, Salvage};
-use crate::op::{self, BackupStoreOp, Call, CallError, Observations, To};
+use crate::op::backup_store::{DamagedData, Salvage};
+use crate::op::{self, BackupStoreOp, Call, CallError, CallTarget, Observations};
 use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet};
 
@@ -43,7 +43,7 @@ fn services<'s>(
     hosts: &'s [String],
     observations: &'s Observations,
 ) -> Result<Vec<(&'s str, &'s ServiceState)>, String> {
-    let services = observations.ask_each(hosts, &op::InspectService).into_iter();
+    let services = observations.query_hosts(hosts, &op::InspectService).into_iter();
     services.map(|(host, service)| Ok((host, service?))).collect()
 }
 
@@ -70,10 +70,10 @@ impl Action for BackupSalvage {
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let services = services(&self.from, observations).ok()?;
         let from = services.iter().filter_map(|(host, service)| {
-            Some(Damaged {
+            Some(DamagedData {
                 host: Some((*host).to_owned()),
                 data: service.data_dir.clone()?,
-                log: service.wal_dir.clone(),
+                wal_dir: service.wal_dir.clone(),
             })
         });
         let salvage = Salvage {
@@ -89,7 +89,7 @@ impl Action for BackupSalvage {
             run: Some(context.run.clone()),
             step: Some(context.step.to_owned()),
         };
-        Some(context.call(To::BackupStore(BackupStoreOp::Salvage(salvage))))
+        Some(context.call(CallTarget::BackupStore(BackupStoreOp::Salvage(salvage))))
     }
 
     fn by_hand(&self, _context: &StepContext<'_>) -> Vec<Call> {

@@ -7,7 +7,7 @@ use crate::base::humanize::format_count;
 use crate::etcd_files::backup_list::Upcoming;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
 use crate::etcd_files::{BackupList, StoredBackup};
-use crate::op::{BackupStoreOp, Call, Observations, Query, To};
+use crate::op::{BackupStoreOp, Call, CallTarget, Observations, Query};
 use crate::procedures::backup::off_site_retention::due;
 use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SUMMARY_KEY, StepContext, not_yet};
 
@@ -76,7 +76,7 @@ impl Action for BackupSend {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // This machine's own record of the copies, which is written when they are complete.
         let (record, backup_store) =
-            (observations.read::<Sent>(&Query::BackupStore(BackupStoreOp::Sent)), observations.backup_list());
+            (observations.read::<Sent>(&Query::BackupStore(BackupStoreOp::UploadRecord)), observations.backup_list());
         let (record, backup_store) = (record?, backup_store?);
         if let Some(place) = places(context).find(|place| !is_current(record, place, backup_store)) {
             return not_yet(format!("{place} lacks the newest backup"));
@@ -100,7 +100,7 @@ impl Action for BackupSend {
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        Some(context.call(To::BackupStore(BackupStoreOp::Send { only: self.only.clone() })))
+        Some(context.call(CallTarget::BackupStore(BackupStoreOp::SyncOffSite { only: self.only.clone() })))
     }
 }
 

@@ -12,7 +12,7 @@ use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::Change;
 use crate::findings::login::login_hint;
 use crate::op::backup_store::TakeSnapshot;
-use crate::op::{BackupStoreOp, Call, CallError, Fault, HttpRequest, Observation, Observations, Query, To};
+use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Fault, HttpRequest, Observation, Observations, Query};
 use crate::procedures::backup::naming::name;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
@@ -196,7 +196,10 @@ fn take(
         run: Some(context.run.clone()),
         step: Some(context.step.to_owned()),
     };
-    Call { to: To::BackupStore(BackupStoreOp::Take(take)), timeout: context.timeout.min(context.cluster.call_timeout) }
+    Call {
+        to: CallTarget::BackupStore(BackupStoreOp::Take(take)),
+        timeout: context.timeout.min(context.cluster.call_timeout),
+    }
 }
 
 /// The healthy followers by endpoint, then the leader, which has more load than the others.
@@ -217,7 +220,7 @@ mod tests {
     #[test]
     fn another_member_is_asked_where_it_may_do_better() {
         let again = |fault, place: &str| BackupTake::default().is_temporary(&CallError::new(fault, "x", place, "y"));
-        assert!(again(Fault::Silent, "http://a:1") && again(Fault::Refused, "http://a:1"));
+        assert!(again(Fault::NoResponse, "http://a:1") && again(Fault::Refused, "http://a:1"));
         assert!(!again(Fault::Auth, "http://a:1"));
         assert!(!again(Fault::DiskFull, crate::op::THIS_MACHINE) && !again(Fault::Refused, crate::op::THIS_MACHINE));
     }

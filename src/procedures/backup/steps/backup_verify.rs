@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::backup_take::{alarm_note, output};
 use crate::base::duration::Span;
 use crate::etcd_files::BootVerification;
-use crate::op::{BackupStoreOp, Call, Observations, To};
+use crate::op::{BackupStoreOp, Call, CallTarget, Observations};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet};
 
 /// Verifies every page of a stored backup and records the result.
@@ -62,7 +62,7 @@ impl Action for BackupVerify {
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        Some(context.call(To::BackupStore(BackupStoreOp::Verify {
+        Some(context.call(CallTarget::BackupStore(BackupStoreOp::Verify {
             name: self.backup.known_text().to_owned(),
             boot: self.boot,
             run: Some(context.run.clone()),

@@ -82,7 +82,7 @@ pub(super) fn stored_manifest(dir: &Path, name: &str) -> Result<Option<Manifest>
 }
 
 fn unreadable(dir: &Path, name: &str, reason: String) -> CallError {
-    CallError::new(Fault::Garbage, format!("read the manifest of backup {name}"), place(dir), reason)
+    CallError::new(Fault::InvalidResponse, format!("read the manifest of backup {name}"), place(dir), reason)
 }
 
 /// A backup that etcdops has made, outside of the backup store; `path`: its directory, or the file in it.

@@ -21,7 +21,7 @@ use crate::base::id::RunId;
 use crate::etcd_files::hash_kv::hash_kv;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{BootVerification, Form, StoredBackup, data_dir};
-use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
+use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 
 const WHAT: &str = "boot a backup";
 
@@ -61,7 +61,11 @@ fn reports_disk_full(output: &str) -> bool {
 }
 
 impl BackupStore {
-    pub(super) async fn boot(&self, kept: &StoredBackup, watch: &dyn Watch) -> Result<BootVerification, BootFailure> {
+    pub(super) async fn boot(
+        &self,
+        kept: &StoredBackup,
+        watch: &dyn ProgressSink,
+    ) -> Result<BootVerification, BootFailure> {
         let tools = tools::find(kept, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
         // etcd's binaries can open the file by its path as long as `plain` exists.
         let plain = self.plain(kept).map_err(BootFailure::Failed)?;

@@ -29,7 +29,7 @@ use crate::base::directory;
 use crate::base::hash::Sha256Writer;
 use crate::cluster::host::OffSite;
 use crate::etcd_files::{Manifest, StoredBackup};
-use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
+use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 
 /// The size of a part in bytes. S3 takes 10,000 parts: 80 GB, more than any database of etcd.
 const PART: usize = 8 << 20;
@@ -167,7 +167,7 @@ impl ObjectBucket {
         &self,
         from: &std::path::Path,
         manifest: &Manifest,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let what = format!("copy backup {}", manifest.name);
         let known = super::stored_sha256(manifest);
@@ -197,7 +197,7 @@ impl ObjectBucket {
         from: &std::path::Path,
         total: u64,
         goal: &mut BufWriter,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<String, CallError> {
         let unread = |error: std::io::Error| super::unreadable(from, error);
         let mut source = tokio::fs::File::from_std(directory::open(from).map_err(unread)?);
@@ -221,14 +221,15 @@ impl ObjectBucket {
         &self,
         kept: &StoredBackup,
         goal: std::fs::File,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<String, CallError> {
         let what = format!("fetch backup {}", kept.manifest.name);
         let path = self.path(&[&kept.manifest.name, &kept.manifest.file])?;
         let response = self.store.get(&path).await;
         let response = response.map_err(|error| self.failed(&what, &error))?;
-        let on_disk =
-            |error: std::io::Error| CallError::new(Fault::of_disk(&error), &what, THIS_MACHINE, error.to_string());
+        let on_disk = |error: std::io::Error| {
+            CallError::new(Fault::from_disk_error(&error), &what, THIS_MACHINE, error.to_string())
+        };
         let total = response.meta.size;
         let mut parts = response.into_stream();
         let (mut goal, mut done) = (Sha256Writer::new(goal), 0);

@@ -17,7 +17,7 @@ use crate::etcd_files::wal::Position;
 use crate::etcd_files::{
     BootVerification, ClientData, Compared, Inspected, Manifest, READER, StoredBackup, Verified, WantedDigests,
 };
-use crate::op::{CallError, Fault, Unwatched, Watch};
+use crate::op::{CallError, Fault, NoProgress, ProgressSink};
 
 impl BackupStore {
     /// Reads every byte of a backup, and records the result. A file that cannot be read now is an error, and nothing is recorded: it
@@ -26,7 +26,7 @@ impl BackupStore {
         &self,
         (name, boot): (&str, bool),
         run: Option<&RunId>,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let what = format!("verify backup {name}");
         let kept = self.kept(name, &what)?;
@@ -56,12 +56,12 @@ impl BackupStore {
     pub async fn verify_named(&self, name: &str, boot: bool) -> Result<StoredBackup, CallError> {
         let what = format!("verify backup {name}");
         if !is_path(name) {
-            let ended = self.verify((name, boot), None, &Unwatched).await;
+            let ended = self.verify((name, boot), None, &NoProgress).await;
             self.share_own_entries();
             return ended.and_then(|()| self.kept(name, &what));
         }
         let kept = tokio::task::block_in_place(|| self.open_file(name))?;
-        let manifest = self.examine(&kept, boot, None, &Unwatched).await?;
+        let manifest = self.examine(&kept, boot, None, &NoProgress).await?;
         match manifest.damage {
             Some(reason) => Err(damaged_error(what, kept.path, reason)),
             None => Ok(StoredBackup { manifest, ..kept }),
@@ -74,7 +74,7 @@ impl BackupStore {
         kept: &StoredBackup,
         boot: bool,
         run: Option<&RunId>,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<Manifest, CallError> {
         let mut checked = self.checked(kept).await?;
         let mut boot_result = kept.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
@@ -157,7 +157,7 @@ impl BackupStore {
                 Ok(CheckResult { plain: Some(plain), ..found })
             }
             Err(error) if error.fault == Fault::Auth => Ok(CheckResult::new(Compared::Blake3, None)),
-            Err(error) if error.fault == Fault::Garbage => Ok(damaged(error.message)),
+            Err(error) if error.fault == Fault::InvalidResponse => Ok(damaged(error.message)),
             Err(error) => Err(error),
         }
     }
@@ -224,7 +224,7 @@ fn update_manifest(
 
 /// The error of a backup that is certainly damaged.
 pub(super) fn damaged_error(what: String, path: String, reason: String) -> CallError {
-    CallError { maybe_done: false, ..CallError::new(Fault::Garbage, what, path, reason) }
+    CallError { maybe_done: false, ..CallError::new(Fault::InvalidResponse, what, path, reason) }
 }
 
 /// The result of a check.

@@ -11,7 +11,7 @@ use crate::base::draft::{self, DirDraft};
 use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::StoredBackup;
-use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
+use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 
 impl BackupStore {
     /// The directory for a new backup; no other backup may have its name.
@@ -27,7 +27,7 @@ impl BackupStore {
     }
 
     /// Copies the backup to a directory with its name under `to`, which is visible only when it is complete.
-    pub(super) fn copy(&self, name: &str, to: &str, watch: &dyn Watch) -> Result<(), CallError> {
+    pub(super) fn copy(&self, name: &str, to: &str, watch: &dyn ProgressSink) -> Result<(), CallError> {
         let what = format!("copy backup {name} to {to}");
         let kept = self.kept(name, &what)?;
         let goal = Path::new(to).join(name);
@@ -45,7 +45,7 @@ impl BackupStore {
         kept: StoredBackup,
         draft: DirDraft,
         what: &str,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
         let (from, dir) = (Path::new(&kept.path), draft.dir());
         let copy = || -> io::Result<(File, String)> {
@@ -116,5 +116,5 @@ impl BackupStore {
 
 pub(super) fn not_copied(what: &str, (from, to): (&Path, &Path), error: &io::Error) -> CallError {
     let message = format!("{} to {}: {error}", from.display(), to.display());
-    CallError::new(Fault::of_disk(error), what, THIS_MACHINE, message)
+    CallError::new(Fault::from_disk_error(error), what, THIS_MACHINE, message)
 }

@@ -5,7 +5,7 @@ use std::fs::File;
 use super::{BackupStore, SNAPSHOT, publish};
 use crate::base::draft::DirDraft;
 use crate::etcd_files::{BackupSource, Extracted, Inspected, Manifest, StoredBackup};
-use crate::op::{CallError, Watch};
+use crate::op::{CallError, ProgressSink};
 
 /// The new file, and the backup that it was made from.
 pub(super) struct Derived<'a> {
@@ -24,7 +24,7 @@ impl BackupStore {
         made: Derived<'_>,
         draft: DirDraft,
         what: &str,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
         let from = made.from;
         // The new database may have no alarms.

@@ -5,11 +5,16 @@ use super::{BackupStore, SNAPSHOT, disk_error, refused, unnamed_file, unreadable
 use crate::etcd_files::disable_auth::disable_auth;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{BackupContent, Extracted, StoredBackup, WantedDigests, inspect};
-use crate::op::{CallError, Watch};
+use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {
     /// The new backup is read again, and must have the same content apart from authentication.
-    pub(super) fn disable_auth(&self, from: &str, name: &str, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
+    pub(super) fn disable_auth(
+        &self,
+        from: &str,
+        name: &str,
+        watch: &dyn ProgressSink,
+    ) -> Result<StoredBackup, CallError> {
         let what = format!("copy backup {from} with authentication disabled");
         let kept = self.kept(from, &what)?;
         let draft = self.begin(name, &what)?;

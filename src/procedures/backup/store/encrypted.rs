@@ -16,7 +16,7 @@ use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::etcd_files::kubernetes::has_kubernetes;
 use crate::etcd_files::manifest::{ENCRYPTED_SCHEMA, Encrypted};
 use crate::etcd_files::{Manifest, StoredBackup, blake3_of};
-use crate::op::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, ProgressSink};
 use crate::transport::lock;
 
 /// How an operator can name a private key.
@@ -75,7 +75,7 @@ impl BackupStore {
         (file, dir, before): (&File, &Path, &[String]),
         manifest: &mut Manifest,
         what: &str,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let to = if self.encryption.to.is_empty() { before } else { &self.encryption.to };
         if to.is_empty() {
@@ -142,12 +142,12 @@ impl BackupStore {
 
     fn open(&self, kept: &StoredBackup) -> Result<Box<dyn Read>, CallError> {
         unnamed_file::check_paths_supported().map_err(|error| failed(kept, Fault::Unsupported, &error.to_string()))?;
-        let file =
-            directory::open(&kept.path).map_err(|error| failed(kept, Fault::of_disk(&error), &error.to_string()))?;
+        let file = directory::open(&kept.path)
+            .map_err(|error| failed(kept, Fault::from_disk_error(&error), &error.to_string()))?;
         let keys = self.private_keys().map_err(|reason| failed(kept, Fault::Auth, &reason))?;
         decrypt(file, &keys).map_err(|reason| {
             let fault = match reason {
-                DecryptionError::Damaged(_) => Fault::Garbage,
+                DecryptionError::Damaged(_) => Fault::InvalidResponse,
                 _ => Fault::Auth,
             };
             failed(kept, fault, &reason.to_string())
@@ -155,7 +155,7 @@ impl BackupStore {
     }
 
     fn decrypt(&self, kept: &StoredBackup) -> Result<File, CallError> {
-        let on_disk = |error: &io::Error| failed(kept, Fault::of_disk(error), &error.to_string());
+        let on_disk = |error: &io::Error| failed(kept, Fault::from_disk_error(error), &error.to_string());
         let mut content = self.open(kept)?;
         if kept.manifest.encrypted.as_ref().is_some_and(|encrypted| encrypted.compressed) {
             content = Box::new(zstd::Decoder::new(content).map_err(|error| on_disk(&error))?);
@@ -164,7 +164,7 @@ impl BackupStore {
         io::copy(&mut content, &mut &file).map_err(|error| match error.kind() {
             // age reports a changed or missing part with these kinds.
             io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
-                failed(kept, Fault::Garbage, &format!("it is damaged: {error}"))
+                failed(kept, Fault::InvalidResponse, &format!("it is damaged: {error}"))
             }
             _ => on_disk(&error),
         })?;

@@ -17,12 +17,12 @@ use crate::etcd_files::salvage::{DamagedReplica, salvage};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::wal::Unapplied;
 use crate::etcd_files::{Extracted, Inspected, Manifest, StoredBackup, WantedDigests, inspect, inspect_archive};
-use crate::op::{CallError, Watch};
+use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {
     /// Reads the whole archive before the copy, and the whole database after it. Both must match their digests, and have the same
     /// content. If only the log has the last writes and leaves no doubt about them, they are in the new database as well.
-    pub(super) fn extract(&self, from: &str, name: &str, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
+    pub(super) fn extract(&self, from: &str, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
         let what = format!("take the database out of backup {from}");
         let kept = self.kept(from, &what)?;
         let refused = |reason: String| super::refused(&what, reason);

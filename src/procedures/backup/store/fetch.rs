@@ -12,7 +12,7 @@ use crate::base::hash::{Blake3Writer, Sha256Writer};
 use crate::cluster::member::Id;
 use crate::etcd_files::{BackupSource, How, Inspected, Manifest, WantedDigests};
 use crate::op::backup_store::Fetch;
-use crate::op::{CallError, Fault, Watch};
+use crate::op::{CallError, Fault, ProgressSink};
 use crate::transport::host::Hosts;
 
 /// The number of bytes that are requested from a host at a time, and the time limit for them.
@@ -20,7 +20,7 @@ pub(super) const PART: u64 = 16 << 20;
 pub(super) const PART_TIMEOUT: Duration = Duration::from_secs(120);
 
 impl BackupStore {
-    pub(super) async fn fetch(&self, fetch: &Fetch, hosts: &Hosts, watch: &dyn Watch) -> Result<(), CallError> {
+    pub(super) async fn fetch(&self, fetch: &Fetch, hosts: &Hosts, watch: &dyn ProgressSink) -> Result<(), CallError> {
         let what = format!("fetch {} from {}", fetch.path, fetch.host);
         let draft = self.draft(&fetch.name, &what)?;
         let (path, hidden) = self.new_file(draft.dir(), ARCHIVE, &what)?;
@@ -69,7 +69,12 @@ pub(super) fn with_identity(source: &BackupSource, identity: Option<(Id, Id)>) -
 }
 
 /// Downloads the archive in parts, each over a connection that may be a new one. Returns its SHA-256 and BLAKE3.
-async fn download(fetch: &Fetch, to: &Path, hosts: &Hosts, watch: &dyn Watch) -> Result<(String, String), CallError> {
+async fn download(
+    fetch: &Fetch,
+    to: &Path,
+    hosts: &Hosts,
+    watch: &dyn ProgressSink,
+) -> Result<(String, String), CallError> {
     let failed = |error: io::Error| disk_error("fetch a backup", to, &error);
     let file = directory::create(to).map_err(failed)?;
     let mut goal = Sha256Writer::new(Blake3Writer::new(file));

@@ -20,7 +20,7 @@ use crate::base::files::{free_space, nearest_existing_dir};
 use crate::base::hash::{Sha256Writer, sha256_reader};
 use crate::etcd_files::{BackupList, BackupSource, How, Inspected, Manifest, StoredBackup, inspect_any};
 use crate::op::backup_store::Add;
-use crate::op::{CallError, THIS_MACHINE, Unwatched, Watch};
+use crate::op::{CallError, NoProgress, ProgressSink, THIS_MACHINE};
 
 /// The unpacked file to add.
 pub(super) struct UnpackedFile {
@@ -36,7 +36,7 @@ pub(super) struct UnpackedFile {
 
 impl BackupStore {
     /// Adds a copy of the file, and checks that copy. The file itself stays unchanged.
-    pub(super) fn add(&self, add: &Add, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
+    pub(super) fn add(&self, add: &Add, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
         let what = format!("add {} to the backups", add.from);
         if let Some(own) = backup_list::outside(Path::new(&add.from)).map_err(|reason| refused(&what, reason))? {
             return self.add_own(add, own, &what, watch);
@@ -72,7 +72,7 @@ impl BackupStore {
         add: &Add,
         mut own: StoredBackup,
         what: &str,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
         let all = backup_list::list(&self.dir)?;
         let twin = same_content(&all, &own.manifest);
@@ -99,7 +99,7 @@ impl BackupStore {
             own.manifest.name = free(&self.dir, &add.name);
             return Ok((own, false));
         }
-        let content = self.content(add, &Unwatched).map_err(|reason| refused(&what, reason))?;
+        let content = self.content(add, &NoProgress).map_err(|reason| refused(&what, reason))?;
         let all = backup_list::list(&self.dir)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
         if let Some(twin) = twin {
@@ -126,7 +126,7 @@ impl BackupStore {
     }
 
     /// The unpacked file, or the directory as an archive.
-    pub(super) fn content(&self, add: &Add, watch: &dyn Watch) -> Result<UnpackedFile, String> {
+    pub(super) fn content(&self, add: &Add, watch: &dyn ProgressSink) -> Result<UnpackedFile, String> {
         let from = Path::new(&add.from);
         let metadata = std::fs::metadata(from).map_err(|error| error.to_string())?;
         let free = free_space(&self.dir).map_err(|error| error.to_string())?;
@@ -216,7 +216,7 @@ pub(super) fn read(file: &File, what: &str) -> Result<Inspected, CallError> {
     inspect_any(file).map_err(|damage| damaged_error(what.to_owned(), THIS_MACHINE.to_owned(), damage.to_string()))
 }
 
-fn copy_to(content: &UnpackedFile, dir: &Path, watch: &dyn Watch) -> io::Result<UnpackedFile> {
+fn copy_to(content: &UnpackedFile, dir: &Path, watch: &dyn ProgressSink) -> io::Result<UnpackedFile> {
     let total = content.file.metadata()?.len();
     let (file, digest) = copy_into(from_start(&content.file)?, total, dir, watch)?;
     Ok(UnpackedFile { file, sha256: Some(digest), is_theirs: false, taken: content.taken, keys: Vec::new() })
@@ -224,7 +224,12 @@ fn copy_to(content: &UnpackedFile, dir: &Path, watch: &dyn Watch) -> io::Result<
 
 /// Copies `source` to a new file in the directory. Returns the file and its SHA-256. `total`: the expected number of
 /// bytes, for the progress.
-pub(super) fn copy_into(mut source: impl Read, total: u64, to: &Path, watch: &dyn Watch) -> io::Result<(File, String)> {
+pub(super) fn copy_into(
+    mut source: impl Read,
+    total: u64,
+    to: &Path,
+    watch: &dyn ProgressSink,
+) -> io::Result<(File, String)> {
     let mut goal = Sha256Writer::new(unnamed_file::create(to)?);
     let mut buffer = vec![0; STRIDE];
     let mut done = 0;

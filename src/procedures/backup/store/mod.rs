@@ -60,7 +60,7 @@ use crate::cluster::host::{ClusterConfig, Encrypt, Keep, OffSite};
 use crate::etcd_files::backup_list::Protection;
 use crate::etcd_files::manifest::{HISTORY_SCHEMA, SCHEMA};
 use crate::etcd_files::{BackupSource, Compared, How, Inspected, Manifest, READER, StoredBackup, Verified};
-use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Fault, THIS_MACHINE, Watch};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, Fault, ProgressSink, THIS_MACHINE};
 
 use crate::transport::etcd::Etcd;
 use crate::transport::host::Hosts;
@@ -112,7 +112,7 @@ impl BackupStore {
         etcd: &Etcd,
         hosts: Option<&Hosts>,
         timeout: Duration,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<BackupStoreResponse, CallError> {
         let response = self.carry_out(op, etcd, hosts, timeout, watch).await;
         if op.is_change() {
@@ -130,7 +130,7 @@ impl BackupStore {
         etcd: &Etcd,
         hosts: Option<&Hosts>,
         timeout: Duration,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<BackupStoreResponse, CallError> {
         let found = |kept| BackupStoreResponse::Found(Some(Box::new(kept)));
         let done = |()| BackupStoreResponse::Done;
@@ -159,16 +159,16 @@ impl BackupStore {
             BackupStoreOp::LeasedKeys(kept) => {
                 self.leased_keys(kept).await.map(Box::new).map(BackupStoreResponse::Leased)
             }
-            BackupStoreOp::FreeSpace => {
-                free_space(&self.dir).map(BackupStoreResponse::FreeSpace).map_err(|error| on_disk(&op.what(), &error))
-            }
+            BackupStoreOp::FreeSpace => free_space(&self.dir)
+                .map(BackupStoreResponse::FreeSpace)
+                .map_err(|error| on_disk(&op.description(), &error)),
             BackupStoreOp::Tool { name } => {
                 tool::find(name, self.tools.as_deref()).await.map(BackupStoreResponse::Tool)
             }
-            BackupStoreOp::Sent => Ok(BackupStoreResponse::Sent(sent(&self.dir))),
+            BackupStoreOp::UploadRecord => Ok(BackupStoreResponse::UploadRecord(sent(&self.dir))),
             BackupStoreOp::OffSiteCopies => Ok(BackupStoreResponse::OffSiteCopies(self.copies(timeout).await)),
-            BackupStoreOp::Send { only } => self.send(only.as_ref(), watch).await.map(done),
-            BackupStoreOp::Bring { name } => self.bring(name, watch).await.map(found),
+            BackupStoreOp::SyncOffSite { only } => self.send(only.as_ref(), watch).await.map(done),
+            BackupStoreOp::Download { name } => self.bring(name, watch).await.map(found),
             BackupStoreOp::Take(take) => self.take((take, How::Live), etcd, timeout, watch).await.map(done),
             BackupStoreOp::SaveHistory(take) => self.take((take, How::History), etcd, timeout, watch).await.map(done),
             BackupStoreOp::Rewind { from, revision, name } => {
@@ -186,12 +186,15 @@ impl BackupStore {
             }
             BackupStoreOp::Copy { name, to } => block_in_place(|| self.copy(name, to, watch)).map(done),
             BackupStoreOp::Remove { names } => self.remove(names).map(done),
-            BackupStoreOp::CompareKeys(_) | BackupStoreOp::RestoreKeys(_) => {
-                Err(CallError::new(Fault::Unsupported, op.what(), THIS_MACHINE, "not an operation of the backup store"))
-            }
+            BackupStoreOp::CompareKeys(_) | BackupStoreOp::RestoreKeys(_) => Err(CallError::new(
+                Fault::Unsupported,
+                op.description(),
+                THIS_MACHINE,
+                "not an operation of the backup store",
+            )),
             BackupStoreOp::Fetch(fetch) => match hosts {
                 Some(hosts) => self.fetch(fetch, hosts, watch).await.map(done),
-                None => Err(hosts_missing(&op.what(), &fetch.host)),
+                None => Err(hosts_missing(&op.description(), &fetch.host)),
             },
         }
     }
@@ -271,7 +274,7 @@ fn on_disk(what: &str, error: &FileError) -> CallError {
 
 fn disk_error(what: &str, path: &Path, error: &std::io::Error) -> CallError {
     let message = format!("{}: {error}", path.display());
-    CallError::new(Fault::of_disk(error), what, THIS_MACHINE, message)
+    CallError::new(Fault::from_disk_error(error), what, THIS_MACHINE, message)
 }
 
 pub(in crate::procedures) fn refused(what: &str, reason: impl std::fmt::Display) -> CallError {

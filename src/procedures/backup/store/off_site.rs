@@ -17,7 +17,7 @@ use crate::base::{clock, format};
 use crate::cluster::host::OffSite;
 use crate::etcd_files::off_site::{Deletions, Failed, OffSiteCopies, SENT_FORMAT, SENT_SCHEMA, Sent, SentTo};
 use crate::etcd_files::{Manifest, StoredBackup};
-use crate::op::{CallError, Fault, THIS_MACHINE, Watch};
+use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 use crate::procedures::backup::off_site_retention::due;
 
 /// The record of copies, in the directory of the cluster.
@@ -42,7 +42,7 @@ impl BackupStore {
 
     /// Sends the missing copies to each place, then removes those that its rules no longer keep. A place that fails does not stop the
     /// others. With `only`, no other copies are deleted.
-    pub(super) async fn send(&self, only: Option<&Deletions>, watch: &dyn Watch) -> Result<(), CallError> {
+    pub(super) async fn send(&self, only: Option<&Deletions>, watch: &dyn ProgressSink) -> Result<(), CallError> {
         self.create("copy the backups")?;
         let _lock = self.lock(watch).await?;
         let mut failed = None;
@@ -71,7 +71,12 @@ impl BackupStore {
     }
 
     /// Records that a place has this backup. A machine that has lost its backup store knows of no copies otherwise.
-    async fn record_fetched(&self, place: &OffSite, manifest: &Manifest, watch: &dyn Watch) -> Result<(), CallError> {
+    async fn record_fetched(
+        &self,
+        place: &OffSite,
+        manifest: &Manifest,
+        watch: &dyn ProgressSink,
+    ) -> Result<(), CallError> {
         let _lock = self.lock(watch).await?;
         let mut sent = sent(&self.dir);
         let known = sent.places.entry(place.to.clone()).or_default();
@@ -89,7 +94,7 @@ impl BackupStore {
         place: &OffSite,
         only: Option<&[String]>,
         record: &mut SentTo,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let bucket = self.bucket(place).await?;
         let mut listing = self.list_bucket(&bucket).await?;
@@ -126,7 +131,7 @@ impl BackupStore {
         bucket: &ObjectBucket,
         backups: Vec<&StoredBackup>,
         listing: &mut Listing,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let mut refused = None;
         for backup in backups {
@@ -161,7 +166,7 @@ impl BackupStore {
         &self,
         bucket: &ObjectBucket,
         kept: &StoredBackup,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<Manifest, CallError> {
         let what = format!("copy backup {}", kept.manifest.name);
         let path = Path::new(&kept.path);
@@ -188,7 +193,7 @@ impl BackupStore {
     }
 
     /// Downloads a backup from the first location with an intact copy, unless the local backup is intact.
-    pub(super) async fn bring(&self, name: &str, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
+    pub(super) async fn bring(&self, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
         let what = format!("fetch backup {name}");
         if let Some(kept) = self.find_checked(name).await?
             && kept.manifest.damage.is_none()
@@ -218,7 +223,7 @@ impl BackupStore {
         &self,
         place: &OffSite,
         name: &str,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<Option<StoredBackup>, CallError> {
         let what = format!("fetch backup {name}");
         let bucket = self.bucket(place).await?;
@@ -262,7 +267,7 @@ impl BackupStore {
     }
 
     /// Takes the lock: two processes would encrypt a backup twice, and mix the results.
-    async fn lock(&self, watch: &dyn Watch) -> Result<File, CallError> {
+    async fn lock(&self, watch: &dyn ProgressSink) -> Result<File, CallError> {
         let path = self.dir.join(LOCK);
         let failed = |error: std::io::Error| disk_error("copy the backups", &path, &error);
         let file = Entry::at(&path).and_then(|lock| lock.open(OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW));

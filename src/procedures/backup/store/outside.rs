@@ -16,7 +16,7 @@ use crate::base::hash::sha256_reader;
 use crate::cluster::host::{Encrypt, Keep};
 use crate::etcd_files::StoredBackup;
 use crate::op::backup_store::Add;
-use crate::op::{CallError, Unwatched};
+use crate::op::{CallError, NoProgress};
 use crate::transport::lock;
 
 /// The verified files by name, each with its unpacked content. They stay open, so that a command reads one version of a file.
@@ -53,7 +53,7 @@ impl BackupStore {
             Some(own) => (own, None),
             None => {
                 let add = Add { from: path.to_owned(), ..Add::default() };
-                let content = self.content(&add, &Unwatched).map_err(|reason| refused(&what, reason))?;
+                let content = self.content(&add, &NoProgress).map_err(|reason| refused(&what, reason))?;
                 let manifest = self.added_manifest(path, read(&content.file, &what)?, content.taken);
                 (StoredBackup::new(manifest, path.to_owned()), Some(Arc::new(content.file)))
             }

@@ -11,7 +11,7 @@ use super::STRIDE;
 use crate::base::hash::Sha256Writer;
 use crate::etcd_files::archive::{BLOCK, head};
 use crate::etcd_files::data_dir::V2_DIR;
-use crate::op::Watch;
+use crate::op::ProgressSink;
 use crate::op::backup_store::Add;
 
 /// A block of zeros.
@@ -37,7 +37,12 @@ pub(super) fn data_dir(from: &Path) -> Option<PathBuf> {
 }
 
 /// Writes the archive. Returns its SHA-256, and when its content was last changed.
-pub(super) fn pack(add: &Add, data: &Path, to: File, watch: &dyn Watch) -> io::Result<(String, Option<Timestamp>)> {
+pub(super) fn pack(
+    add: &Add,
+    data: &Path,
+    to: File,
+    watch: &dyn ProgressSink,
+) -> io::Result<(String, Option<Timestamp>)> {
     let member = data.join("member");
     // etcd locks its database as long as it runs; a shared lock changes nothing.
     let database = match File::open(member.join("snap/db")) {

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use super::{BackupStore, SNAPSHOT};
 use crate::etcd_files::{BackupContent, ClientData, Form, How, Inspected, StoredBackup};
-use crate::op::{BackupStoreOp, BackupStoreResponse, Call, DataDirState, Reply, To, Watch};
+use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallTarget, DataDirState, ProgressSink, Reply};
 use crate::transport::{FutureLogin, FutureReply, Transport};
 
 impl BackupStore {
     /// The backup that a copy of this host's database would be, as far as that is known before it is taken.
     pub fn expected_database(&self, host: &str, data_dir: &DataDirState) -> StoredBackup {
         let content = BackupContent {
-            revision: data_dir.reaches(),
+            revision: data_dir.revision_after_replay(),
             database_size: data_dir.db_size,
             members: data_dir.members.clone(),
             alarms: data_dir.alarms.clone(),
@@ -43,15 +43,15 @@ impl<'a> PreviewTransport<'a> {
 
 #[deny(clippy::missing_trait_methods, reason = "a default method would hide the inner transport")]
 impl Transport for PreviewTransport<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         match &call.to {
-            To::BackupStore(BackupStoreOp::Find { name } | BackupStoreOp::Check { name })
+            CallTarget::BackupStore(BackupStoreOp::Find { name } | BackupStoreOp::Check { name })
                 if *name == self.kept.manifest.name =>
             {
                 let found = BackupStoreResponse::Found(Some(Box::new(self.kept.clone())));
                 Box::pin(async move { Ok(Reply::BackupStore(found)) })
             }
-            To::BackupStore(BackupStoreOp::List) => Box::pin(async move {
+            CallTarget::BackupStore(BackupStoreOp::List) => Box::pin(async move {
                 let mut reply = self.world.perform(call, watch).await?;
                 if let Reply::BackupStore(BackupStoreResponse::BackupList(backup_list)) = &mut reply {
                     let taken = self.kept.manifest.taken;
@@ -69,7 +69,7 @@ impl Transport for PreviewTransport<'_> {
         self.world.expect(hosts);
     }
 
-    fn await_login<'a>(&'a self, to: &To, timeout: Duration) -> Option<FutureLogin<'a>> {
+    fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         self.world.await_login(to, timeout)
     }
 

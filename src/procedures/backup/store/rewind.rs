@@ -7,7 +7,7 @@ use super::{BackupStore, Plain, SNAPSHOT, disk_error, refused, unnamed_file, unr
 use crate::etcd_files::keys::{DatabasePart, write_rewound};
 use crate::etcd_files::manifest::Rewound;
 use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
-use crate::op::{CallError, Watch};
+use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {
     /// The database of a backup as of `revision`, or at its last revision. `Plain` lets other readers share a decrypted file.
@@ -30,7 +30,7 @@ impl BackupStore {
         &self,
         (from, revision): (&str, u64),
         name: &str,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
         let what = format!("copy backup {from} as of revision {revision}");
         let kept = self.find_checked(from).await?.ok_or_else(|| refused(&what, "the backup was not found"))?;

@@ -4,7 +4,7 @@ use super::derived::Derived;
 use super::{BackupStore, SNAPSHOT, backup_list, disk_error, refused, unnamed_file, unreadable};
 use crate::etcd_files::keys::{DatabasePart, rewrite};
 use crate::etcd_files::{Extracted, StoredBackup, WantedDigests, inspect};
-use crate::op::{CallError, Watch};
+use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {
     pub fn holds(&self, name: &str) -> bool {
@@ -12,7 +12,7 @@ impl BackupStore {
     }
 
     /// The new backup is read again, and must have the same number of keys.
-    pub(super) fn rewrite(&self, from: &str, name: &str, watch: &dyn Watch) -> Result<StoredBackup, CallError> {
+    pub(super) fn rewrite(&self, from: &str, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
         let what = format!("write the keys of backup {from} into a new one");
         let kept = self.kept(from, &what)?;
         let draft = self.begin(name, &what)?;

@@ -14,9 +14,9 @@ use crate::etcd_files::salvage::{DamagedReplica, SalvagedBackup, salvage};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::wal::SegmentName;
 use crate::etcd_files::{BackupSource, How, Manifest, StoredBackup, WantedDigests, inspect};
-use crate::op::backup_store::{Damaged, Salvage};
+use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::host::Command;
-use crate::op::{self, CallError, Fault, Watch};
+use crate::op::{self, CallError, Fault, ProgressSink};
 use crate::transport::host::Hosts;
 
 /// The smallest unreadable part, in bytes.
@@ -30,7 +30,7 @@ impl BackupStore {
         &self,
         wanted: &Salvage,
         hosts: Option<&Hosts>,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
         let what = "salvage damaged data";
         let draft = self.begin(&wanted.name, what)?;
@@ -77,7 +77,7 @@ impl BackupStore {
         wanted: &Salvage,
         (hosts, dir): (Option<&Hosts>, &Path),
         what: &str,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<Vec<DamagedReplica>, CallError> {
         let mut wrecks = Vec::new();
         for from in &wanted.from {
@@ -110,7 +110,7 @@ fn source(wanted: &Salvage, made: &SalvagedBackup) -> BackupSource {
 }
 
 /// Damaged data on this machine: a data directory, its `member`, or a database file. Files that cannot be opened count as missing.
-fn local(from: &Damaged, path: &str) -> Result<DamagedReplica, String> {
+fn local(from: &DamagedData, path: &str) -> Result<DamagedReplica, String> {
     let given = Path::new(path);
     let metadata = std::fs::metadata(given).map_err(|error| format!("{}: {error}", from.data))?;
     let (database, dir) = if metadata.is_dir() {
@@ -121,7 +121,7 @@ fn local(from: &Damaged, path: &str) -> Result<DamagedReplica, String> {
         let member = given.parent().filter(|dir| dir.ends_with("member/snap"));
         (given.to_owned(), member.and_then(Path::parent).map(|member| member.join("wal")))
     };
-    let log = from.log.as_ref().map(PathBuf::from).or(dir);
+    let log = from.wal_dir.as_ref().map(PathBuf::from).or(dir);
     let names = log.as_ref().and_then(|dir| std::fs::read_dir(dir).ok());
     let names = names.into_iter().flatten().flatten();
     let names = segments(names.filter_map(|entry| entry.file_name().into_string().ok()));
@@ -146,12 +146,12 @@ struct HostCopier<'a> {
     dir: &'a Path,
     host: &'a str,
     hosts: &'a Hosts,
-    watch: &'a dyn Watch,
+    watch: &'a dyn ProgressSink,
 }
 
 impl HostCopier<'_> {
-    async fn copy(&self, from: &Damaged) -> Result<DamagedReplica, CallError> {
-        let log = from.log.clone().unwrap_or_else(|| format!("{}/member/wal", from.data));
+    async fn copy(&self, from: &DamagedData) -> Result<DamagedReplica, CallError> {
+        let log = from.wal_dir.clone().unwrap_or_else(|| format!("{}/member/wal", from.data));
         let database = self.file(&format!("{}/{DATABASE}", from.data)).await?;
         let mut found = Vec::new();
         for name in self.names(&log).await? {
@@ -210,5 +210,5 @@ impl HostCopier<'_> {
 /// Whether the host itself does not respond, or refuses the read: then the error says nothing about its disk.
 fn is_host_error(error: &CallError) -> bool {
     error.is_removable_obstacle()
-        || matches!(error.fault, Fault::Name | Fault::Connect | Fault::Timeout | Fault::Silent)
+        || matches!(error.fault, Fault::Dns | Fault::Connect | Fault::Timeout | Fault::NoResponse)
 }

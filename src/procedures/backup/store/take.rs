@@ -13,7 +13,7 @@ use crate::etcd_files::{
 };
 use crate::op::backup_store::TakeSnapshot;
 use crate::op::etcd::EndpointStatus;
-use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, Watch};
+use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
 use crate::transport::etcd::Etcd;
 
 const WHAT: &str = "take a snapshot";
@@ -25,7 +25,7 @@ impl BackupStore {
         (take, how): (&TakeSnapshot, How),
         etcd: &Etcd,
         timeout: Duration,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let (status, at_least) = current(take, how, etcd, timeout, watch).await?;
         let draft = self.draft(&take.name, WHAT)?;
@@ -78,7 +78,7 @@ async fn current(
     how: How,
     etcd: &Etcd,
     timeout: Duration,
-    watch: &dyn Watch,
+    watch: &dyn ProgressSink,
 ) -> Result<(EndpointStatus, u64), CallError> {
     let read = match how {
         How::History => None,
@@ -99,7 +99,7 @@ async fn current(
 
 fn unexpected_response(take: &TakeSnapshot, response: &EtcdResponse) -> CallError {
     let reason = format!("unexpected response: {response:?}");
-    CallError::new(Fault::Garbage, WHAT, &take.endpoint, reason)
+    CallError::new(Fault::InvalidResponse, WHAT, &take.endpoint, reason)
 }
 
 /// Syncs the file to the disk, outside the threads of the async runtime.

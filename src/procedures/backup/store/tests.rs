@@ -6,7 +6,7 @@ use super::*;
 use crate::base::files::write_private;
 use crate::base::hash::{Sha256, hex};
 use crate::etcd_files::manifest::tests::sample;
-use crate::op::Unwatched;
+use crate::op::NoProgress;
 use crate::op::backup_store::Add;
 
 fn backup_store(dir: &Path) -> BackupStore {
@@ -67,7 +67,7 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
     let backup_store = backup_store(root.path());
     let add = |from: &Path, name: &str, reuse: bool| {
         let from = from.display().to_string();
-        backup_store.add(&Add { name: name.to_owned(), from, reuse, ..Add::default() }, &Unwatched)
+        backup_store.add(&Add { name: name.to_owned(), from, reuse, ..Add::default() }, &NoProgress)
     };
     put(usb.path(), "a", 1);
     put(usb.path(), "b", 2);
@@ -86,7 +86,7 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
     rot(usb.path(), "c");
     let damaged = add(&usb.path().join("c"), "c", false).unwrap_err();
     assert!(damaged.message.contains("it is damaged"), "{damaged}");
-    assert_eq!(damaged.fault, Fault::Garbage, "the command can name the way to salvage it");
+    assert_eq!(damaged.fault, Fault::InvalidResponse, "the command can name the way to salvage it");
     let from = usb.path().join("c").display().to_string();
     let shown = backup_store.preview(&Add { name: "c".to_owned(), from, ..Add::default() }).unwrap_err();
     assert_eq!(shown.message, damaged.message, "a plan that is only shown does not trust it either");

@@ -13,7 +13,7 @@ use crate::base::id::RunId;
 use crate::base::ownership::{self, Kind};
 use crate::etcd_files::wal::Unapplied;
 use crate::etcd_files::{BackupContent, Form, How, Inspected, StoredBackup, blake3_of};
-use crate::op::{CallError, Watch};
+use crate::op::{CallError, ProgressSink};
 
 const SAVE: &str = "save the previous state of the keys";
 pub(super) const DIRECTORY: &str = "restore-keys.undo";
@@ -74,7 +74,7 @@ impl UndoDraft {
         disk_error(SAVE, self.draft.dir(), error)
     }
 
-    pub(crate) fn finish(self, file: &File, watch: &dyn Watch) -> Result<(), CallError> {
+    pub(crate) fn finish(self, file: &File, watch: &dyn ProgressSink) -> Result<(), CallError> {
         let reopened = super::intake::from_start(file).map_err(|error| self.error(&error))?;
         let found = Inspected {
             form: Form::Database,

@@ -18,7 +18,7 @@ use crate::etcd_files::archive;
 use crate::etcd_files::bolt::Database;
 use crate::etcd_files::packing::Packing;
 use crate::etcd_files::source::FileSource;
-use crate::op::Watch;
+use crate::op::ProgressSink;
 
 /// The deepest nesting that is unpacked.
 const DEEPEST: usize = 5;
@@ -52,11 +52,16 @@ pub(super) struct Unpacker<'a> {
     max_size: u64,
     /// For encrypted files; an error says why there are none.
     keys: Result<Arc<PrivateKeys>, String>,
-    watch: &'a dyn Watch,
+    watch: &'a dyn ProgressSink,
 }
 
 impl<'a> Unpacker<'a> {
-    pub(super) fn new(dir: &'a Path, free: u64, keys: Result<Arc<PrivateKeys>, String>, watch: &'a dyn Watch) -> Self {
+    pub(super) fn new(
+        dir: &'a Path,
+        free: u64,
+        keys: Result<Arc<PrivateKeys>, String>,
+        watch: &'a dyn ProgressSink,
+    ) -> Self {
         let max_size = free.saturating_sub(SPARE).min(LARGEST);
         Self { dir, max_size, keys, watch }
     }

@@ -54,7 +54,7 @@ impl Condition for CertificatesValid {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let (mut wrong, mut ends) = (Vec::new(), Vec::new());
-        for (host, state) in observations.ask_each(hosts(&self.of, context), &op::Certificates) {
+        for (host, state) in observations.query_hosts(hosts(&self.of, context), &op::Certificates) {
             let state = state?;
             let is_secure = |host: &Host| {
                 [&host.peer_url, &host.client_url].into_iter().flatten().any(|url| url.starts_with("https:"))
@@ -65,7 +65,8 @@ impl Condition for CertificatesValid {
                     "etcdops create-cluster --tls makes them; or name yours in etcd's settings first",
                 );
             }
-            let read = || state.files.iter().filter(|one| !one.setting.ends_with("auto-tls") && !one.is_of_client());
+            let read =
+                || state.files.iter().filter(|one| !one.setting.ends_with("auto-tls") && !one.is_client_certificate());
             wrong.extend(read().filter_map(|one| why_not(host, one, state)));
             ends.extend(read().map(|one| (state.chain_expiry(one), host, &one.path)));
         }

@@ -21,7 +21,7 @@ impl HostAccess<'_> {
             content,
             mode: Some(mode.to_owned()),
             owner: service.user.clone(),
-            was: None,
+            expected: None,
         };
         let trusted = write(op::MakeCertificates::CA, making.ca.clone(), "644");
         self.change(&trusted.into(), sub_tag(tag, 0).as_ref()).await?;

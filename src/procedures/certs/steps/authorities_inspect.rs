@@ -87,7 +87,7 @@ impl AuthoritiesInspect {
     /// The certificates that keep their CAs trusted. `with_clients`: also those of other programs on the hosts.
     fn in_use<'a>(&'a self, files: &[&'a Vec<CertificateState>], with_clients: bool) -> Vec<&'a str> {
         let files = files.iter().flat_map(|files| files.iter());
-        let used = files.filter(|file| !is_trusted(file) && (with_clients || !file.is_of_client()));
+        let used = files.filter(|file| !is_trusted(file) && (with_clients || !file.is_client_certificate()));
         used.map(|file| file.pem.as_str()).chain(self.clients.iter().map(String::as_str)).collect()
     }
 
@@ -102,7 +102,7 @@ impl AuthoritiesInspect {
         let is_issued = |file: &CertificateState, among: &[CertificateDer<'static>]| {
             among.iter().any(|ca| chains_to(&file.pem, ca, &trusted))
         };
-        let clients = files.first()?.iter().filter(|file| file.is_of_client());
+        let clients = files.first()?.iter().filter(|file| file.is_client_certificate());
         let held: Vec<&CertificateState> =
             clients.filter(|file| is_issued(file, &trusted) && !is_issued(file, &needed)).collect();
         let issuer = Certificate::first(&held.first().filter(|_| !needed.is_empty())?.pem)?.issuer;
@@ -144,7 +144,8 @@ fn stale_key(context: &StepContext<'_>, observations: &Observations, changes: &[
     if changes.is_empty() {
         return None;
     }
-    let found = observations.ask(context.host_name(), op::FindCa(CaKey { key: None, certificate: None })).ok()?;
+    let found =
+        observations.query_host(context.host_name(), op::FindCa(CaKey { key: None, certificate: None })).ok()?;
     let is_kept = |bundle: &Bundle| all(&found.pem).iter().any(|ca| all(&bundle.content).contains(ca));
     (!changes.iter().any(is_kept)).then(|| found.key.clone())
 }
@@ -164,7 +165,7 @@ impl Action for AuthoritiesInspect {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let mut files = Vec::new();
-        for (_, certificates) in observations.ask_each(self.hosts(context), &op::Certificates) {
+        for (_, certificates) in observations.query_hosts(self.hosts(context), &op::Certificates) {
             files.push(&certificates?.files);
         }
         let Some(own) = files.first() else {

@@ -33,7 +33,7 @@ impl AuthoritiesTrust {
             let there = there?;
             let wanted = sha256_hex(bundle.content.as_bytes());
             if there.sha256.as_ref() != Some(&wanted) {
-                let was = there.sha256.clone().map_or(FileState::Nothing, FileState::File);
+                let was = there.sha256.clone().map_or(FileState::Absent, FileState::File);
                 return Ok(Some((bundle, was)));
             }
         }
@@ -64,7 +64,7 @@ impl Action for AuthoritiesTrust {
             content: bundle.content.clone(),
             mode: None,
             owner: None,
-            was: Some(was),
+            expected: Some(was),
         };
         Some(observation::on_host(context, op))
     }

@@ -61,7 +61,7 @@ impl CertificatesInspect {
     ) -> Result<(Vec<Renewed>, Vec<String>), String> {
         let host = context.host_name();
         let (found, service, ca) = (
-            observations.ask(host, op::Certificates),
+            observations.query_host(host, op::Certificates),
             observations.service(host),
             self.issuing_ca(context, observations),
         );
@@ -69,7 +69,7 @@ impl CertificatesInspect {
         let (mut due, mut left): (Vec<Renewed>, Vec<String>) = Default::default();
         let own = |file: &&CertificateState| !is_trusted(file) && !file.setting.ends_with("auto-tls");
         // A command is written for etcd's own files, and must not fail because it leaves the others alone.
-        for file in found.files.iter().filter(own).filter(|file| !self.by_command || !file.is_of_client()) {
+        for file in found.files.iter().filter(own).filter(|file| !self.by_command || !file.is_client_certificate()) {
             if let Some(fault) = &file.fault {
                 return Err(format!("{host}: {}, its {}, {fault}", file.path, file.setting));
             }
@@ -91,7 +91,7 @@ impl CertificatesInspect {
                 ));
                 continue;
             }
-            if file.is_of_client() && file.key.is_some() {
+            if file.is_client_certificate() && file.key.is_some() {
                 left.push(format!("{} is skipped, because it also contains its private key", file.path));
                 continue;
             }
@@ -138,9 +138,9 @@ impl CertificatesInspect {
         observations: &'s Observations,
     ) -> Result<Option<&'s CaState>, String> {
         let key = CaKey { key: self.ca_key.clone(), certificate: self.ca.clone() };
-        let ca = (!self.by_command).then(|| observations.ask(context.host_name(), op::FindCa(key)));
-        let found = observations.ask(context.host_name(), op::Certificates)?;
-        let is_signed = |file: &&CertificateState| file.setting.ends_with("cert-file") || file.is_of_client();
+        let ca = (!self.by_command).then(|| observations.query_host(context.host_name(), op::FindCa(key)));
+        let found = observations.query_host(context.host_name(), op::Certificates)?;
+        let is_signed = |file: &&CertificateState| file.setting.ends_with("cert-file") || file.is_client_certificate();
         let uses_any = found.files.iter().filter(is_signed).any(|file| self.is_due(file, found.now));
         ca.filter(|_| uses_any).transpose().map_err(|reason| {
             format!("{reason}; name it with --ca-key FILE or --ca-key HOST:FILE, or what renews the certificates with --command")
@@ -173,9 +173,11 @@ impl Action for CertificatesInspect {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let (due, mut left) = self.due(context, observations)?;
-        let found = observations.ask(context.host_name(), op::Certificates)?;
-        let clients =
-            found.files.iter().filter(|file| file.is_of_client() && due.iter().any(|one| one.path == file.path));
+        let found = observations.query_host(context.host_name(), op::Certificates)?;
+        let clients = found
+            .files
+            .iter()
+            .filter(|file| file.is_client_certificate() && due.iter().any(|one| one.path == file.path));
         let clients: Vec<&str> = clients.filter_map(|file| file.path.rsplit('/').next()).collect();
         left.extend((!clients.is_empty()).then(|| format!("the renewal includes {}", clients.join(", "))));
         let made = found.files.iter().filter(|file| file.setting.ends_with("auto-tls"));

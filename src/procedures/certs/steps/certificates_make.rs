@@ -46,10 +46,12 @@ impl Action for CertificatesMake {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let found = observations.ask(context.host_name(), op::Certificates)?;
+        let found = observations.query_host(context.host_name(), op::Certificates)?;
         let cas = all(&self.ca);
-        let file =
-            found.files.iter().find(|file| file.path == op::MakeCertificates::CERTIFICATE && !file.is_of_client());
+        let file = found
+            .files
+            .iter()
+            .find(|file| file.path == op::MakeCertificates::CERTIFICATE && !file.is_client_certificate());
         let file = file.filter(|file| cas.iter().any(|ca| is_issued_by(&file.pem, ca)));
         let own = file.and_then(|file| Certificate::first(&file.pem));
         let fits =

@@ -58,8 +58,8 @@ impl Action for CertificatesRenew {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let (found, shown) = (
-            observations.ask(context.host_name(), op::Certificates),
-            observations.ask(context.host_name(), op::ShownCertificates),
+            observations.query_host(context.host_name(), op::Certificates),
+            observations.query_host(context.host_name(), op::ServedCertificates),
         );
         let found = found?;
         let mut until = None;
@@ -85,7 +85,7 @@ impl Action for CertificatesRenew {
             Some(command) => Issuer::Command(command.clone()),
             None => Issuer::Ca(CaKey { key: self.ca_key.clone(), certificate: self.ca.clone() }),
         };
-        let renewal = op::RenewCertificates { files: self.files.clone(), by, valid_for: self.valid_for };
+        let renewal = op::RenewCertificates { files: self.files.clone(), issuer: by, valid_for: self.valid_for };
         let op = renewal;
         Some(observation::slow_on_host(context, op, TIMEOUT))
     }

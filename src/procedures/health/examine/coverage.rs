@@ -4,7 +4,7 @@ use crate::cluster::observed::{CauseKind, MemberState, Standing};
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::host::service::ServiceState;
 use crate::observe::Evidence;
-use crate::op::comparison::{place_of, votes};
+use crate::op::comparison::{host_or_endpoint, is_started_voter};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::writes;
 
@@ -101,7 +101,7 @@ fn on_members(check: Check, evidence: &Evidence, outcome: &dyn Fn(&MemberState) 
             (false, true) => Outcome::NotChecked(denied()),
             (false, false) => Outcome::NotChecked(silent()),
         };
-        Some(CheckResult::of_host(check, &place_of(state), outcome))
+        Some(CheckResult::of_host(check, &host_or_endpoint(state), outcome))
     };
     members(evidence).filter_map(result).collect()
 }
@@ -132,9 +132,9 @@ fn hashes(evidence: &Evidence) -> Vec<CheckResult> {
         return vec![CheckResult::of_cluster(Check::Hashes, Outcome::NotChecked(gap))];
     };
     // Learners report no hash.
-    let voters: Vec<String> = members(evidence).filter(|state| votes(state)).map(place_of).collect();
+    let voters: Vec<String> = members(evidence).filter(|state| is_started_voter(state)).map(host_or_endpoint).collect();
     let verified = compared.verified_among(&voters);
-    let equal = verified.groups.iter().filter(|_| !compared.differs()).flat_map(|group| &group.places);
+    let equal = verified.groups.iter().filter(|_| !compared.differs()).flat_map(|group| &group.names);
     let passed = equal.map(|place| CheckResult::of_host(Check::Hashes, place, Outcome::Passed));
     let unknown = verified.unknown.iter();
     let gap = |reason: &String| Outcome::NotChecked(Gap::Failed(reason.clone()));
@@ -172,6 +172,7 @@ fn on_hosts(
         CheckResult::of_host(check, host, Outcome::NotChecked(gap))
     };
     let strangers = observed.members.iter().filter(|state| state.member.is_some() && state.host.is_none());
-    let of_stranger = |state| CheckResult::of_host(check, &place_of(state), Outcome::NotChecked(not_listed.clone()));
+    let of_stranger =
+        |state| CheckResult::of_host(check, &host_or_endpoint(state), Outcome::NotChecked(not_listed.clone()));
     gaps.iter().map(of_host).chain(strangers.map(of_stranger)).collect()
 }

@@ -33,7 +33,7 @@ pub type HostResponse = (String, Result<ServiceState, Gap>);
 /// The gap that a failed query to a host leaves. SSH may time out long before the time limit of the command.
 pub fn host_gap(error: &CallError) -> Gap {
     match error.fault {
-        Fault::Timeout | Fault::Silent => Gap::Failed("SSH timed out".to_owned()),
+        Fault::Timeout | Fault::NoResponse => Gap::Failed("SSH timed out".to_owned()),
         Fault::Unsupported => Gap::Unavailable(error.message.clone()),
         _ => Gap::Failed(error.message.clone()),
     }
@@ -110,7 +110,7 @@ impl<'a> Inspection<'a> {
                 let response = inspect(host, cluster, &members, transport, (Span(remaining), leftovers)).await;
                 let has_expired = transport.now().duration_since(started).unsigned_abs() >= limit.0 / 10 * 9;
                 let gap = |error: CallError| match error.fault {
-                    Fault::Timeout | Fault::Silent if has_expired => timed_out(limit.0),
+                    Fault::Timeout | Fault::NoResponse if has_expired => timed_out(limit.0),
                     _ => host_gap(&error),
                 };
                 (host.to_owned(), response.map_err(gap))

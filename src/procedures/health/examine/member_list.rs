@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::op::{Call, EtcdResponse, Reply, To, Watch};
+use crate::op::{Call, CallTarget, EtcdResponse, ProgressSink, Reply};
 use crate::transport::{FutureLogin, FutureReply, Transport};
 
 /// A transport that forwards every call and watches the replies.
@@ -30,7 +30,8 @@ impl<'a> MemberListTap<'a> {
     }
 
     fn pass_on(&self, call: &Call, reply: &Reply) {
-        if let (To::Etcd { endpoint, .. }, Reply::Etcd(EtcdResponse::Members { members, .. })) = (&call.to, reply)
+        if let (CallTarget::Etcd { endpoint, .. }, Reply::Etcd(EtcdResponse::Members { members, .. })) =
+            (&call.to, reply)
             && (self.endpoints.is_empty() || self.endpoints.contains(endpoint))
             && let Some(sender) = self.sender.lock().unwrap_or_else(PoisonError::into_inner).take()
         {
@@ -42,7 +43,7 @@ impl<'a> MemberListTap<'a> {
 
 #[deny(clippy::missing_trait_methods, reason = "a default method would hide the inner transport")]
 impl Transport for MemberListTap<'_> {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn Watch) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move { self.transport.perform(call, watch).await.inspect(|reply| self.pass_on(call, reply)) })
     }
 
@@ -50,7 +51,7 @@ impl Transport for MemberListTap<'_> {
         self.transport.expect(hosts);
     }
 
-    fn await_login<'a>(&'a self, to: &To, timeout: Duration) -> Option<FutureLogin<'a>> {
+    fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         self.transport.await_login(to, timeout)
     }
 

@@ -5,8 +5,8 @@ use crate::cluster::member::Id;
 use crate::cluster::observed::{Role, Standing};
 use crate::observe::alarms::Alarm;
 use crate::observe::{Evidence, test_write};
-use crate::op::comparison::votes;
-use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Fault, Reply, To, Unwatched};
+use crate::op::comparison::is_started_voter;
+use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, NoProgress, Reply};
 use crate::procedures::health::problems::space;
 use crate::transport::Transport;
 
@@ -15,18 +15,23 @@ use crate::transport::Transport;
 pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, timeout: Span) {
     let started = transport.now();
     let members = evidence.observed.members.iter();
-    let candidates =
-        members.filter(|state| votes(state) && (state.standing == Standing::Healthy || state.leader.is_some()));
+    let candidates = members
+        .filter(|state| is_started_voter(state) && (state.standing == Standing::Healthy || state.leader.is_some()));
     let best = candidates.max_by_key(|state| (state.standing == Standing::Healthy, state.role == Some(Role::Leader)));
     let Some(endpoint) = best.map(|state| state.endpoint.clone()) else { return };
-    let call = Call { to: To::Etcd { endpoint: endpoint.clone(), op: EtcdOp::AlarmList }, timeout };
-    evidence.tried_write = Some(match transport.perform(&call, &Unwatched).await {
+    let call = Call { to: CallTarget::Etcd { endpoint: endpoint.clone(), op: EtcdOp::AlarmList }, timeout };
+    evidence.tried_write = Some(match transport.perform(&call, &NoProgress).await {
         Ok(Reply::Etcd(EtcdResponse::Alarms(alarms))) => {
             replace_alarms(evidence, alarms);
             let elapsed = transport.now().duration_since(started).unsigned_abs();
             write_through_voters(evidence, transport, Span(timeout.0.saturating_sub(elapsed))).await
         }
-        Ok(_) => Err(CallError::new(Fault::Garbage, EtcdOp::AlarmList.what(), endpoint, "unexpected response")),
+        Ok(_) => Err(CallError::new(
+            Fault::InvalidResponse,
+            EtcdOp::AlarmList.description(),
+            endpoint,
+            "unexpected response",
+        )),
         Err(error) => Err(error),
     });
 }

@@ -10,7 +10,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, critical};
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 
 /// Whether etcdops cannot connect either.
 pub(super) fn prevents_connection(state: &MemberState) -> bool {
@@ -28,7 +28,7 @@ pub(super) fn all(members: &[MemberState], now: Timestamp) -> Vec<CheckResult> {
     let results = by_cause.into_iter().map(|(cause, (hint, members))| {
         let names: Vec<String> = members.iter().copied().map(name).collect();
         let text = format!("Clients cannot connect to {}. The {cause}.", and_list(&names));
-        let hosts = members.into_iter().map(place_of).collect();
+        let hosts = members.into_iter().map(host_or_endpoint).collect();
         CheckResult::failed(hosts, critical(Code::CertificateChainInvalid, text, hint))
     });
     results.collect()

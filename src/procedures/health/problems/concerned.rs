@@ -5,18 +5,18 @@ use crate::cluster::observed::{MemberState, Role, Standing};
 use crate::cluster::version::Version;
 use crate::findings::problem::Code;
 use crate::observe::Evidence;
-use crate::op::comparison::{Comparison, place_of};
+use crate::op::comparison::{Comparison, host_or_endpoint};
 
 /// The hosts, or the endpoints of members without a host. Empty: the problem is about the cluster as a whole.
 pub(super) fn hosts(evidence: &Evidence, code: Code) -> Vec<String> {
     let members = |is_affected: &dyn Fn(&MemberState) -> bool| -> Vec<String> {
         let rows = evidence.observed.members.iter();
-        rows.filter(|state| state.member.is_some() && is_affected(state)).map(place_of).collect()
+        rows.filter(|state| state.member.is_some() && is_affected(state)).map(host_or_endpoint).collect()
     };
     match code {
         Code::DataDiffers => {
             let majority = evidence.compared.as_ref().and_then(Comparison::majority);
-            majority.iter().flat_map(|(_, others)| *others).flat_map(|group| group.places.clone()).collect()
+            majority.iter().flat_map(|(_, others)| *others).flat_map(|group| group.names.clone()).collect()
         }
         Code::SplitBrain | Code::ForeignCluster | Code::UnconfiguredEtcd => {
             let separate = evidence.separate.iter();

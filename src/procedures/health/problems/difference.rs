@@ -65,13 +65,17 @@ pub(super) fn described(evidence: &Evidence) -> Option<String> {
 }
 
 fn point(found: &Comparison) -> String {
-    if found.by_revision { "after the same changes".to_owned() } else { format!("at revision {}", found.revision) }
+    if found.grouped_by_revision {
+        "after the same changes".to_owned()
+    } else {
+        format!("at revision {}", found.revision)
+    }
 }
 
 fn held(found: &Comparison, group: &EqualMembers) -> String {
     let keys = format_count(group.store.keys, "key", "keys");
-    let places = group.places.join(", ");
-    if found.by_revision {
+    let places = group.names.join(", ");
+    if found.grouped_by_revision {
         return format!("{places} ({keys}, revision {})", group.store.revision);
     }
     format!("{places} ({keys}, hash {:08x})", group.store.hash)
@@ -133,7 +137,7 @@ fn why_not(evidence: &Evidence) -> String {
 /// The comparison with the names that commands take: hosts, or member names if the inventory has no host for them.
 fn with_names(evidence: &Evidence, found: &Comparison) -> Comparison {
     let mut named = found.clone();
-    let compared = named.groups.iter_mut().flat_map(|group| &mut group.places);
+    let compared = named.groups.iter_mut().flat_map(|group| &mut group.names);
     for place in compared.chain(named.unknown.iter_mut().map(|(place, _)| place)) {
         let mut rows = evidence.observed.members.iter().filter(|state| state.host.is_none());
         let member = rows.find(|state| state.endpoint == *place).and_then(|state| state.member.as_ref());
@@ -151,7 +155,7 @@ fn difference(found: &Comparison) -> (String, Hint) {
     let held = |group: &EqualMembers| held(found, group);
     let Some((most, others)) = found.majority() else {
         let all: Vec<String> = found.groups.iter().map(held).collect();
-        let places = found.groups.iter().flat_map(|group| &group.places);
+        let places = found.groups.iter().flat_map(|group| &group.names);
         return (
             format!("The members have different data {at}, and no majority agrees: {}.", all.join("; ")),
             Hint::text("Back up every member first.")
@@ -161,11 +165,11 @@ fn difference(found: &Comparison) -> (String, Hint) {
         );
     };
     let odd: Vec<String> = others.iter().map(held).collect();
-    let places = others.iter().flat_map(|group| &group.places);
+    let places = others.iter().flat_map(|group| &group.names);
     let text =
         format!("The data of {} differs from the majority {at}. The majority is {}.", and_list(&odd), held(most));
     let replace = each(&etcdops("replace-member"), places);
-    let more = found.with_more();
+    let more = found.members_with_extra_keys();
     if more.is_empty() {
         return (text, replace);
     }

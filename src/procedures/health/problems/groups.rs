@@ -9,7 +9,7 @@ use crate::cluster::observed::MemberState;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 use crate::step::explain::{HOST, MEMBER, Reason, SINGLE_HOST, for_member};
 
 /// The template variable for the endpoint of a member, in prose.
@@ -44,7 +44,7 @@ impl NamesOfMember {
     fn of(evidence: &Evidence, state: &MemberState) -> Self {
         Self {
             shown: if is_stray(evidence, state) { format!("Endpoint {}", state.endpoint) } else { name(state) },
-            place: place_of(state),
+            place: host_or_endpoint(state),
             host: host_or_name(state),
             member: unique_name(evidence, state),
             endpoint: state.endpoint.clone(),

@@ -12,7 +12,7 @@ use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
 use crate::host::service::ServiceState;
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 use crate::procedures::certs::listing::replace_ca_command;
 use crate::step::explain::HOST;
 
@@ -57,7 +57,7 @@ pub(super) fn certificates(members: &[MemberState], now: Timestamp) -> Vec<Check
                 etcdops("certs renew").args(hosts),
             ),
         };
-        CheckResult::failed(ending.iter().map(|(state, _)| place_of(state)).collect(), problem)
+        CheckResult::failed(ending.iter().map(|(state, _)| host_or_endpoint(state)).collect(), problem)
     });
     warnings.collect()
 }

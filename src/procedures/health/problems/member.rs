@@ -13,7 +13,7 @@ use crate::findings::Check;
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, Severity, warning};
 use crate::observe::Evidence;
-use crate::op::ALLOW_FORWARDING;
+use crate::op::ALLOW_FORWARDING_HINT;
 
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
 use crate::step::explain::{Case, Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
@@ -198,7 +198,7 @@ fn remedy(
         };
     }
     match state.symptom() {
-        Some(Symptom::ForwardingDisabled) => return Hint::text(format!("To reach etcd, {ALLOW_FORWARDING}.")),
+        Some(Symptom::ForwardingDisabled) => return Hint::text(format!("To reach etcd, {ALLOW_FORWARDING_HINT}.")),
         Some(Symptom::SshRestricted) => return Hint::when("Test the connection", etcdops("config check")),
         _ => {}
     }

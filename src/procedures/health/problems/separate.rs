@@ -8,14 +8,14 @@ use crate::cluster::observed::MemberState;
 use crate::cluster::side::ServingSide;
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::observe::separate::SeparateCluster;
-use crate::op::comparison::place_of;
+use crate::op::comparison::host_or_endpoint;
 use crate::procedures::health::verdict::Alert;
 use crate::step::peer_links::configured_url;
 
 /// Whether a problem of this module is about this row.
 pub(super) fn is_reported(evidence: &Evidence, state: &MemberState) -> bool {
     evidence.separate.iter().any(|separate| separate.endpoint == state.endpoint)
-        || evidence.observed.forks().iter().any(|side| side.places.contains(&place_of(state)))
+        || evidence.observed.forks().iter().any(|side| side.places.contains(&host_or_endpoint(state)))
 }
 
 /// For the headline, if clients see different data at different endpoints.

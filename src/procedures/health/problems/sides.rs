@@ -7,7 +7,7 @@ use crate::cluster::doubt::KnownLoss;
 use crate::cluster::observed::Standing;
 use crate::etcd_files::BackupList;
 use crate::observe::losses::{Lost, UnexplainedLoss};
-use crate::op::comparison::votes;
+use crate::op::comparison::is_started_voter;
 use crate::step::sides::Side;
 
 /// The loss that makes the majority doubtful.
@@ -29,7 +29,7 @@ pub(super) fn is_leader_rolled_back(evidence: &Evidence) -> bool {
     let observed = &evidence.observed;
     let leader = observed.leader.and_then(|id| observed.by_id(id)?.revision);
     let Some((leader, recorded)) = leader.zip(observed.recorded_revision) else { return false };
-    let ahead = observed.members.iter().filter(|state| votes(state) && state.revision >= Some(recorded));
+    let ahead = observed.members.iter().filter(|state| is_started_voter(state) && state.revision >= Some(recorded));
     leader < recorded && ahead.count() >= observed.model().needed()
 }
 

@@ -154,7 +154,7 @@ impl KeyComparison<'_> {
     /// Takes a key of the backup, of the cluster, or of both.
     async fn take(&mut self, pair: (Option<(Vec<u8>, Mark)>, Option<KeyState>)) -> Result<(), CallError> {
         let (wanted, state) = pair;
-        let modified = state.as_ref().map_or(0, |state| state.modified);
+        let modified = state.as_ref().map_or(0, |state| state.mod_revision);
         let (key, mark) = match (wanted, state) {
             (Some(wanted), _) => wanted,
             (None, Some(state)) if self.compare.delete_extra => (state.key, Mark::default()),
@@ -205,7 +205,7 @@ impl KeyComparison<'_> {
                 continue;
             }
             if difference.value.is_some() && live.is_some_and(|live| live.hash == mark.value) {
-                self.tally.found.same += 1;
+                self.tally.found.unchanged += 1;
                 continue;
             }
             difference.object = live.map(|live| live.object.clone()).unwrap_or_default();

@@ -147,7 +147,7 @@ impl ListDraft {
 }
 
 fn failed(error: &io::Error) -> CallError {
-    CallError::new(crate::op::Fault::of_disk(error), "keep a list of keys", THIS_MACHINE, error.to_string())
+    CallError::new(crate::op::Fault::from_disk_error(error), "keep a list of keys", THIS_MACHINE, error.to_string())
 }
 
 /// The list of a run.

@@ -28,7 +28,7 @@ use crate::base::ownership::{self, Kind};
 use crate::base::{clock, directory};
 use crate::etcd_files::StoredBackup;
 use crate::op::keys::{KeyContent, KeyState, KeysRestored};
-use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, EtcdResponse, Fault, Watch};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
 use crate::procedures::backup::store::{BackupStore, KEY_LIST_PREFIX, KEY_RECORD_AGE, refused};
 use crate::transport::etcd::Etcd;
 
@@ -48,7 +48,7 @@ impl KeyRestorer<'_> {
         op: &BackupStoreOp,
         etcd: &Etcd,
         timeout: Duration,
-        watch: &dyn Watch,
+        watch: &dyn ProgressSink,
     ) -> Option<Result<BackupStoreResponse, CallError>> {
         let member = |endpoint| AskedMember { etcd, endpoint, timeout, watch };
         let response = match op {
@@ -104,7 +104,7 @@ struct AskedMember<'a> {
     etcd: &'a Etcd,
     endpoint: &'a str,
     timeout: Duration,
-    watch: &'a dyn Watch,
+    watch: &'a dyn ProgressSink,
 }
 
 impl AskedMember<'_> {
@@ -121,7 +121,7 @@ impl AskedMember<'_> {
     ) -> Result<(), CallError> {
         self.read_in_parts(keys, revision, true, |state| {
             let content = state.content.ok_or_else(|| self.unexpected_response(READ))?;
-            each(state.key, state.modified, content);
+            each(state.key, state.mod_revision, content);
             Ok(())
         })
         .await
@@ -162,7 +162,7 @@ impl AskedMember<'_> {
     }
 
     fn unexpected_response(self, what: &str) -> CallError {
-        CallError::new(Fault::Garbage, what, self.endpoint, "unexpected response")
+        CallError::new(Fault::InvalidResponse, what, self.endpoint, "unexpected response")
     }
 }
 

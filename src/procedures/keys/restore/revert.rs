@@ -132,7 +132,7 @@ impl Reversal<'_> {
         let editions = [&before, &after].map(|value| value.as_ref().map(|value| Edition::of(&change.key, value)));
         let verdict = judge(&change, editions, live.as_ref());
         if verdict == Verdict::Same {
-            self.tally.found.same += 1;
+            self.tally.found.unchanged += 1;
             return Ok(());
         }
         if self.leased.withholds(&change.key, change.leased).map_err(damaged)? {

@@ -63,7 +63,7 @@ impl Tally {
         let existing = member.existing(missing.clone()).await?;
         missing.retain(|key| !existing.contains(key));
         let without_namespace = missing.iter().map(|key| escape_key(&key[NAMESPACES.len()..])).collect();
-        Ok(KeysCompared { without_namespace, list, warnings, ..self.found })
+        Ok(KeysCompared { without_namespace, list_digest: list, warnings, ..self.found })
     }
 }
 

@@ -213,7 +213,7 @@ impl Undo {
             self.kept.add(&key);
         }
         if matches!(verdict, Verdict::Same | Verdict::Keep) {
-            self.tally.found.same += 1;
+            self.tally.found.unchanged += 1;
             return Ok(());
         }
         self.updated += u64::from(verdict == Verdict::RevertUpdated);

@@ -31,7 +31,7 @@ impl KeyRestorer<'_> {
             return Ok(BackupStoreResponse::KeysRestored(progress.restored));
         }
         let mut list = self.list_of(restore)?;
-        if list.digest()? != restore.list {
+        if list.digest()? != restore.list_digest {
             let reason = "the list of its keys has changed since the plan; no key was written now: compare again with etcdops restore-keys";
             return Err(refused(WHAT, reason));
         }
@@ -71,7 +71,7 @@ impl KeyRestorer<'_> {
     }
 
     fn list_of(self, restore: &RestoreKeys) -> Result<KeyChangeList, CallError> {
-        self.listed(&restore.run, &restore.list)?.ok_or_else(|| {
+        self.listed(&restore.run, &restore.list_digest)?.ok_or_else(|| {
             let reason = "the list of its keys is not on this machine, or was removed; no key was written now: compare again with etcdops restore-keys";
             CallError::new(Fault::Missing, WHAT, THIS_MACHINE, reason)
         })

@@ -138,7 +138,7 @@ impl Action for KeysCompare {
         }
         let overwrite = self.change.map(|change| revert(&found.selection, &self.backup, change, (self.leased, true)));
         let overwrite = overwrite.map(|command| command.to_string()).unwrap_or_default();
-        if found.written_since > 0 && found.added + found.changed + found.removed + found.same == 0 {
+        if found.written_since > 0 && found.added + found.changed + found.removed + found.unchanged == 0 {
             let skipped = found.warnings.first().map_or("", String::as_str);
             return unknown(format!(
                 "cannot undo the change: all its keys were written since. {skipped} To discard those writes: {overwrite}"
@@ -156,7 +156,7 @@ fn output(found: &KeysCompared, overwrite_command: &str) -> Value {
         "added": found.added,
         "changed": found.changed,
         "removed": found.removed,
-        "same": found.same,
+        "same": found.unchanged,
         "leased": found.leased,
         "written_since": found.written_since,
         "overwrite_command": overwrite_command,
@@ -169,6 +169,6 @@ fn output(found: &KeysCompared, overwrite_command: &str) -> Value {
         "unused_encryption_keys": objects.unused_encryption_keys,
         "taken_addresses": objects.taken_addresses,
         "warnings": warnings,
-        "list": found.list,
+        "list": found.list_digest,
     })
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::humanize::format_count;
 use crate::op::keys::{KeysRestored, RestoreKeys};
-use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallError, EtcdOp, Observations, Reply, To};
+use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallError, CallTarget, EtcdOp, Observations, Reply};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, not_yet, unknown};
 
 /// Applies the differences that `keys.compare` found. A transaction commits only if its keys have not changed since.
@@ -76,14 +76,15 @@ impl Action for KeysRestore {
     }
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let To::Etcd { endpoint, .. } = membership::through_leader(context, observations, EtcdOp::Status)?.to else {
+        let CallTarget::Etcd { endpoint, .. } = membership::through_leader(context, observations, EtcdOp::Status)?.to
+        else {
             return None;
         };
-        Some(context.call(To::BackupStore(BackupStoreOp::RestoreKeys(RestoreKeys {
+        Some(context.call(CallTarget::BackupStore(BackupStoreOp::RestoreKeys(RestoreKeys {
             backup: self.backup.clone(),
             undo: self.undo,
             run: context.run.clone(),
-            list: self.list.clone(),
+            list_digest: self.list.clone(),
             bytes: self.bytes,
             endpoint,
         }))))

@@ -47,7 +47,7 @@ impl Condition for DefragSpace {
         if self.on.is_empty() {
             return Ok("no host to check".to_owned());
         }
-        let (observed, services) = (observations.cluster(), observations.ask_each(&self.on, &op::InspectService));
+        let (observed, services) = (observations.cluster(), observations.query_hosts(&self.on, &op::InspectService));
         let observed = observed?;
         let (mut short, mut known) = (Vec::new(), Vec::new());
         for (host, service) in services {

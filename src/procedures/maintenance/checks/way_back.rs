@@ -58,7 +58,7 @@ impl Condition for LogLevelRevertible {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        for (host, service) in observations.ask_each(hosts(&self.of, context), &op::InspectService) {
+        for (host, service) in observations.query_hosts(hosts(&self.of, context), &op::InspectService) {
             let service = service?;
             // A stopped etcd is left alone.
             if !service.is_active() {

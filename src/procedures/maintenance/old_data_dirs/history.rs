@@ -26,14 +26,14 @@ pub(super) struct History {
 impl History {
     /// `None`: the data directory cannot be read.
     pub(super) fn from_data_dir(data_dir: &OldDataDir) -> Option<Self> {
-        let held = data_dir.holds.as_ref()?;
+        let held = data_dir.contents.as_ref()?;
         Some(Self {
-            cluster: held.cluster.filter(|_| held.intact())?,
+            cluster: held.cluster.filter(|_| held.is_intact())?,
             member: held.member,
             last: Position { term: held.last_term, index: held.last_index },
             store: (held.consistent_index, held.revision.max(1)),
             members: held.voters.clone(),
-            ended_by: data_dir.run.clone().filter(|_| data_dir.dead_end),
+            ended_by: data_dir.run.clone().filter(|_| data_dir.is_superseded),
         })
     }
 

@@ -16,7 +16,7 @@ const NEW: Id = Id(0xb);
 /// Of a member that was stopped before its database had the last entry.
 fn old_data_dir(path: &str, cluster: Id, index: u64) -> OldDataDir {
     let held = DataDirState {
-        there: true,
+        has_data: true,
         member: Some(Id(1)),
         cluster: Some(cluster),
         last_term: 2,
@@ -26,11 +26,11 @@ fn old_data_dir(path: &str, cluster: Id, index: u64) -> OldDataDir {
         voters: vec![Id(1), Id(2), Id(3)],
         ..DataDirState::default()
     };
-    OldDataDir { path: path.to_owned(), size: 1 << 30, changed: 100, holds: Some(held), ..OldDataDir::default() }
+    OldDataDir { path: path.to_owned(), size: 1 << 30, modified: 100, contents: Some(held), ..OldDataDir::default() }
 }
 
 fn with(mut data_dir: OldDataDir, change: impl FnOnce(&mut DataDirState)) -> OldDataDir {
-    change(data_dir.holds.as_mut().unwrap());
+    change(data_dir.contents.as_mut().unwrap());
     data_dir
 }
 
@@ -119,7 +119,7 @@ fn salvaged_and_derived_backups_do_not_cover_intact_data() {
 /// A host that was declared dead is switched on later, and etcd touches its files.
 #[test]
 fn after_a_forced_start_members_and_backups_do_not_cover_what_was_there_before() {
-    let before = OldDataDir { changed: 5000, ..old_data_dir("/before.old", OLD, 50) };
+    let before = OldDataDir { modified: 5000, ..old_data_dir("/before.old", OLD, 50) };
     let since = with(old_data_dir("/since.old", OLD, 60), |held| held.voters = vec![Id(1), Id(12), Id(13)]);
     let found = [on("etcd-2", vec![before, since])];
     let forced = members([1, 12, 13], OLD, 900);
@@ -161,14 +161,14 @@ fn a_cluster_that_began_again_does_not_cover_the_old_data() {
     let elected_often = [on("etcd-1", vec![with(old_data_dir("/a.old", OLD, 50), |held| held.last_term = 7)])];
     assert_eq!(going(&elected_often, &serving(OLD, 60), &BackupList::default()), [""; 0], "its term is lower");
     // The reverse: the directory received writes, and then the cluster was restored from an earlier backup.
-    let written_since = [on("etcd-1", vec![OldDataDir { changed: 300, ..old_data_dir("/a.old", OLD, 50) }])];
+    let written_since = [on("etcd-1", vec![OldDataDir { modified: 300, ..old_data_dir("/a.old", OLD, 50) }])];
     assert_eq!(going(&written_since, &serving(NEW, 900), &backup_list(backup(OLD, 900))), [""; 0]);
 }
 
 /// It has what was written after etcd had begun again without its data.
 #[test]
 fn data_that_was_replaced_by_older_data_stays() {
-    let replaced = |path| OldDataDir { dead_end: true, run: Some("r".to_owned()), ..old_data_dir(path, OLD, 50) };
+    let replaced = |path| OldDataDir { is_superseded: true, run: Some("r".to_owned()), ..old_data_dir(path, OLD, 50) };
     let found = [
         on("etcd-1", vec![replaced("/a.old")]),
         on("etcd-2", vec![replaced("/b.old"), old_data_dir("/c.old", OLD, 40)]),
@@ -195,7 +195,7 @@ fn offline_backup_covers_its_entire_wal() {
 #[test]
 fn old_data_in_the_backup_store_is_removed() {
     let alone = with(old_data_dir("/a.old", OLD, 50), |held| held.voters = vec![Id(1)]);
-    let found = [on("etcd-1", vec![OldDataDir { changed: 5000, ..alone }])];
+    let found = [on("etcd-1", vec![OldDataDir { modified: 5000, ..alone }])];
     assert_eq!(going(&found, &serving(OLD, 900), &BackupList::default()), [""; 0]);
     assert_eq!(going(&found, &serving(OLD, 900), &backup_list(cold(OLD, 49, 50))), ["/a.old"]);
 }
@@ -204,14 +204,14 @@ fn old_data_in_the_backup_store_is_removed() {
 fn data_dir_without_keys_is_removed() {
     let blank = with(old_data_dir("/a.old", OLD, 50), |held| {
         held.revision = 1;
-        held.sound_database = true;
+        held.database_intact = true;
     });
     assert_eq!(going(&[on("etcd-1", vec![blank])], &serving(NEW, 900), &BackupList::default()), ["/a.old"]);
 }
 
 #[test]
 fn binaries_and_broken_uploads_are_removed_after_their_run() {
-    let sent = OldDataDir { is_binary: true, holds: None, ..old_data_dir("/r/files/etcd-3.5.35", OLD, 1) };
+    let sent = OldDataDir { is_binary: true, contents: None, ..old_data_dir("/r/files/etcd-3.5.35", OLD, 1) };
     let replaced = OldDataDir { path: "/r/programs-before-3.5.35".to_owned(), ..sent.clone() };
     let busy = OldDataDir { path: "/busy/files/etcd-3.5.35".to_owned(), in_use: true, ..sent.clone() };
     let data =
@@ -231,8 +231,8 @@ fn what_is_in_use_or_cannot_be_read_stays_and_a_log_goes_with_its_data() {
     let mut used = old_data_dir("/a.old", OLD, 50);
     used.in_use = true;
     let mut torn = old_data_dir("/b.old", OLD, 50);
-    torn.holds.as_mut().unwrap().damage.push("torn".to_owned());
-    let log = OldDataDir { holds: None, ..old_data_dir("/wal.etcdops-1.old", OLD, 1) };
+    torn.contents.as_mut().unwrap().damage.push("torn".to_owned());
+    let log = OldDataDir { contents: None, ..old_data_dir("/wal.etcdops-1.old", OLD, 1) };
     let lone = OldDataDir { path: "/wal.etcdops-2.old".to_owned(), ..log.clone() };
     let unfinished = OldDataDir { path: "/srv/.etcdops-x".to_owned(), ..log.clone() };
     let data_dirs = vec![used, torn, log, lone, unfinished, old_data_dir("/data.etcdops-1.old", OLD, 50)];

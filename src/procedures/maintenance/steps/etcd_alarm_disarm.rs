@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberState, Observed, Standing};
-use crate::op::{Call, EtcdOp, EtcdResponse, Observations, Reply, To};
+use crate::op::{Call, CallTarget, EtcdOp, EtcdResponse, Observations, Reply};
 use crate::step::{Action, ActionKind, Probe, Risk, StepContext, membership, not_yet, observation};
 
 /// Disarms an alarm on each member that raised it.
@@ -109,7 +109,7 @@ impl Action for AlarmDisarm {
         let through = observed.members.iter().find(|state| state.standing == Standing::Healthy);
         let endpoint = through.or_else(|| observed.members.first())?.endpoint.clone();
         let op = self.op(member);
-        Some(context.call(To::Etcd { endpoint, op }))
+        Some(context.call(CallTarget::Etcd { endpoint, op }))
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::etcd_defragment::{largest, rewrite_timeout};
 use crate::cluster::observed::Observed;
 use crate::findings::Change;
-use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Observations, Reply, To};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Observations, Reply};
 use crate::step::{Action, ActionKind, Probe, StepContext, membership, not_yet, observation};
 
 /// Compacts the key history up to the current revision, and waits until its pages are free.
@@ -44,7 +44,7 @@ impl Action for EtcdCompact {
         let revision = revision(observations).ok()?.saturating_sub(self.keep).max(1);
         let observed = observations.cluster().ok()?;
         let mut call = membership::through_leader(context, observations, EtcdOp::Compact { revision })?;
-        if let (Some(member), To::Etcd { endpoint, .. }) = (&self.member, &mut call.to) {
+        if let (Some(member), CallTarget::Etcd { endpoint, .. }) = (&self.member, &mut call.to) {
             endpoint.clone_from(&observation::member(observed, member).ok()??.endpoint);
         }
         let database = largest(observed);
@@ -93,7 +93,7 @@ mod tests {
             let asked = |member: &str, keep| {
                 let action = EtcdCompact { member: Some(member.to_owned()), keep };
                 match action.called(context, &observations).unwrap().to {
-                    To::Etcd { endpoint, op: EtcdOp::Compact { revision } } => (endpoint, revision),
+                    CallTarget::Etcd { endpoint, op: EtcdOp::Compact { revision } } => (endpoint, revision),
                     other => panic!("{other:?}"),
                 }
             };

@@ -12,7 +12,7 @@ use crate::base::size::format_bytes;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::findings::Change;
 use crate::host::service::ServiceState;
-use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Observations, Reply, To};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Observations, Reply};
 use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, membership, not_yet, observation};
 
 /// Defragments a member's database. The member serves no requests meanwhile.
@@ -58,7 +58,7 @@ impl Action for EtcdDefragment {
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let member = self.find_member(observations).ok()?;
         Some(Call {
-            to: To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::Defragment },
+            to: CallTarget::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::Defragment },
             timeout: rewrite_timeout(context, member.db_size.unwrap_or_default()),
         })
     }
@@ -66,7 +66,7 @@ impl Action for EtcdDefragment {
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let of_host = || context.cluster.host(&self.member)?.client_url.clone();
         let endpoint = self.endpoint.clone().or_else(of_host);
-        vec![context.call(To::Etcd {
+        vec![context.call(CallTarget::Etcd {
             endpoint: endpoint.unwrap_or_else(|| format!("CLIENT_URL_OF_{}", self.member)),
             op: EtcdOp::Defragment,
         })]

@@ -11,7 +11,7 @@ use crate::host::service::ServiceState;
 use crate::host::service::log_level::{impossible, old_name, to_set};
 use crate::op::host::LogState;
 use crate::op::http::HttpRequest;
-use crate::op::{self, Call, Observations, To};
+use crate::op::{self, Call, CallTarget, Observations};
 use crate::step::actions::service_override::arm_revert_timer;
 use crate::step::log_level::{Level, current, level_in, log};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
@@ -141,7 +141,7 @@ impl Action for EtcdLogLevel {
         if is_quiet && context.attempts % 2 == 1 {
             level.make_ascii_lowercase();
         }
-        Some(context.call(To::Http(HttpRequest {
+        Some(context.call(CallTarget::Http(HttpRequest {
             method: "PUT".to_owned(),
             url: format!("{}/config/local/log", client_url_of(context, service)?),
             body: Some(json!({ "Level": level }).to_string()),

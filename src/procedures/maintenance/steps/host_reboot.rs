@@ -35,8 +35,8 @@ fn boot<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Result
 
 /// The state of this step's last reboot request on the host. `None`: the step has made no request.
 fn request<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Option<QueryResult<'s, DetachedState>> {
-    let tag = Tag::of(context.run, context.step, Some(context.host_name()), context.last_attempt);
-    (context.attempts > 0).then(|| observations.ask(context.host_name(), op::Detached { tag }))
+    let tag = Tag::new(context.run, context.step, Some(context.host_name()), context.last_attempt);
+    (context.attempts > 0).then(|| observations.query_host(context.host_name(), op::Detached { tag }))
 }
 
 /// Whether the request has reached the host and was not refused. The shutdown often kills the request before it records an exit status.
@@ -92,12 +92,12 @@ impl Action for HostReboot {
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let boot = boot(context, observations).ok()?.to_owned();
-        Some(observation::on_host(context, op::Reboot { boot }))
+        Some(observation::on_host(context, op::Reboot { boot_id: boot }))
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
         let boot = String::new();
-        vec![observation::on_host(context, op::Reboot { boot })]
+        vec![observation::on_host(context, op::Reboot { boot_id: boot })]
     }
 
     fn takes_member_down(&self) -> bool {

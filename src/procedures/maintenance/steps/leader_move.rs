@@ -7,7 +7,7 @@ use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberState, Observed, Role, Standing};
-use crate::op::{Call, EtcdOp, Observations, To};
+use crate::op::{Call, CallTarget, EtcdOp, Observations};
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
@@ -95,7 +95,7 @@ impl Action for LeaderMove {
             Some(to) => new_leader(observed, to).ok()?,
             None => successor(observed, Majority::of(observations).as_ref())?.member.as_ref()?.id,
         };
-        Some(context.call(To::Etcd { endpoint: leader.endpoint.clone(), op: EtcdOp::MoveLeader { to } }))
+        Some(context.call(CallTarget::Etcd { endpoint: leader.endpoint.clone(), op: EtcdOp::MoveLeader { to } }))
     }
 
     fn default_timeout(&self) -> Span {
@@ -157,7 +157,7 @@ mod tests {
             );
             assert!(matches!(probe("etcd-2"), Err(Undone::NotYet(_))));
             let call = to("etcd-2").called(context, std::slice::from_ref(&cluster)).unwrap();
-            assert!(matches!(call.to, To::Etcd { op: EtcdOp::MoveLeader { to: Id(2) }, .. }));
+            assert!(matches!(call.to, CallTarget::Etcd { op: EtcdOp::MoveLeader { to: Id(2) }, .. }));
             let election = Observation::Cluster(Box::default());
             assert!(matches!(to("etcd-2").probed(context, None, &[election]), Err(Undone::NotYet(_))));
         });

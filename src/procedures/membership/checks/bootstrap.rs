@@ -32,7 +32,8 @@ impl Condition for Bootstrap {
     ) -> Verdict {
         let (mut found, mut misplaced, mut lost) = (Vec::new(), Vec::new(), false);
         let mut runs_on_lost_files = false;
-        let (services, observed) = (observations.ask_each(&self.none_on, &op::InspectService), observations.cluster());
+        let (services, observed) =
+            (observations.query_hosts(&self.none_on, &op::InspectService), observations.cluster());
         for (host, service) in services {
             let service = service?;
             if service.exists && service.data_dir.is_none() {

@@ -98,7 +98,7 @@ impl Condition for Dns {
         if let Some(saw) = self.unsupported() {
             return refuse(saw.to_owned(), "leave out --srv: the members are then listed in etcd's settings");
         }
-        for (host, found) in observations.ask_each(&self.seen_from, &op::ServiceRecords { name: self.records() }) {
+        for (host, found) in observations.query_hosts(&self.seen_from, &op::ServiceRecords { name: self.records() }) {
             let found = found?;
             if let Some(reason) = differing(&self.records(), found, &self.peer_urls) {
                 return refuse(

@@ -52,7 +52,7 @@ impl Condition for Listens {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let config = observations.ask(self.host(context), op::ReadConfig)?;
+        let config = observations.query_host(self.host(context), op::ReadConfig)?;
         let (called, host) = (self.called(context), self.host(context));
         let (saw, lines): (Vec<String>, Vec<String>) =
             called.iter().filter_map(|one| one.connection_problem(config)).unzip();

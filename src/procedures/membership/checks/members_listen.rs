@@ -38,7 +38,7 @@ impl Condition for MembersListen {
     ) -> Verdict {
         let (mut deaf, mut on) = (Vec::new(), Vec::new());
         let configs: Vec<_> =
-            self.found.iter().map(|found| (found, observations.ask(&found.host, op::ReadConfig))).collect();
+            self.found.iter().map(|found| (found, observations.query_host(&found.host, op::ReadConfig))).collect();
         for (found, config) in configs {
             let config = config?;
             let mut urls = found.as_member.split(',').filter_map(|part| part.split_once('='));

@@ -173,7 +173,9 @@ impl Peers {
             PeerVerification::None => {
                 format!("; {} has no openssl, so only refused connections show that its port is reachable", self.and)
             }
-            PeerVerification::There => format!("; on {} something listens on the peer port already", self.and),
+            PeerVerification::AlreadyListening => {
+                format!("; on {} something listens on the peer port already", self.and)
+            }
             PeerVerification::Intermittent => {
                 return format!("{all}; TCP only to {}, where etcd is in a restart loop", self.and);
             }
@@ -235,8 +237,9 @@ impl Condition for Peers {
         let verification = if loops { PeerVerification::Intermittent } else { PeerVerification::None };
         let no_listener = PeerState { verification, ..PeerState::default() };
         let listener = self.listener(&paths).filter(|_| !loops);
-        let listening = listener.map_or(Ok(&no_listener), |listener| observations.ask(&self.and, listener));
-        let reached: Vec<_> = paths.iter().map(|path| observations.ask(path.from, path.attempt(loops))).collect();
+        let listening = listener.map_or(Ok(&no_listener), |listener| observations.query_host(&self.and, listener));
+        let reached: Vec<_> =
+            paths.iter().map(|path| observations.query_host(path.from, path.attempt(loops))).collect();
         let errors = std::iter::once(&listening).chain(&reached).filter_map(|one| one.err());
         let mut blind: Vec<String> = errors.map(ToString::to_string).collect();
         let (Ok(listening), true) = (listening, blind.is_empty()) else {
@@ -293,7 +296,7 @@ impl PeerPath<'_> {
         let has_no_listener = matches!(listening.verification, PeerVerification::None | PeerVerification::Intermittent);
         let nothing_listens = if self.to_new { has_no_listener } else { silent };
         // The kernel accepts connections for a hung etcd, which the plan stops first.
-        let may_hang = silent && (!self.to_new || listening.verification == PeerVerification::There);
+        let may_hang = silent && (!self.to_new || listening.verification == PeerVerification::AlreadyListening);
         if nothing_listens && state.is_refused() || may_hang && state.fault == Some(LinkFault::Silent) {
             return None;
         }
@@ -390,7 +393,7 @@ mod tests {
             panic!("a closed way back is no way");
         };
         assert_eq!(saw, "etcd-1 does not reach etcd-4 on etcd-4:2380: connection timed out");
-        let there = peer_observation(PeerVerification::There, None);
+        let there = peer_observation(PeerVerification::AlreadyListening, None);
         let Err(Unmet::No { hint, .. }) =
             judged(&[there, good(), peer_observation(Nothing, Some(LinkFault::OtherMember(String::new())))])
         else {

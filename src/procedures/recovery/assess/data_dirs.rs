@@ -55,10 +55,10 @@ pub enum Unfit {
 impl Unfit {
     /// `None`: it is an intact data directory of a voter.
     pub fn of(data_dir: &DataDirState) -> Option<Self> {
-        Some(match data_dir.part {
-            _ if data_dir.eligible() => return None,
-            _ if data_dir.began_again => Self::Blank,
-            _ if !data_dir.there => Self::NoData { data_dir: data_dir.data_dir.clone() },
+        Some(match data_dir.role {
+            _ if data_dir.is_intact_voter() => return None,
+            _ if data_dir.was_reinitialized => Self::Blank,
+            _ if !data_dir.has_data => Self::NoData { data_dir: data_dir.data_dir.clone() },
             _ if !data_dir.damage.is_empty() => Self::Damaged(data_dir.damage.clone()),
             MemberRole::Learner => Self::Learner,
             MemberRole::Removed => Self::Removed,
@@ -148,13 +148,13 @@ impl<'a> DataDirs<'a> {
 
     /// The newest intact data directory of a voter.
     pub(super) fn newest(&self) -> Option<(&'a str, &'a DataDirState)> {
-        self.most_advanced(|_, data_dir| data_dir.eligible())
+        self.most_advanced(|_, data_dir| data_dir.is_intact_voter())
     }
 
     /// The clusters that have intact data directories of voters. After an earlier recovery there may be two.
     pub(super) fn clusters(&self) -> Vec<ClusterDataDirs> {
         let mut found: Vec<ClusterDataDirs> = Vec::new();
-        for (host, data_dir) in self.read.iter().filter(|(_, data_dir)| data_dir.eligible()) {
+        for (host, data_dir) in self.read.iter().filter(|(_, data_dir)| data_dir.is_intact_voter()) {
             let (Some(id), host) = (data_dir.cluster, (*host).to_owned()) else { continue };
             match found.iter_mut().find(|known| known.id == id) {
                 Some(known) => known.hosts.push(host),
@@ -171,7 +171,7 @@ impl<'a> DataDirs<'a> {
     /// Other data directories of the same cluster.
     pub fn beside(&self, host: &str, chosen: &DataDirState) -> Vec<(&'a str, &'a DataDirState)> {
         let same = |(name, data_dir): &&(&'a str, &'a DataDirState)| {
-            *name != host && data_dir.cluster == chosen.cluster && data_dir.there
+            *name != host && data_dir.cluster == chosen.cluster && data_dir.has_data
         };
         self.read.iter().filter(same).copied().collect()
     }
@@ -210,14 +210,14 @@ impl<'a> DataDirs<'a> {
     /// The peer URLs that prevent an intact quorum from forming, because no host has them any more.
     pub(super) fn unreachable_peer_urls(&self, chosen: &DataDirState) -> Option<Vec<&'a str>> {
         let hosts = self.quorum(chosen)?;
-        let lost: Vec<&str> = hosts.iter().filter_map(|host| self.on(host)?.lost_address.as_deref()).collect();
+        let lost: Vec<&str> = hosts.iter().filter_map(|host| self.on(host)?.stale_peer_url.as_deref()).collect();
         let meet = hosts.len() - lost.len();
         (meet < model::needed(chosen.voters.len())).then_some(lost)
     }
 
     /// The data directory with the newest intact database, even if its log is damaged: it can be restored on all hosts.
     pub(super) fn newest_intact_database(&self) -> Option<(&'a str, &'a DataDirState)> {
-        let is_sound = |data_dir: &DataDirState| data_dir.there && data_dir.sound_database && data_dir.revision > 0;
+        let is_sound = |data_dir: &DataDirState| data_dir.has_data && data_dir.database_intact && data_dir.revision > 0;
         let sound = self.read.iter().rev().filter(|(_, data_dir)| is_sound(data_dir) && self.may_choose(data_dir));
         sound.max_by_key(|(_, data_dir)| data_dir.consistent_index).copied()
     }
@@ -237,7 +237,7 @@ impl<'a> DataDirs<'a> {
         if obscure.is_empty() {
             enough(chosen, intact.clone())?;
         }
-        let unnamed = intact.into_iter().filter(|host| self.on(host).is_some_and(|data_dir| !data_dir.unit));
+        let unnamed = intact.into_iter().filter(|host| self.on(host).is_some_and(|data_dir| !data_dir.has_unit));
         let unnamed: Vec<&str> = unnamed.chain(obscure).collect();
         (!unnamed.is_empty()).then_some(unnamed)
     }
@@ -307,7 +307,7 @@ impl<'a> DataDirs<'a> {
         let voters = chosen.members.iter().filter(|member| chosen.voters.contains(&member.id) && member.started());
         let hosts: Vec<&str> =
             voters.filter_map(|member| cluster.host_of_member(member)).map(|host| host.name.as_str()).collect();
-        self.hosts(|host, data_dir| !data_dir.there && hosts.contains(&host))
+        self.hosts(|host, data_dir| !data_dir.has_data && hosts.contains(&host))
     }
 }
 
@@ -320,10 +320,10 @@ fn enough<'a>(chosen: &DataDirState, hosts: Vec<&'a str>) -> Option<Vec<&'a str>
 /// A voter of `chosen`, with intact data.
 fn votes(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
     let votes = data_dir.member.is_some_and(|id| chosen.voters.contains(&id));
-    data_dir.eligible() && data_dir.cluster == chosen.cluster && votes
+    data_dir.is_intact_voter() && data_dir.cluster == chosen.cluster && votes
 }
 
 /// A voter of `chosen` that needs only a start.
 fn counts(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
-    data_dir.unit && votes(data_dir, chosen)
+    data_dir.has_unit && votes(data_dir, chosen)
 }

@@ -49,7 +49,7 @@ impl DataMark {
             revision: data_dir.revision,
             unapplied: data_dir.unapplied,
             last_entry: Position { term: data_dir.last_term, index: data_dir.last_index },
-            intact: data_dir.intact(),
+            intact: data_dir.is_intact(),
             v2_data: data_dir.v2_data,
         }
     }
@@ -127,8 +127,10 @@ pub fn is_in_serving_cluster(host: &str, observed: &Observed) -> bool {
 
 /// Without a valid login the quorum cannot be seen, but members that run with authentication may serve other clients.
 pub fn serves_behind_login<'c>(data_dirs: impl Iterator<Item = &'c DataDirState>) -> bool {
-    let sizes: Vec<usize> =
-        data_dirs.filter(|data_dir| data_dir.running && data_dir.auth).map(|data_dir| data_dir.voters.len()).collect();
+    let sizes: Vec<usize> = data_dirs
+        .filter(|data_dir| data_dir.running && data_dir.auth_enabled)
+        .map(|data_dir| data_dir.voters.len())
+        .collect();
     sizes.iter().max().is_some_and(|voters| sizes.len() >= needed(*voters))
 }
 

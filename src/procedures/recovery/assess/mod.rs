@@ -65,7 +65,7 @@ impl<'a> Assessment<'a> {
         let mut hosts: Vec<_> = data_dirs.into_iter().map(|(host, data_dir)| (host, data_dir.cloned())).collect();
         // An unfinished restore leaves directories that have never been in use.
         for data_dir in hosts.iter_mut().filter_map(|(_, data_dir)| data_dir.as_mut().ok()) {
-            data_dir.beside.retain(|old| !old.is_staged());
+            data_dir.set_aside.retain(|old| !old.is_staged());
         }
         // Ties go to the first host, so the order in which a caller lists them must not matter.
         hosts.sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
@@ -172,14 +172,15 @@ impl<'a> Assessment<'a> {
     /// Treats data directories without keys as missing if any source shows that the cluster had keys. etcd bootstraps
     /// such an empty cluster when its disk is not mounted.
     fn discount_blank(&mut self) {
-        let has_keys =
-            |data_dir: &DataDirState| data_dir.reaches() > 1 || data_dir.beside.iter().any(|old| old.revision > 1);
+        let has_keys = |data_dir: &DataDirState| {
+            data_dir.revision_after_replay() > 1 || data_dir.set_aside.iter().any(|old| old.revision > 1)
+        };
         if self.remembered_revision() <= 1 && !self.data_dirs().read.iter().any(|(_, data_dir)| has_keys(data_dir)) {
             return;
         }
         let read = self.hosts.iter_mut().filter_map(|(_, data_dir)| data_dir.as_mut().ok());
         for data_dir in read.filter(|data_dir| data_dir.is_blank()) {
-            *data_dir = std::mem::take(data_dir).discounted();
+            *data_dir = std::mem::take(data_dir).into_reinitialized();
         }
     }
 }
@@ -188,7 +189,7 @@ impl<'a> Assessment<'a> {
 pub fn read_data_dir<'a>(observations: &'a Observations, host: &str) -> QueryResult<'a, DataDirState> {
     observations
         .peek(&Query::on_host(host, op::VerifyDataDir))
-        .map_or_else(|| observations.ask(host, op::ReadDataDir), Ok)
+        .map_or_else(|| observations.query_host(host, op::ReadDataDir), Ok)
 }
 
 fn owned(hosts: &[&str]) -> Vec<String> {

@@ -23,7 +23,7 @@ pub struct Restorable {
 
 impl Restorable {
     pub fn replays_wal(&self) -> bool {
-        self.base != ReplayBase::Own || self.data.is_restored_with_log()
+        self.base != ReplayBase::Own || self.data.restore_replays_wal()
     }
 
     /// An upper bound, because a request in the WAL may have changed nothing.
@@ -45,8 +45,8 @@ impl Restorable {
 impl Assessment<'_> {
     /// `None`: the host has neither an intact database nor a WAL that reaches back to one.
     pub fn restorable(&self, data_dir: &DataDirState) -> Option<Restorable> {
-        let own = data_dir.sound_database.then(|| Restorable { base: ReplayBase::Own, data: data_dir.clone() });
-        if data_dir.is_restored_with_log() || data_dir.unread.is_some() {
+        let own = data_dir.database_intact.then(|| Restorable { base: ReplayBase::Own, data: data_dir.clone() });
+        if data_dir.restore_replays_wal() || data_dir.unread_reason.is_some() {
             return own;
         }
         let replayed = self.replay_onto_other(data_dir);
@@ -72,12 +72,12 @@ impl Assessment<'_> {
         let mut lists = [data_dir, &database].into_iter().chain(peers.iter().map(|(_, other)| *other));
         let data = DataDirState {
             members: lists.find(|data| !data.members.is_empty()).map(|data| data.members.clone()).unwrap_or_default(),
-            sound_database: true,
+            database_intact: true,
             consistent_index: database.consistent_index,
             revision: database.revision.max(1),
             unapplied: span.writes_after(database.consistent_index),
             db_size: database.db_size,
-            auth: database.auth,
+            auth_enabled: database.auth_enabled,
             kubernetes: database.kubernetes,
             leased: database.leased.clone(),
             recent_writes: database.recent_writes.clone(),
@@ -93,7 +93,7 @@ impl Assessment<'_> {
             // Without its WAL, a data directory does not name its cluster.
             let is_listed =
                 other.cluster.is_some() || other.members.iter().any(|member| Some(member.id) == data_dir.member);
-            other.sound_database && other.consistent_index > 0 && is_listed && !other.is_separate_from(data_dir)
+            other.database_intact && other.consistent_index > 0 && is_listed && !other.is_separate_from(data_dir)
         });
         others
     }

@@ -85,7 +85,7 @@ impl Assessment<'_> {
     /// more in its database or in its WAL.
     pub fn data_dir_to_restore(&self) -> Option<(&str, &DataDirState)> {
         let database = self.candidates().newest_intact_database();
-        let survivor = self.survivor().filter(|(_, data_dir)| data_dir.sound_database);
+        let survivor = self.survivor().filter(|(_, data_dir)| data_dir.database_intact);
         let has_less =
             |data_dir: &DataDirState| database.is_some_and(|(_, other)| data_dir.committed() < other.consistent_index);
         let best = survivor.filter(|(_, data_dir)| !has_less(data_dir)).or(database);
@@ -101,10 +101,10 @@ impl Assessment<'_> {
     pub fn unverified_source(&self) -> Option<String> {
         let data_dirs = self.candidates();
         let databases =
-            data_dirs.read.iter().filter(|(_, data_dir)| data_dir.sound_database || data_dir.unread.is_some());
+            data_dirs.read.iter().filter(|(_, data_dir)| data_dir.database_intact || data_dir.unread_reason.is_some());
         let newest = databases.rev().max_by_key(|(_, data_dir)| data_dir.consistent_index).copied();
         let mut sources = self.survivor().into_iter().chain(newest);
-        sources.find(|(_, data_dir)| data_dir.unread.is_some()).map(|(host, _)| host.to_owned())
+        sources.find(|(_, data_dir)| data_dir.unread_reason.is_some()).map(|(host, _)| host.to_owned())
     }
 
     /// The database that has every acknowledged write, after etcd was shut down on these hosts. `None`: only a WAL can have them all.
@@ -114,14 +114,14 @@ impl Assessment<'_> {
     pub fn database_after_shutdown(&self, shut_down: &[String]) -> Option<(&str, &DataDirState)> {
         let data_dirs = self.candidates();
         let is_flushed =
-            |host: &str, data_dir: &DataDirState| data_dir.sound_database && shut_down.iter().any(|name| name == host);
+            |host: &str, data_dir: &DataDirState| data_dir.database_intact && shut_down.iter().any(|name| name == host);
         let (_, survivor) = self.survivor()?;
         let own = || {
             data_dirs
                 .read
                 .iter()
                 .copied()
-                .filter(|(_, data_dir)| data_dir.there && data_dir.cluster == survivor.cluster)
+                .filter(|(_, data_dir)| data_dir.has_data && data_dir.cluster == survivor.cluster)
         };
         let flushed = own().rev().filter(|&(host, data_dir)| is_flushed(host, data_dir));
         let (host, newest) = flushed.max_by_key(|(_, data_dir)| (data_dir.consistent_index, data_dir.committed()))?;
@@ -155,7 +155,7 @@ impl Assessment<'_> {
         // Not every request creates a revision, so a replay must not outrank intact data that has the same entries.
         let has_all = |other: &DataDirState| {
             let has_later_wal =
-                other.intact() && (other.last_term, other.last_index) >= (data_dir.last_term, data_dir.last_index);
+                other.is_intact() && (other.last_term, other.last_index) >= (data_dir.last_term, data_dir.last_index);
             other.revision >= data_dir.revision && (has_later_wal || other.consistent_index >= data_dir.last_index)
         };
         let complete = self.databases_related_to(data_dir).into_iter().filter(|(_, other)| has_all(other));

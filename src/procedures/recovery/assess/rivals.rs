@@ -70,7 +70,11 @@ impl<'a> Assessment<'a> {
             retired.into_iter().filter(|(_, old)| is_superseded(old)).map(|(host, _)| host.to_owned()).collect();
         for (host, data_dir) in self.hosts.iter_mut().filter(|(host, _)| hosts.iter().any(|old| old == host)) {
             if let Ok(data_dir) = data_dir {
-                let empty = DataDirState { began_again: false, beside: Vec::new(), ..data_dir.clone().discounted() };
+                let empty = DataDirState {
+                    was_reinitialized: false,
+                    set_aside: Vec::new(),
+                    ..data_dir.clone().into_reinitialized()
+                };
                 self.superseded.push((*host, std::mem::replace(data_dir, empty)));
             }
         }

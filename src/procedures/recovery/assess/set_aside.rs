@@ -51,7 +51,9 @@ impl Assessment<'_> {
         // An empty database is at revision 1.
         let kept = directories.iter().map(|(_, old)| old.revision).fold(1, u64::max);
         let replaced = directories.iter().filter_map(|(host, _)| data_dirs.on(host));
-        let written = replaced.filter(|data_dir| data_dir.intact() && data_dir.has_served()).map(DataDirState::reaches);
+        let written = replaced
+            .filter(|data_dir| data_dir.is_intact() && data_dir.has_served())
+            .map(DataDirState::revision_after_replay);
         let revisions = written.fold(1, u64::max) - 1;
         let mut loss = Loss::down_to(kept, self.highest_revision_for(Some(cluster)));
         loss.other.extend((revisions > 0).then_some(OtherLoss::SinceBootstrap { revisions }));
@@ -62,9 +64,9 @@ impl Assessment<'_> {
         let restored = data_dirs.hosts(|host, data_dir| is_replaced(host) && data_dir.is_restored_by_hand());
         loss.other.extend((!restored.is_empty()).then(|| OtherLoss::StepBack(owned(&restored))));
         if let Some((_, newest)) = directories.iter().max_by_key(|(_, old)| old.rank()) {
-            let data = DataDirState::of_database(newest.cluster, newest.revision, newest.recent_writes.clone());
+            let data = DataDirState::from_database(newest.cluster, newest.revision, newest.recent_writes.clone());
             let is_unnamed = |host: &str, data_dir: &DataDirState| {
-                is_replaced(host) && !data_dir.intact() && data_dir.relation_to(&data) == Relation::Diverged
+                is_replaced(host) && !data_dir.is_intact() && data_dir.relation_to(&data) == Relation::Diverged
             };
             loss.other.extend(self.lost_histories(&data, is_unnamed));
         }
@@ -79,11 +81,11 @@ impl<'a> DataDirs<'a> {
     fn put_aside(&self, of: Id, may_return: impl Fn(&str) -> bool) -> Option<Vec<(&'a str, &'a SetAsideData)>> {
         let quorum = self.newest().is_some_and(|(_, chosen)| self.quorum(chosen).is_some());
         let usable = self.read.iter().filter(|(host, data_dir)| {
-            let is_idle = !data_dir.running || data_dir.began_again;
-            may_return(host) && data_dir.unit && data_dir.intact() == quorum && (quorum || is_idle)
+            let is_idle = !data_dir.running || data_dir.was_reinitialized;
+            may_return(host) && data_dir.has_unit && data_dir.is_intact() == quorum && (quorum || is_idle)
         });
         // They are sorted.
-        let newest = |data_dir: &'a DataDirState| data_dir.beside.iter().find(|old| old.cluster == Some(of));
+        let newest = |data_dir: &'a DataDirState| data_dir.set_aside.iter().find(|old| old.cluster == Some(of));
         let found: Vec<(&str, &SetAsideData)> =
             usable.filter_map(|(host, data_dir)| Some((*host, newest(data_dir)?))).collect();
         let (_, best) = *found.iter().max_by_key(|(_, old)| old.rank())?;
@@ -91,15 +93,15 @@ impl<'a> DataDirs<'a> {
         let fitting: Vec<(&str, &SetAsideData)> = found.into_iter().filter(|(_, old)| votes(old.member)).collect();
         let stays = |host: &str| fitting.iter().all(|(other, _)| *other != host);
         let ready = |(host, data_dir): &&(&str, &DataDirState)| {
-            data_dir.eligible()
-                && data_dir.unit
+            data_dir.is_intact_voter()
+                && data_dir.has_unit
                 && data_dir.cluster == Some(of)
                 && votes(data_dir.member)
                 && stays(host)
         };
         let ready = self.read.iter().filter(ready).count();
         let serves_on =
-            self.read.iter().any(|(host, data_dir)| data_dir.began_again && data_dir.running && stays(host));
+            self.read.iter().any(|(host, data_dir)| data_dir.was_reinitialized && data_dir.running && stays(host));
         let together = fitting.len() + ready;
         (together >= model::needed(best.voters.len()) && !(quorum && ready > 0) && !serves_on).then_some(fitting)
     }
@@ -107,7 +109,7 @@ impl<'a> DataDirs<'a> {
     /// The clusters of data that was moved aside, the one that was written to last first.
     fn clusters_put_aside(&self) -> Vec<Id> {
         let mut all: Vec<&SetAsideData> = self.old_data().collect();
-        all.sort_by_key(|old| Reverse(old.changed));
+        all.sort_by_key(|old| Reverse(old.modified));
         let mut found = Vec::new();
         for id in all.into_iter().filter_map(|old| old.cluster) {
             if !found.contains(&id) {
@@ -122,10 +124,10 @@ impl<'a> DataDirs<'a> {
     fn rival(&self, of: Id, last: Option<Id>) -> Option<Id> {
         let known = self.clusters_put_aside();
         let vanished = last.filter(|last| *last != of && !known.contains(last));
-        let first_change = self.old_data().filter(|old| old.cluster == Some(of)).map(|old| old.changed).min();
+        let first_change = self.old_data().filter(|old| old.cluster == Some(of)).map(|old| old.modified).min();
         // A manual copy may carry the time at which it was copied, so all data of the other cluster must be older.
         let mut others = self.old_data().filter(|old| old.cluster != Some(of));
-        let later = others.find(|old| Some(old.changed) >= first_change);
+        let later = others.find(|old| Some(old.modified) >= first_change);
         self.other_in_use(of).or(vanished).or_else(|| later?.cluster)
     }
 
@@ -154,6 +156,6 @@ impl<'a> DataDirs<'a> {
     }
 
     pub(super) fn old_data(&self) -> impl Iterator<Item = &'a SetAsideData> {
-        self.read.iter().flat_map(|(_, data_dir)| &data_dir.beside)
+        self.read.iter().flat_map(|(_, data_dir)| &data_dir.set_aside)
     }
 }

@@ -81,7 +81,8 @@ impl Assessment<'_> {
     pub fn start(&self) -> Start {
         let data_dirs = self.data_dirs();
         let (freed, held) = (data_dirs.freed(), data_dirs.held());
-        let runs = |host: &str, data_dir: &DataDirState| data_dir.intact() && data_dir.unit && !held.contains(&host);
+        let runs =
+            |host: &str, data_dir: &DataDirState| data_dir.is_intact() && data_dir.has_unit && !held.contains(&host);
         let unfenced = data_dirs.hosts(|host, data_dir| runs(host, data_dir) && !data_dir.fenced);
         let found = data_dirs.newest().and_then(|(_, newest)| newest.cluster);
         let another = found.zip(self.history.last_cluster).filter(|(found, last)| found != last);
@@ -136,7 +137,7 @@ impl Assessment<'_> {
         if let Some(hosts) = data_dirs.quorum_without(newest, is_held) {
             let quorum = StartedQuorum { hosts: owned(&hosts), voters: newest.voters.len() };
             let rivals = self.rivals_among(newest, |host, data_dir| {
-                data_dir.intact() && data_dir.cluster == newest.cluster && !held.contains(&host)
+                data_dir.is_intact() && data_dir.cluster == newest.cluster && !held.contains(&host)
             });
             if !rivals.is_empty() {
                 return Err(StartObstacle::SeveralHistories([vec![Rival::on(newest_host, newest)], rivals].concat()));
@@ -185,13 +186,15 @@ impl Assessment<'_> {
     fn too_few(&self, data_dirs: &DataDirs<'_>) -> StartObstacle {
         let shortfall = match data_dirs.newest() {
             Some((_, newest)) => Shortfall::Minority {
-                intact: data_dirs.hosts(|_, data_dir| data_dir.eligible() && data_dir.cluster == newest.cluster).len(),
+                intact: data_dirs
+                    .hosts(|_, data_dir| data_dir.is_intact_voter() && data_dir.cluster == newest.cluster)
+                    .len(),
                 voters: newest.voters.len(),
                 empty: owned(&data_dirs.hosts_without_data(newest, self.cluster)),
             },
             None if data_dirs.read.is_empty() => Shortfall::NothingRead,
-            None if data_dirs.read.iter().any(|(_, data_dir)| data_dir.there) => Shortfall::NoIntactVoter,
-            None => Shortfall::NoData { blank: owned(&data_dirs.hosts(|_, data_dir| data_dir.began_again)) },
+            None if data_dirs.read.iter().any(|(_, data_dir)| data_dir.has_data) => Shortfall::NoIntactVoter,
+            None => Shortfall::NoData { blank: owned(&data_dirs.hosts(|_, data_dir| data_dir.was_reinitialized)) },
         };
         let unfit =
             data_dirs.read.iter().filter_map(|(host, data_dir)| Some(((*host).to_owned(), Unfit::of(data_dir)?)));

@@ -68,15 +68,16 @@ impl Assessment<'_> {
             chosen.revision_after_start().map(|kept| later.map(|(_, data_dir)| data_dir.revision).fold(kept, u64::min));
         let mut loss = kept.map(|kept| Loss::down_to(kept, highest)).unwrap_or_default();
         loss.entries = chosen.uncommitted();
-        let damaged = data_dirs
-            .most_advanced(|_, data_dir| data_dir.there && data_dir.cluster == chosen.cluster && !data_dir.eligible());
+        let damaged = data_dirs.most_advanced(|_, data_dir| {
+            data_dir.has_data && data_dir.cluster == chosen.cluster && !data_dir.is_intact_voter()
+        });
         if let Some((host, data_dir)) = damaged.filter(|(_, data_dir)| data_dir.committed() > chosen.committed()) {
             let entries = data_dir.committed() - chosen.committed();
             loss.other.push(OtherLoss::InDamagedDataDir { host: host.to_owned(), entries });
         }
         loss.other.extend(self.lost_with_other_voters(chosen));
         loss.other.extend(self.lost_histories(chosen, |_, _| true));
-        loss.other.extend(chosen.unread.is_some().then_some(OtherLoss::UnverifiedPages));
+        loss.other.extend(chosen.unread_reason.is_some().then_some(OtherLoss::UnverifiedPages));
         loss
     }
 
@@ -107,7 +108,7 @@ impl Assessment<'_> {
             return Some(SurvivorObstacle::UnitMissing(owned(&hosts)));
         }
         let newest = data_dirs.most_advanced(|host, data_dir| {
-            data_dir.eligible() && data_dir.cluster == chosen.cluster && !is_discarded(host)
+            data_dir.is_intact_voter() && data_dir.cluster == chosen.cluster && !is_discarded(host)
         });
         if let Some((host, _)) = newest.filter(|(_, data_dir)| data_dir.rank() > chosen.rank()) {
             return Some(SurvivorObstacle::NewerDataDir(host.to_owned()));

@@ -16,9 +16,9 @@ fn cluster() -> ClusterConfig {
 /// The intact data directory of one of three voters, with this revision stored in its database.
 fn voter_data(number: u64, revision: u64) -> DataDirState {
     DataDirState {
-        there: true,
-        unit: true,
-        sound_database: true,
+        has_data: true,
+        has_unit: true,
+        database_intact: true,
         member: Some(Id(number)),
         cluster: OURS,
         commit: 50,
@@ -26,7 +26,7 @@ fn voter_data(number: u64, revision: u64) -> DataDirState {
         last_index: 50,
         last_term: 2,
         revision,
-        part: MemberRole::Voter,
+        role: MemberRole::Voter,
         voters: (1..=3).map(Id).collect(),
         ..DataDirState::default()
     }
@@ -142,7 +142,7 @@ fn after_a_shutdown_the_furthest_database_has_every_acknowledged_write() {
 fn only_wal(after: u64) -> DataDirState {
     DataDirState {
         damage: vec!["the database is missing".to_owned()],
-        sound_database: false,
+        database_intact: false,
         consistent_index: 0,
         wal_span: Some(crate::etcd_files::wal::WalSpan { after, writes: vec![(11, 50)] }),
         ..voter_data(1, 0)

@@ -86,7 +86,7 @@ impl Dead {
             urls.iter().filter(|(url, _)| has_responded(observations.http(HttpRequest::get(url, "/version"))));
         signs.extend(answering.map(|(_, what)| (*what).to_owned()));
         for (address, port, what) in ports(host, &urls) {
-            for (other, ran) in observations.ask_each(&self.asked_from, &connect(&address, port)) {
+            for (other, ran) in observations.query_hosts(&self.asked_from, &connect(&address, port)) {
                 // An error of the other host says nothing about this one.
                 if ran.map_or_else(|error| other == host.name && comes_from_host(error), |ran| ran.code == 0) {
                     signs.push(format!("{what}, asked from {other},"));
@@ -160,7 +160,13 @@ fn comes_from_host(error: &CallError) -> bool {
     error.is_ssh_limit()
         || matches!(
             error.fault,
-            Fault::Auth | Fault::HostKey | Fault::Sudo | Fault::Tls | Fault::Silent | Fault::Garbage | Fault::DiskFull
+            Fault::Auth
+                | Fault::HostKey
+                | Fault::Sudo
+                | Fault::Tls
+                | Fault::NoResponse
+                | Fault::InvalidResponse
+                | Fault::DiskFull
         )
 }
 

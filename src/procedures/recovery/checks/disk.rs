@@ -115,7 +115,7 @@ impl DiskSpace {
         let log = log.or_else(|| known.and_then(|host| host.wal_dir.clone()));
         let log_with_data = if log.is_none() { self.log } else { 0.0 };
         let old = leaving.get(host);
-        let (data_freed, log_freed) = old.map_or((0.0, 0.0), |old| (old.data_used as f64, old.log_used as f64));
+        let (data_freed, log_freed) = old.map_or((0.0, 0.0), |old| (old.data_used as f64, old.wal_used as f64));
         let mut all = Vec::new();
         let helps = self.helper.as_deref() == Some(host);
         let takes_part = self.of.is_empty() || self.of.iter().any(|named| named == host);
@@ -132,7 +132,7 @@ impl DiskSpace {
             all.push((known.map(Host::state_root), self.own + more, 0.0));
         }
         if let Some((_, dir)) = self.keeper().filter(|(keeper, _)| *keeper == host) {
-            let packed = leaving.values().map(|old| old.packed as f64).sum::<f64>();
+            let packed = leaving.values().map(|old| old.archive_size as f64).sum::<f64>();
             // The directory is also checked while the size is unknown.
             all.push((Some(dir.to_owned()), packed.max(1.0), 0.0));
         }
@@ -178,7 +178,7 @@ impl DiskSpace {
     ) -> Vec<(&'a str, Disks<'a>)> {
         let of_host = |host| {
             let with_disk = |wanted: SpaceWanted| {
-                let disk = observations.ask(host, op::Disk { path: wanted.path.clone() });
+                let disk = observations.query_host(host, op::Disk { path: wanted.path.clone() });
                 (wanted, disk)
             };
             (host, self.paths(context, host, leaving).into_iter().map(with_disk).collect())

@@ -53,7 +53,7 @@ impl Condition for Fenced {
     ) -> Verdict {
         let (hosts, homeless) = self.hosts(context);
         let (mut not_fenced, mut blind) = (Vec::new(), Vec::new());
-        for (host, service) in observations.ask_each(hosts, &op::InspectService) {
+        for (host, service) in observations.query_hosts(hosts, &op::InspectService) {
             match service {
                 Ok(service) if service.fenced => {
                     let reason = service.not_stopped_reason();

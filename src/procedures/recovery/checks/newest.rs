@@ -75,7 +75,8 @@ impl Newest {
     fn overrules(&self, observed: &Observed, assessment: &Assessment<'_>) -> bool {
         let is_discarded = |row: &MemberState| row.host.as_ref().is_some_and(|host| self.discarded.contains(host));
         let mut serving = observed.members.iter().filter(|row| row.leader.is_some());
-        let revisions = assessment.data_dirs().on(&self.is).map(DataDirState::reaches).zip(observed.read_revision);
+        let revisions =
+            assessment.data_dirs().on(&self.is).map(DataDirState::revision_after_replay).zip(observed.read_revision);
         serving.all(is_discarded) && revisions.is_some_and(|(own, served)| own > served)
     }
 
@@ -131,16 +132,16 @@ impl Newest {
     fn summary(&self, context: &StepContext<'_>, assessment: &Assessment<'_>) -> String {
         let data_dirs = assessment.data_dirs();
         let Some(chosen) = data_dirs.on(&self.is) else { return String::new() };
-        let mut text = format!("{}: {}", self.is, chosen.position());
+        let mut text = format!("{}: {}", self.is, chosen.describe_position());
         if chosen.revision > 0 {
             text.push_str(&format!(", revision {}", chosen.revision));
         }
         for (host, data_dir) in data_dirs.beside(&self.is, chosen) {
-            let what = Unfit::of(data_dir).map_or_else(|| data_dir.position(), |unfit| unfit.describe(host));
+            let what = Unfit::of(data_dir).map_or_else(|| data_dir.describe_position(), |unfit| unfit.describe(host));
             text.push_str(&format!("; {host}: {what}"));
         }
         for (host, data_dir) in
-            data_dirs.read.iter().filter(|(_, data_dir)| data_dir.there && data_dir.cluster != chosen.cluster)
+            data_dirs.read.iter().filter(|(_, data_dir)| data_dir.has_data && data_dir.cluster != chosen.cluster)
         {
             let id = data_dir.cluster.map_or_else(|| "an unknown".to_owned(), |id| id.to_string());
             text.push_str(&format!("; {host}: data of another cluster ({id}), not counted"));
@@ -172,7 +173,12 @@ fn remembered_leader(member: &str, election_timeout: Option<&str>) -> Verdict {
 /// Where the log on a host ends.
 fn log_end(data_dirs: &DataDirs<'_>, host: &str) -> String {
     let describe = |data_dir: &DataDirState| {
-        format!("{}, its last entry {} of term {}", data_dir.position(), data_dir.last_index, data_dir.last_term)
+        format!(
+            "{}, its last entry {} of term {}",
+            data_dir.describe_position(),
+            data_dir.last_index,
+            data_dir.last_term
+        )
     };
     data_dirs.on(host).map(describe).unwrap_or_default()
 }
@@ -217,7 +223,7 @@ impl Condition for Newest {
         let observed = observations.cluster();
         let assessment = Assessment::ask(context.cluster, observations, &living, History::summarized(None, self.seen));
         let dead = self.dead().judge(context, observations, None);
-        if self.forced && assessment.data_dirs().on(&self.is).is_some_and(DataDirState::votes_alone) {
+        if self.forced && assessment.data_dirs().on(&self.is).is_some_and(DataDirState::is_sole_voter) {
             return Ok(format!("{} was forced already: no other member votes", self.is));
         }
         if let Some(observed) = observed.ok().filter(|observed| !self.overrules(observed, &assessment)) {

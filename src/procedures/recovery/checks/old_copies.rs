@@ -88,7 +88,11 @@ fn ask_which(whole: &[OldData<'_>]) -> Verdict {
     for found in whole {
         let hosts = found.hosts();
         if let (Some((_, old)), Some(other)) = (found.directories.first(), found.rival) {
-            saw.push(format!("{} on {}, but cluster {other} may have newer data", old.origin(), hosts.join(", ")));
+            saw.push(format!(
+                "{} on {}, but cluster {other} may have newer data",
+                old.describe_origin(),
+                hosts.join(", ")
+            ));
             commands.push(put_back_command(Some(found.cluster), &hosts));
         }
     }

@@ -37,7 +37,7 @@ pub(super) fn ask<'s>(
     host: &str,
 ) -> Option<QueryResult<'s, OldDataState>> {
     let (data_dir, wal_dir) = places(context, found, host);
-    Some(observations.ask(host, op::OldData { data_dir: data_dir?, wal_dir }))
+    Some(observations.query_host(host, op::OldData { data_dir: data_dir?, wal_dir }))
 }
 
 /// The places of a host's data, and of a separate log.
@@ -121,9 +121,9 @@ impl Condition for OldDataMovable {
                 refused.push(format!("{host}: its data directory is unknown"));
                 continue;
             };
-            match &old.refused {
+            match &old.refusal {
                 Some(reason) => refused.push(format!("{host}: {reason}")),
-                None => held.push(format!("{host}: {}", format_bytes(old.packed))),
+                None => held.push(format!("{host}: {}", format_bytes(old.archive_size))),
             }
         }
         if refused.is_empty() {
@@ -164,9 +164,9 @@ mod tests {
 
     fn holds(refused: Option<&str>) -> Observation {
         Observation::Host(HostResponse::OldData(OldDataState {
-            holds: true,
-            packed: 10_240,
-            refused: refused.map(str::to_owned),
+            has_data: true,
+            archive_size: 10_240,
+            refusal: refused.map(str::to_owned),
             ..OldDataState::default()
         }))
     }

@@ -47,7 +47,7 @@ impl Condition for Quota {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let mut least = u64::MAX;
-        for (host, service) in observations.ask_each(hosts(&self.of, context), &op::InspectService) {
+        for (host, service) in observations.query_hosts(hosts(&self.of, context), &op::InspectService) {
             let service = service?;
             let quota = self.planned.unwrap_or_else(|| quota(service));
             if quota <= self.above {

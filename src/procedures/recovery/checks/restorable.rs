@@ -147,7 +147,7 @@ impl Condition for Restorable {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let services = observations.ask_each(hosts(&self.on, context), &op::InspectService).into_iter();
+        let services = observations.query_hosts(hosts(&self.on, context), &op::InspectService).into_iter();
         let helping = self.helper.as_deref().map(|helper| observations.service(helper));
         let lent = self.lent.then(|| observations.tool("etcdutl").ok().flatten()).flatten();
         let services = services.map(|(host, service)| Ok((host, service?)));

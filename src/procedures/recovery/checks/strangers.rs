@@ -86,14 +86,14 @@ impl UnmanagedVoters {
             // An unreadable data directory may contain the members of this cluster.
             elsewhere: known.is_none()
                 && data_dirs.blind.is_empty()
-                && data_dirs.read.iter().all(|(_, data_dir)| !data_dir.there),
+                && data_dirs.read.iter().all(|(_, data_dir)| !data_dir.has_data),
             ..Self::default()
         };
         // A member that has never started has no data, and cannot serve.
         for voter in voters.iter().filter(|voter| voter.started()) {
             let lies_here = data_dirs.read.iter().find(|(_, data_dir)| data_dir.member == Some(voter.id));
             if let Some((host, data_dir)) = lies_here {
-                loose.unnamed.extend((!data_dir.unit).then(|| (*host).to_owned()));
+                loose.unnamed.extend((!data_dir.has_unit).then(|| (*host).to_owned()));
                 continue;
             }
             let Some(host) = cluster.host_of_member(voter).map(|host| &host.name) else {
@@ -108,7 +108,7 @@ impl UnmanagedVoters {
                 loose.unnamed.push(host.clone());
             } else if let Some((_, error)) = data_dirs.blind.iter().find(masked) {
                 loose.masked.push((host.clone(), error.message.clone()));
-            } else if data_dirs.on(host).is_some_and(|data_dir| !data_dir.there) {
+            } else if data_dirs.on(host).is_some_and(|data_dir| !data_dir.has_data) {
                 loose.bare.push(host.clone());
             }
         }
@@ -231,8 +231,8 @@ mod tests {
 
     fn member_data(cluster: u64, revision: u64, numbers: &[u64]) -> DataDirState {
         DataDirState {
-            there: true,
-            unit: true,
+            has_data: true,
+            has_unit: true,
             member: Some(Id(1)),
             cluster: Some(Id(cluster)),
             commit: revision,
@@ -300,7 +300,7 @@ mod tests {
     #[test]
     fn a_voter_with_an_unknown_unit_cannot_be_fenced() {
         let known = member_data(9, 60, &[1, 2, 3]);
-        let whole = DataDirState { member: Some(Id(2)), unit: false, ..known.clone() };
+        let whole = DataDirState { member: Some(Id(2)), has_unit: false, ..known.clone() };
         let obscure = DataDirState::default();
         let masked = CallError::new(Fault::Masked, "read", "etcd-3", "systemctl unmask etcd.service");
         let read = |third| vec![("etcd-1", &known), ("etcd-2", &whole), ("etcd-3", third)];

@@ -12,7 +12,7 @@ use crate::cluster::observed::Remembered;
 use crate::etcd_files::BackupList;
 use crate::observe::READ_DATA_DIR_TIMEOUT;
 use crate::observe::record::LastKnown;
-use crate::op::{BackupStoreOp, BackupStoreResponse, Call, DataDirState, Fault, Reply, To, Unwatched};
+use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallTarget, DataDirState, Fault, NoProgress, Reply};
 use crate::procedures::recovery::assess::text::{dead_flags, list};
 use crate::procedures::recovery::assess::{
     Assessment, BackupCandidate, BackupRevision, DataDirs, History, RestoredBackup,
@@ -61,7 +61,7 @@ impl BackupFound {
                 members: kept.manifest.content.members.clone(),
                 data: DataDirState {
                     alarms: kept.manifest.content.alarms.clone(),
-                    ..DataDirState::of_database(revision.cluster, revision.revision, Vec::new())
+                    ..DataDirState::from_database(revision.cluster, revision.revision, Vec::new())
                 },
             }
         });
@@ -153,11 +153,11 @@ impl Findings {
         for backup in backups.iter_mut().filter(|backup| assessment.has_data_up_to(backup.data.revision)) {
             let Some(kept) = store.find(&backup.name) else { continue };
             let call = Call {
-                to: To::BackupStore(BackupStoreOp::RecentWrites(Box::new(kept.clone()))),
+                to: CallTarget::BackupStore(BackupStoreOp::RecentWrites(Box::new(kept.clone()))),
                 timeout: READ_DATA_DIR_TIMEOUT,
             };
             if let Ok(Reply::BackupStore(BackupStoreResponse::RecentWrites(writes))) =
-                transport.perform(&call, &Unwatched).await
+                transport.perform(&call, &NoProgress).await
             {
                 backup.data.recent_writes = writes;
             }

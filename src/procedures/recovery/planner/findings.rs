@@ -208,14 +208,14 @@ impl Findings {
         let data_dirs = || self.data_dirs.iter().filter_map(|(host, data_dir)| Some((host, data_dir.as_ref().ok()?)));
         let on_disk = data_dirs()
             .filter(|(_, data_dir)| !data_dir.fenced)
-            .map(|(_, data_dir)| (data_dir.cluster, data_dir.reaches(), &data_dir.members));
+            .map(|(_, data_dir)| (data_dir.cluster, data_dir.revision_after_replay(), &data_dir.members));
         let recorded = record.map(|record| (record.cluster_id, record.revision.unwrap_or_default(), &record.members));
         let known: Vec<_> =
             on_disk.chain(recorded).filter(|(_, revision, members)| *revision > 1 && members.len() > 1).collect();
         let is_stray = |(host, data_dir): &(&String, &DataDirState)| {
             let members = known.iter().filter(|(id, ..)| *id != data_dir.cluster).flat_map(|(.., members)| *members);
             let mut homes = members.filter_map(|member| cluster.host_of_member(member));
-            data_dir.running && data_dir.is_blank() && data_dir.votes_alone() && homes.any(|home| home.name == **host)
+            data_dir.running && data_dir.is_blank() && data_dir.is_sole_voter() && homes.any(|home| home.name == **host)
         };
         let strays: Vec<_> = data_dirs().filter(is_stray).collect();
         let observed = &self.evidence.observed;

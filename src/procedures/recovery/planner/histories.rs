@@ -71,7 +71,8 @@ impl Planner<'_> {
         let superseded = assessment.superseded().filter(|(host, data_dir)| !data_dir.fenced || is_replaced(host));
         let removed =
             data_dirs.read.iter().copied().filter(|(host, data_dir)| kept.has_removed(data_dir) && is_replaced(host));
-        let own = superseded.chain(removed).filter(|(_, data_dir)| data_dir.unit && data_dir.may_have_own_writes(kept));
+        let own =
+            superseded.chain(removed).filter(|(_, data_dir)| data_dir.has_unit && data_dir.may_have_own_writes(kept));
         Ok(own.map(|(host, _)| host.to_owned()).collect())
     }
 }

@@ -46,7 +46,7 @@ impl Planner<'_> {
     }
 
     fn has_intact_data(self, host: &str) -> bool {
-        self.found.data_dir_on(host).is_some_and(|data_dir| data_dir.intact() && !data_dir.is_blank())
+        self.found.data_dir_on(host).is_some_and(|data_dir| data_dir.is_intact() && !data_dir.is_blank())
     }
 
     fn check_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {

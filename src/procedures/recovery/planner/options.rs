@@ -68,7 +68,7 @@ impl Planner<'_> {
         let on_host = |name: &str| data_dirs.read.iter().copied().find(|(host, _)| *host == name);
         let usable = situation.find_survivor().and_then(|member| on_host(&member.name));
         // The only voter has nobody to remove, so a forced start would be a plain one.
-        let usable = usable.filter(|(_, data_dir)| !data_dir.votes_alone());
+        let usable = usable.filter(|(_, data_dir)| !data_dir.is_sole_voter());
         let survivor = usable.or_else(|| assessment.survivor());
         let mut all = vec![self.offer_start(assessment, situation)];
 
@@ -78,7 +78,7 @@ impl Planner<'_> {
             .read
             .iter()
             .copied()
-            .filter(|(_, data_dir)| (is_mixed || situation.includes(data_dir)) && data_dir.sound_database);
+            .filter(|(_, data_dir)| (is_mixed || situation.includes(data_dir)) && data_dir.database_intact);
         let databases = [assessment.data_dir_to_restore(), own.rev().max_by_key(|(_, data_dir)| data_dir.revision)];
         let has_more =
             |(_, data_dir): &Source<'_>| usable.is_none_or(|(_, survivor)| is_ahead(assessment, data_dir, survivor));
@@ -106,7 +106,7 @@ impl Planner<'_> {
         let survivor = situation.find_survivor().filter(|member| member.data != Data::Stale);
         let survivor =
             survivor.and_then(|member| Some((member.name.as_str(), assessment.data_dirs().on(&member.name)?)));
-        let rebuild = survivor.filter(|(_, data_dir)| !data_dir.votes_alone()).map(|source| Choice {
+        let rebuild = survivor.filter(|(_, data_dir)| !data_dir.is_sole_voter()).map(|source| Choice {
             refused: Some(Obstacle::Serving),
             can_complete: true,
             ..self.offer_survivor(assessment, situation, source)
@@ -210,11 +210,12 @@ impl Planner<'_> {
 
 /// Whether a restore from `data_dir` keeps writes that a rebuild from `survivor` loses.
 fn is_ahead(assessment: &Assessment<'_>, data_dir: &DataDirState, survivor: &DataDirState) -> bool {
-    let has_later_writes = data_dir.eligible() || assessment.restorable_revision(data_dir) > survivor.store_revision();
+    let has_later_writes =
+        data_dir.is_intact_voter() || assessment.restorable_revision(data_dir) > survivor.store_revision();
     let replays_more = data_dir.wal_span.is_some()
         && assessment.restorable_revision(data_dir) > assessment.restorable_revision(survivor);
     replays_more
-        || data_dir.revision > survivor.reaches()
+        || data_dir.revision > survivor.revision_after_replay()
         || data_dir.committed() > survivor.committed() && has_later_writes
 }
 
@@ -236,9 +237,8 @@ fn offer_database(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> 
         Some(RestoreReason::PeerUrlsGone(urls)) => {
             Some(format!("A restore is needed because {}.", peer_urls_gone(&urls).saw))
         }
-        _ => {
-            (!data_dir.intact()).then(|| format!("etcd cannot start from the data on {host}, but etcdops can read it."))
-        }
+        _ => (!data_dir.is_intact())
+            .then(|| format!("etcd cannot start from the data on {host}, but etcdops can read it.")),
     };
     Choice { can_complete: true, ..offer_restore(assessment, (host, data_dir)).with_detail(reason) }
 }
@@ -246,7 +246,7 @@ fn offer_database(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> 
 fn offer_restore(assessment: &Assessment<'_>, (host, data_dir): Source<'_>) -> Choice {
     let dead = list_absent_hosts(assessment, data_dir);
     let command = format!("etcdops recover --from-copy {}{}", quote(host), dead_flags(&dead));
-    let label = format!("Restore from the {} on {host}", if data_dir.sound_database { "database" } else { "WAL" });
+    let label = format!("Restore from the {} on {host}", if data_dir.database_intact { "database" } else { "WAL" });
     Choice {
         loss: assessment.restore_loss(data_dir),
         dead,
@@ -261,14 +261,14 @@ fn add_other_histories(assessment: &Assessment<'_>, choices: &mut Vec<Choice>) {
     let hosts = rivals.iter().filter_map(|rival| rival.hosts.first()).map(String::as_str);
     for host in hosts.chain((!rivals.is_empty()).then_some(newest)) {
         let is_offered = choices.iter().any(|choice| choice.refused.is_none() && choice.method.source() == Some(host));
-        let data_dir = assessment.data_dirs().on(host).filter(|data_dir| data_dir.sound_database && !is_offered);
+        let data_dir = assessment.data_dirs().on(host).filter(|data_dir| data_dir.database_intact && !is_offered);
         choices.extend(data_dir.map(|data_dir| offer_restore(assessment, (host, data_dir))));
     }
 }
 
 /// The readable parts of damaged data. This is never recommended.
 fn offer_salvage(assessment: &Assessment<'_>) -> Option<Choice> {
-    let hosts = assessment.data_dirs().hosts(|_, data_dir| data_dir.there && !data_dir.running);
+    let hosts = assessment.data_dirs().hosts(|_, data_dir| data_dir.has_data && !data_dir.running);
     let method = Method::Salvage(hosts.iter().map(|host| (*host).to_owned()).collect());
     (!hosts.is_empty() && assessment.host_with_intact_data().is_none()).then(|| Choice {
         loss: assessment.salvage_loss(),
@@ -282,11 +282,11 @@ fn offer_put_back(found: OldData<'_>) -> Choice {
     let command = put_back_command(named, &found.hosts());
     let hosts: Vec<String> = found.hosts().into_iter().map(str::to_owned).collect();
     let what = match named.and(found.directories.first()) {
-        Some((_, old)) => format!("the old data of {}", old.origin()),
+        Some((_, old)) => format!("the old data of {}", old.describe_origin()),
         None => "the old data".to_owned(),
     };
     let places = found.directories.iter().map(|(host, old)| {
-        let log = if old.with_log { " (matches the WAL)" } else { "" };
+        let log = if old.uses_current_wal { " (matches the WAL)" } else { "" };
         format!("{} on {host}{log}", old.path)
     });
     let what = format!("Found {what}: {}.", places.collect::<Vec<_>>().join(", "));

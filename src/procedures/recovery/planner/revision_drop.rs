@@ -30,7 +30,7 @@ impl Findings {
         let current =
             self.find_unused_data_dirs(None).filter(|(host, _)| superseded.iter().all(|(old, _)| old != host));
         let further = current.filter(|(_, data_dir)| data_dir.cluster == observed.cluster_id && is_ahead(data_dir));
-        let on_disk = further.map(|(_, data_dir)| data_dir.reaches()).max().unwrap_or_default();
+        let on_disk = further.map(|(_, data_dir)| data_dir.revision_after_replay()).max().unwrap_or_default();
         let highest = recorded.max(on_disk);
         (highest > now).then_some(RevisionDrop { now, highest })
     }
@@ -48,7 +48,7 @@ impl Findings {
         };
         let read = self.data_dirs.iter().filter_map(|(host, data_dir)| Some((host.as_str(), data_dir.as_ref().ok()?)));
         read.filter(move |(host, data_dir)| {
-            data_dir.there && (!(data_dir.running && serves(host)) || self.is_past_log(data_dir))
+            data_dir.has_data && (!(data_dir.running && serves(host)) || self.is_past_log(data_dir))
         })
     }
 
@@ -63,7 +63,7 @@ impl Findings {
         let is_past = |index: u64| data_dir.consistent_index > index.max(data_dir.last_index);
         let leader = observed.leader.and_then(|id| observed.by_id(id)?.raft_index);
         data_dir.running
-            && !data_dir.intact()
+            && !data_dir.is_intact()
             && data_dir.cluster == observed.cluster_id
             && leader.is_some_and(is_past)
             && data_dir

@@ -169,7 +169,7 @@ impl Reading<'_> {
         if matches!(absence, Some(Absence::NotInstalled | Absence::Reset)) {
             return Reach::Uninstalled;
         }
-        if self.data_dirs.on(host).is_some_and(|data_dir| data_dir.unit) {
+        if self.data_dirs.on(host).is_some_and(|data_dir| data_dir.has_unit) {
             return Reach::Reachable;
         }
         let is_silent = self.data_dirs.unread().iter().any(|unread| unread.host == host && unread.is_silent());
@@ -202,7 +202,7 @@ impl Reading<'_> {
 
     /// The state of the data before it is compared with that of the other members.
     fn data(&self, host: &str, member: Id) -> Data {
-        let Some(data_dir) = self.data_dirs.on(host).filter(|data_dir| data_dir.there) else { return Data::Absent };
+        let Some(data_dir) = self.data_dirs.on(host).filter(|data_dir| data_dir.has_data) else { return Data::Absent };
         let service = self.found.services.get(host);
         let is_rejected = service.is_some_and(|service| {
             let reason = explain(service, false).map(|reason| reason.reason);
@@ -210,11 +210,11 @@ impl Reading<'_> {
         });
         match data_dir {
             _ if !self.is_own(data_dir) || data_dir.member.is_some_and(|own| own != member) => Data::Foreign,
-            _ if data_dir.part == MemberRole::Removed => Data::Foreign,
+            _ if data_dir.role == MemberRole::Removed => Data::Foreign,
             // A restore on one host starts a log that the serving members do not share.
             _ if self.service == Service::Up && data_dir.is_restored_by_hand() && !data_dir.running => Data::Foreign,
-            _ if is_rejected || !data_dir.intact() => Data::Damaged,
-            DataDirState { unread: Some(_), .. } => Data::Unverified,
+            _ if is_rejected || !data_dir.is_intact() => Data::Damaged,
+            DataDirState { unread_reason: Some(_), .. } => Data::Unverified,
             _ => Data::Current,
         }
     }
@@ -222,7 +222,7 @@ impl Reading<'_> {
     /// A database that needs its WAL cannot leave a full disk, so etcd must be tried there.
     fn full_hosts(&self) -> Vec<String> {
         let is_full = |service: &ServiceState| service.data_disk.as_ref().is_some_and(|disk| disk.free < WAL_SEGMENT);
-        let is_bound = |host: &str| self.data_dirs.on(host).is_some_and(DataDirState::is_restored_with_log);
+        let is_bound = |host: &str| self.data_dirs.on(host).is_some_and(DataDirState::restore_replays_wal);
         let full = self.found.services.iter().filter(|(host, service)| is_full(service) && !is_bound(host));
         full.map(|(host, _)| host.clone()).collect()
     }
@@ -241,7 +241,7 @@ impl Reading<'_> {
         let databases = members.iter().filter(|member| member.data != Data::Foreign).filter_map(data_dir);
         let sources =
             voters.chain(databases.filter(|data_dir| {
-                data_dir.sound_database && data_dir.revision > stored || data_dir.wal_span.is_some()
+                data_dir.database_intact && data_dir.revision > stored || data_dir.wal_span.is_some()
             }));
         let committed = sources.clone().map(DataDirState::committed).max().unwrap_or_default();
         let revision =
@@ -249,7 +249,7 @@ impl Reading<'_> {
         let is_stale = |member: &MemberCondition, data_dir: &DataDirState| match self.service {
             // The members that serve have a log of their own, so only revisions can be compared.
             Service::RolledBack => {
-                member.process == Process::Serves || data_dir.reaches() <= self.found.served_revision()
+                member.process == Process::Serves || data_dir.revision_after_replay() <= self.found.served_revision()
             }
             _ => data_dir.last_index < committed || data_dir.revision.max(1) + data_dir.unapplied < revision,
         };
@@ -293,7 +293,7 @@ impl Reading<'_> {
             }
             let is_known = data_dir.cluster.is_some() && data_dir.cluster == self.id
                 || self.found.placement.retired.contains_key(name);
-            if data_dir.there && is_known || self.assessment.is_superseded_on(name) {
+            if data_dir.has_data && is_known || self.assessment.is_superseded_on(name) {
                 let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
                 let (name, reach) = (name.clone(), Reach::Reachable);
                 former.push(MemberCondition { name, reach, process, data: Data::Foreign, role: Role::Removed });

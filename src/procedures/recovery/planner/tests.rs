@@ -48,15 +48,15 @@ fn cluster() -> ClusterConfig {
 
 fn member_data(number: u64, commit: u64, last: u64) -> DataDirState {
     DataDirState {
-        there: true,
-        unit: true,
+        has_data: true,
+        has_unit: true,
         member: Some(Id(number)),
         cluster: Some(Id(9)),
         commit,
         last_index: last,
         last_term: 2,
         revision: commit,
-        part: MemberRole::Voter,
+        role: MemberRole::Voter,
         voters: (1..=3).map(Id).collect(),
         members: (1..=3).map(member).collect(),
         ..DataDirState::default()
@@ -65,7 +65,7 @@ fn member_data(number: u64, commit: u64, last: u64) -> DataDirState {
 
 /// Of a host with etcd's unit and no data.
 fn empty() -> DataDirState {
-    DataDirState { unit: true, ..DataDirState::default() }
+    DataDirState { has_unit: true, ..DataDirState::default() }
 }
 
 fn found(data_dirs: &[Option<DataDirState>]) -> Findings {
@@ -81,7 +81,7 @@ fn found(data_dirs: &[Option<DataDirState>]) -> Findings {
 
 fn backup(revision: u64) -> BackupFound {
     BackupFound {
-        data: DataDirState::of_database(None, revision, Vec::new()),
+        data: DataDirState::from_database(None, revision, Vec::new()),
         name: "b1".to_owned(),
         taken: "2026-11-20T03:00:00Z".parse().unwrap(),
         age: "41 minutes".to_owned(),
@@ -147,7 +147,7 @@ fn a_host_on_which_no_data_is_found_may_have_some_all_the_same() {
 
 #[test]
 fn hosts_whose_unit_has_another_name_are_not_called_too_few() {
-    let unnamed = |number| Some(DataDirState { unit: false, ..member_data(number, 9, 9) });
+    let unnamed = |number| Some(DataDirState { has_unit: false, ..member_data(number, 9, 9) });
     let found = found(&[Some(member_data(1, 9, 9)), unnamed(2), unnamed(3)]);
     let choices = found.choices(&cluster(), &[backup(1)], None);
     assert_eq!(choices.recommended, None);

@@ -95,11 +95,11 @@ impl<'a> Briefing<'a> {
     /// The best evidence that the data which `backup` replaces has authentication enabled.
     fn find_authentication(&self, backup: &StoredBackup, known: &Remembered) -> Option<String> {
         let cluster = self.context.cluster;
-        if self.remains.data_dirs().any(|data_dir| data_dir.auth) {
+        if self.remains.data_dirs().any(|data_dir| data_dir.auth_enabled) {
             return Some("it is enabled in the current data".to_owned());
         }
         let has_current_data =
-            self.remains.data_dirs().any(|data_dir| data_dir.intact() && data_dir.revision >= known.revision.max(2));
+            self.remains.data_dirs().any(|data_dir| data_dir.is_intact() && data_dir.revision >= known.revision.max(2));
         match known.authentication {
             Some(Authentication::Enabled) => Some(format!("it was enabled when {} was last seen", cluster.name)),
             _ if has_current_data => None,

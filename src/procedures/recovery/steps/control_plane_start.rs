@@ -29,7 +29,7 @@ impl ControlPlaneStart {
         context: &StepContext<'_>,
         observations: &'s Observations,
     ) -> QueryResult<'s, ControlPlaneState> {
-        observations.ask(context.host_name(), op::InspectControlPlane { readyz: self.ready })
+        observations.query_host(context.host_name(), op::InspectControlPlane { readyz: self.ready })
     }
 
     /// Why a start is needed. A pod that still does not run after one start has another problem than its back-off.

@@ -24,7 +24,7 @@ impl Action for ControlPlaneStop {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let plane = observations.ask(context.host_name(), op::InspectControlPlane { readyz: false })?;
+        let plane = observations.query_host(context.host_name(), op::InspectControlPlane { readyz: false })?;
         if plane.enabled || plane.held_by.as_deref() != Some(context.run.as_str()) {
             return not_yet("the control plane is not stopped");
         }
@@ -35,7 +35,7 @@ impl Action for ControlPlaneStop {
     }
 
     fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        let stop = op::StopControlPlane { earlier: context.attempts.min(MAX_REPEATS) };
+        let stop = op::StopControlPlane { previous_stops: context.attempts.min(MAX_REPEATS) };
         Some(observation::slow_on_host(context, stop, CALL_TIMEOUT))
     }
 

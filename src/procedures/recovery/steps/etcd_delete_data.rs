@@ -55,8 +55,8 @@ impl EtcdDeleteData {
         op::DeleteData {
             data_dir: self.data_dir.clone(),
             wal_dir: self.wal_dir.clone(),
-            kept_on: self.kept_on.clone(),
-            kept: self.kept.to_string(),
+            archive_host: self.kept_on.clone(),
+            archive_path: self.kept.to_string(),
             sha256,
             size,
         }
@@ -93,14 +93,16 @@ impl Action for EtcdDeleteData {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let left = observations
-            .ask(context.host_name(), op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() });
+        let left = observations.query_host(
+            context.host_name(),
+            op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() },
+        );
         let (service, kept) = (
             observations.service(context.host_name()),
             self.kept.known().map(|kept| observations.stat(&self.kept_on, kept)),
         );
         let left = left?;
-        if !left.holds && left.refused.is_none() {
+        if !left.has_data && left.refusal.is_none() {
             let back = join(["tar", "-C", &self.data_dir, "-xpf", &self.kept.to_string()]);
             let message = format!(
                 "deleted; a copy is on {}; to bring it back into an empty directory of a stopped etcd: {back}",
@@ -145,7 +147,7 @@ mod tests {
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn host_observations(holds: bool, service: ServiceState, stat: PathState) -> Vec<Observation> {
-        let left = OldDataState { holds, ..OldDataState::default() };
+        let left = OldDataState { has_data: holds, ..OldDataState::default() };
         vec![
             Observation::Host(HostResponse::OldData(left)),
             Observation::Host(HostResponse::Service(Box::new(service))),

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::op::{Call, CallError, EtcdOp, EtcdResponse, Fault, Observations, Reply, To};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, Observations, Reply};
 use crate::step::{Action, ActionKind, Probe, StepContext, not_yet, unknown};
 
 /// Verifies writes and reads through the host's member, with an empty transaction and a linearizable read.
@@ -32,7 +32,7 @@ impl Action for EtcdVerify {
     }
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        Some(context.call(To::Etcd { endpoint: endpoint(context, observations)?, op: EtcdOp::VerifyWrite }))
+        Some(context.call(CallTarget::Etcd { endpoint: endpoint(context, observations)?, op: EtcdOp::VerifyWrite }))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {

@@ -154,7 +154,7 @@ impl EtcdRestore {
             token: token(context),
             bump: self.bump(),
             pack: false,
-            inside: self.inside().map(str::to_owned),
+            archive_subdir: self.inside().map(str::to_owned),
             build: self.build.clone().map(|backup| Box::new(Build { backup, archive: Vec::new() })),
         }
     }
@@ -254,7 +254,7 @@ impl Action for EtcdRestore {
         let is_parent = |path: &str| {
             !service.is_active() && self.wal_into.iter().chain([&self.into]).any(|new| inside(new, path).is_some())
         };
-        if let Some(create) = MakeDirectories::of(service, is_parent) {
+        if let Some(create) = MakeDirectories::for_service(service, is_parent) {
             return Some(observation::on_host(context, create));
         }
         Some(restore_call(context, restore))

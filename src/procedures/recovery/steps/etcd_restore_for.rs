@@ -67,7 +67,7 @@ impl EtcdRestoreFor {
             token: token(context),
             bump: self.bump.unwrap_or(0),
             pack: true,
-            inside: None,
+            archive_subdir: None,
             build: None,
         })
     }
@@ -125,7 +125,7 @@ impl Action for EtcdRestoreFor {
 mod tests {
     use super::*;
     use crate::op::host::{HostResponse, PathState};
-    use crate::op::{HostOp, Observation, To};
+    use crate::op::{CallTarget, HostOp, Observation};
     use crate::step::Undone;
     use crate::step::membership::tests::{ActionTestExt, with_context, with_host_context};
 
@@ -159,7 +159,8 @@ mod tests {
             let action = for_two();
             let nothing = host_observations(PathState::default(), PathState::default(), PathState::default());
             assert!(matches!(action.probed(context, None, &nothing), Err(Undone::NotYet(_))));
-            let Some(Call { to: To::Host { op: HostOp::Restore(restore), .. }, .. }) = action.called(context, &nothing)
+            let Some(Call { to: CallTarget::Host { op: HostOp::Restore(restore), .. }, .. }) =
+                action.called(context, &nothing)
             else {
                 panic!("nothing is restored");
             };

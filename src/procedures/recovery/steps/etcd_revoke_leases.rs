@@ -36,7 +36,7 @@ impl EtcdRevokeLeases {
     /// The keys that the requests change. They must be the same on all members of a restore.
     fn recovered<'a>(&self, on_disk: &'a DataDirState, observations: &'a Observations) -> Result<&'a Leased, Undone> {
         let has_rules = |revoke: &Revocation| revoke.patroni.iter().any(|election| election.rules.is_some());
-        if on_disk.unread.is_none() || !self.revoke.known().is_some_and(has_rules) {
+        if on_disk.unread_reason.is_none() || !self.revoke.known().is_some_and(has_rules) {
             return Ok(&on_disk.leased);
         }
         let backup_store = observations.backup_list()?;
@@ -90,11 +90,11 @@ impl Action for EtcdRevokeLeases {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let on_disk = observations.ask(context.host_name(), op::ReadDataDir)?;
+        let on_disk = observations.query_host(context.host_name(), op::ReadDataDir)?;
         if on_disk.running {
             return conflict("etcd is running, so its WAL cannot be changed");
         }
-        if !on_disk.intact() {
+        if !on_disk.is_intact() {
             let reason = on_disk.damage.first().map_or("it is empty", String::as_str);
             return conflict(format!("the data directory is not intact: {reason}"));
         }
@@ -110,7 +110,7 @@ impl Action for EtcdRevokeLeases {
     }
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let on_disk = observations.ask(context.host_name(), op::ReadDataDir).ok()?;
+        let on_disk = observations.query_host(context.host_name(), op::ReadDataDir).ok()?;
         let appendix = self.missing(context, on_disk, self.recovered(on_disk, observations).ok()?)?;
         let data_dir = on_disk.data_dir.clone()?;
         Some(observation::on_host(context, op::AppendWal { data_dir, end: on_disk.wal_end.clone(), appendix }))

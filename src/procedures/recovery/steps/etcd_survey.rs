@@ -61,10 +61,10 @@ impl EtcdSurvey {
     /// The data that was put aside and would return.
     fn old_data<'c>(&self, data_dir: &'c DataDirState) -> Option<&'c SetAsideData> {
         let Some(wanted) = &self.old_data_of else {
-            return data_dir.beside.first();
+            return data_dir.set_aside.first();
         };
         let wanted: Id = wanted.parse().ok()?;
-        data_dir.beside.iter().find(|old| old.cluster == Some(wanted))
+        data_dir.set_aside.iter().find(|old| old.cluster == Some(wanted))
     }
 }
 
@@ -79,7 +79,7 @@ impl Action for EtcdSurvey {
 
     /// A host that does not respond is reported as an unusable data directory: the others must still be seen.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        Ok(match observations.ask(context.host_name(), op::ReadDataDir) {
+        Ok(match observations.query_host(context.host_name(), op::ReadDataDir) {
             Ok(data_dir) => output(context, (data_dir, self.old_data(data_dir)), true, &describe_damage(data_dir)),
             Err(reason) => output(context, (&DataDirState::default(), None), false, &reason.to_string()),
         })
@@ -96,7 +96,7 @@ fn output(
     let hosts = data_dir.members.iter().filter_map(|member| context.cluster.host_of_member(member));
     let member_hosts: Vec<&str> = hosts.map(|host| host.name.as_str()).collect();
     let mut place = data_dir.data_dir.clone().unwrap_or_default();
-    if old.is_some_and(|old| old.only_member) {
+    if old.is_some_and(|old| old.is_member_subdir) {
         place.push_str("/member");
     }
     json!({
@@ -104,7 +104,7 @@ fn output(
         "member_hosts": member_hosts,
         "dead_quorum": context.cluster.quorum_on(data_dir.voting_members(), context.dead),
         "read": read,
-        "intact": data_dir.intact(),
+        "intact": data_dir.is_intact(),
         "empty": data_dir.is_empty(),
         "blank": data_dir.is_blank(),
         "why": reason,
@@ -112,20 +112,20 @@ fn output(
         "fenced": data_dir.fenced,
         "cluster_id": data_dir.cluster.map(|id| id.to_string()).unwrap_or_default(),
         "member_id": data_dir.member.map(|id| id.to_string()).unwrap_or_default(),
-        "voter": data_dir.part == MemberRole::Voter,
+        "voter": data_dir.role == MemberRole::Voter,
         "voters": data_dir.voters.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "term": data_dir.term,
         "commit": data_dir.committed(),
-        "log_short": data_dir.log_short(),
+        "log_short": data_dir.is_wal_commit_behind(),
         "last_term": data_dir.last_term,
         "last_index": data_dir.last_index,
         "uncommitted": data_dir.uncommitted(),
         "revision": data_dir.revision,
-        "reaches": data_dir.reaches(),
+        "reaches": data_dir.revision_after_replay(),
         "size": data_dir.db_size,
         "data_dir": data_dir.data_dir.clone().unwrap_or_default(),
         "wal_dir": data_dir.wal_dir.clone().unwrap_or_default(),
-        "name": data_dir.own().map(|member| member.name.as_str()).unwrap_or_default(),
+        "name": data_dir.own_member().map(|member| member.name.as_str()).unwrap_or_default(),
         "version": data_dir.version.map(|version| version.to_string()).unwrap_or_default(),
         "peer_url": data_dir.peer_url().unwrap_or_default(),
         "v2_data": data_dir.v2_data,
@@ -133,14 +133,14 @@ fn output(
         "kubernetes": data_dir.kubernetes,
         "beside": old.map(|old| old.path.as_str()).unwrap_or_default(),
         "beside_place": place,
-        "beside_log": old.and_then(|old| old.log.as_deref()).unwrap_or_default(),
+        "beside_log": old.and_then(|old| old.wal_dir.as_deref()).unwrap_or_default(),
         SUMMARY_KEY: describe_data_dir(data_dir, reason),
     })
 }
 
 /// The reason why the data directory is not intact; empty if it is.
 fn describe_damage(data_dir: &DataDirState) -> String {
-    if data_dir.there {
+    if data_dir.has_data {
         data_dir.damage.join("; ")
     } else {
         format!("no data in {}", data_dir.data_dir.as_deref().unwrap_or("its data directory"))
@@ -148,14 +148,14 @@ fn describe_damage(data_dir: &DataDirState) -> String {
 }
 
 fn describe_data_dir(data_dir: &DataDirState, reason: &str) -> String {
-    if !data_dir.intact() {
+    if !data_dir.is_intact() {
         return reason.to_owned();
     }
-    let mut text = data_dir.position();
+    let mut text = data_dir.describe_position();
     if data_dir.revision > 0 {
         text.push_str(&format!(", revision {}", data_dir.revision));
     }
-    match data_dir.part {
+    match data_dir.role {
         MemberRole::Voter => {}
         MemberRole::Learner => text.push_str(", a learner"),
         MemberRole::Removed => text.push_str(", removed from the cluster"),
@@ -167,7 +167,7 @@ fn describe_data_dir(data_dir: &DataDirState, reason: &str) -> String {
     if data_dir.v2_data {
         text.push_str("; holds v2 data");
     }
-    for note in data_dir.unread.iter().chain(&data_dir.notes).chain(&data_dir.alarms) {
+    for note in data_dir.unread_reason.iter().chain(&data_dir.notes).chain(&data_dir.alarms) {
         text.push_str("; ");
         text.push_str(note);
     }

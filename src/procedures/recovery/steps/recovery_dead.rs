@@ -44,7 +44,7 @@ impl Action for RecoveryDead {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let data_dirs = observations.ask_each(&self.copies_on, &op::ReadDataDir);
+        let data_dirs = observations.query_hosts(&self.copies_on, &op::ReadDataDir);
         let data_dirs = data_dirs.iter().filter_map(|(_, data_dir)| data_dir.ok());
         let backup = self.backup.as_ref().and_then(|name| observations.backup_list().ok()?.find(name));
         let mut members: Vec<&Member> = Vec::new();

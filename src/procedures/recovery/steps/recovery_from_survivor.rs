@@ -114,11 +114,11 @@ impl Action for RecoveryFromSurvivor {
             return conflict(format!("{}\n{}", choice.saw, choice.hint));
         }
         // If this read fails, the plan announces the unverified pages as a possible loss.
-        if survivor.data_dir.is_ok_and(|data_dir| data_dir.eligible() && data_dir.unread.is_some()) {
-            let _replaces_the_partial_read = observations.ask(name, op::VerifyDataDir);
+        if survivor.data_dir.is_ok_and(|data_dir| data_dir.is_intact_voter() && data_dir.unread_reason.is_some()) {
+            let _replaces_the_partial_read = observations.query_host(name, op::VerifyDataDir);
         }
         let state_root = context.cluster.host(name).map(Host::state_root).unwrap_or_default();
-        let free = observations.ask(name, op::Disk { path: state_root }).map(|disk| disk.free);
+        let free = observations.query_host(name, op::Disk { path: state_root }).map(|disk| disk.free);
         let unread = DataDirState::default();
         let last = LastState::of(&assessment, false, survivor.data_dir.ok());
         let rebuild =
@@ -133,7 +133,9 @@ impl RecoveryFromSurvivor {
     fn default_survivor<'a>(&self, assessment: &'a Assessment<'_>) -> Option<&'a str> {
         let (newest, data_dir) = assessment.survivor()?;
         let is_listed = |host: &str, other: &DataDirState| {
-            other.eligible() && other.cluster == data_dir.cluster && self.onto.iter().any(|listed| listed == host)
+            other.is_intact_voter()
+                && other.cluster == data_dir.cluster
+                && self.onto.iter().any(|listed| listed == host)
         };
         Some(assessment.data_dirs().most_advanced(is_listed).map_or(newest, |(host, _)| host))
     }
@@ -143,7 +145,8 @@ impl RecoveryFromSurvivor {
         let is_in = |hosts: &[String]| hosts.iter().any(|listed| listed == host.name);
         let is_overruled = is_rolled_back || is_in(&self.overrule) || !self.onto.is_empty() && !is_in(&self.onto);
         host.data_dir.map_or(is_in(&self.without), |data_dir| {
-            let has_no_more = data_dir.committed() <= survivor.committed() || data_dir.reaches() < survivor.revision;
+            let has_no_more =
+                data_dir.committed() <= survivor.committed() || data_dir.revision_after_replay() < survivor.revision;
             !data_dir.damage.is_empty() || is_overruled && has_no_more
         })
     }
@@ -210,13 +213,14 @@ impl<'a> Rebuild<'a> {
 
     /// Whether Kubernetes may have cached writes that the survivor lacks. A restore that follows deals with them itself.
     fn has_stale_caches(&self) -> bool {
-        let is_unread = self.data_dir.unread.is_some();
+        let is_unread = self.data_dir.unread_reason.is_some();
         let is_kubernetes = self.data_dir.kubernetes || is_unread && self.remains.suggests_kubernetes();
         is_kubernetes && !self.loss.is_nothing() && self.wanted.then.is_empty()
     }
 
     fn raise_to(&self) -> Option<u64> {
-        let raised = || revisions::raised(self.data_dir.reaches(), self.highest, self.remains, &self.wanted.known);
+        let raised =
+            || revisions::raised(self.data_dir.revision_after_replay(), self.highest, self.remains, &self.wanted.known);
         (self.wanted.raise && self.has_stale_caches()).then(raised)
     }
 
@@ -247,7 +251,7 @@ impl<'a> Rebuild<'a> {
             "size": self.data_dir.db_size,
             "copy_size": self.archive_size(),
             // A member that runs may still be killed.
-            "log_may_be_short": self.data_dir.log_short() || self.data_dir.running,
+            "log_may_be_short": self.data_dir.is_wal_commit_behind() || self.data_dir.running,
             "raise_to": self.raise_to().unwrap_or_default(),
             "has_unapplied": self.data_dir.has_unapplied(),
         }))

@@ -45,13 +45,14 @@ impl Action for RecoveryOwnWrites {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let found = self.data_to_save(context, observations.cluster()?, observations);
         let has_space = || {
-            let disk =
-                observations.ask(&self.on, op::Disk { path: context.cluster.host(&self.on)?.state_root() }).ok()?;
+            let disk = observations
+                .query_host(&self.on, op::Disk { path: context.cluster.host(&self.on)?.state_root() })
+                .ok()?;
             Some(disk.free > cold_copy::needed_space(observations.service(&self.on).ok()?))
         };
         Ok(json!({
             "found": found.is_some(),
-            "with_wal": found.is_some_and(DataDirState::is_restored_with_log) && has_space() == Some(true),
+            "with_wal": found.is_some_and(DataDirState::restore_replays_wal) && has_space() == Some(true),
             "database": found.and_then(|data_dir| data_dir.data_dir.as_ref()).map(|path| format!("{path}/member/snap/db")),
             "cluster_id": found.and_then(|data_dir| data_dir.cluster.or(self.known.cluster_id)),
         }))
@@ -84,7 +85,7 @@ impl RecoveryOwnWrites {
             // One member is enough, so the next one is read only if this one is unreadable.
             let host = row.host.as_deref()?;
             observations
-                .decide(|observations| {
+                .try_evaluate(|observations| {
                     read_data_dir(observations, host).is_ok_and(|kept| kept.store_revision().is_some())
                 })
                 .unwrap_or(true)

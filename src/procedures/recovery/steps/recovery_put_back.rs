@@ -180,7 +180,10 @@ impl<'a> FirstVoters<'a> {
         let returning = old.directories.iter();
         let returning = returning.map(|&(host, data)| (host, (data.last_term, data.last_index), false, &data.leased));
         let in_place = data_dirs.iter().filter(|(host, data_dir)| {
-            data_dir.eligible() && data_dir.unit && data_dir.cluster == Some(old.cluster) && !old.hosts().contains(host)
+            data_dir.is_intact_voter()
+                && data_dir.has_unit
+                && data_dir.cluster == Some(old.cluster)
+                && !old.hosts().contains(host)
         });
         let in_place = in_place.map(|&(host, data_dir)| {
             (host, (data_dir.last_term, data_dir.last_index), data_dir.running, &data_dir.leased)

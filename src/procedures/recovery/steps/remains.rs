@@ -142,7 +142,7 @@ impl<'a> Remains<'a> {
         let revision = kept.manifest.content.store_revision();
         let is_idle = self.model.has_quorum()
             && self.data_dirs().all(|data_dir| {
-                !data_dir.there
+                !data_dir.has_data
                     || data_dir.running
                         && data_dir.revision == revision
                         && data_dir.cluster == kept.manifest.source.cluster_id
@@ -150,7 +150,7 @@ impl<'a> Remains<'a> {
         let query = Query::BackupStore(BackupStoreOp::RecentWrites(Box::new(kept.clone())));
         let writes =
             (!is_idle && assessment.has_data_up_to(revision)).then(|| self.seen.read::<Vec<WriteDigest>>(&query).ok());
-        DataDirState::of_database(
+        DataDirState::from_database(
             kept.manifest.source.cluster_id,
             revision,
             writes.flatten().cloned().unwrap_or_default(),

@@ -57,14 +57,14 @@ impl Revisions {
         // A salvage has replayed the logs of its hosts, and a corrupt data directory has not grown since.
         let salvaged = backup.salvaged.as_ref().map_or(&[][..], |salvaged| salvaged.from.as_slice());
         let is_replayed =
-            |name: &str, data_dir: &DataDirState| !data_dir.intact() && salvaged.iter().any(|from| from == name);
+            |name: &str, data_dir: &DataDirState| !data_dir.is_intact() && salvaged.iter().any(|from| from == name);
         let data_dirs = remains
             .hosts
             .iter()
             .filter_map(|host| host.data_dir.ok().filter(|data_dir| !is_replayed(host.name, data_dir)));
         let data_dirs = data_dirs.filter(|data_dir| cluster.is_none() || data_dir.cluster == cluster);
         // Without a quorum nothing adds to a log, and what it has beyond its database may be requests of clients.
-        let reached = data_dirs.map(DataDirState::reaches).fold(lost.highest, u64::max);
+        let reached = data_dirs.map(DataDirState::revision_after_replay).fold(lost.highest, u64::max);
         let ever = highest_ever(remains, known, lost.highest);
         let raise = wanted.raise.unwrap_or(kubernetes || backup.rewound().is_some());
         let bump = if wanted.bump == 0 && raise { default_bump(ever) } else { wanted.bump };

@@ -48,7 +48,7 @@ impl Condition for SettingsValid {
     ) -> Verdict {
         let change = Change::parse(&self.set, &self.unset)?;
         let reports = observations
-            .ask_each(&self.on, &op::CheckFlags { binary: EtcdBinary::InUse, flags: rules::flags(&change) });
+            .query_hosts(&self.on, &op::CheckFlags { binary: EtcdBinary::InUse, flags: rules::flags(&change) });
         let members: Vec<_> =
             self.on.iter().map(|host| MemberChange::of(context, host, &change, observations)).collect();
         let rows = &observations.cluster()?.members;

@@ -108,7 +108,7 @@ pub fn rollback(context: &StepContext<'_>, reason: &str) -> Call {
 
 fn reconfigure(context: &StepContext<'_>, what: Reconfiguration) -> Call {
     let id = sha256_hex(context.step.as_bytes()).chars().take(12).collect();
-    observation::slow_on_host(context, op::Reconfigure { id, what }, CALL_TIMEOUT)
+    observation::slow_on_host(context, op::Reconfigure { id, change: what }, CALL_TIMEOUT)
 }
 
 fn has_exited(service: &ServiceState) -> bool {
@@ -121,7 +121,7 @@ fn placed(edit: Edit, config: &ConfigState) -> SettingsEdit {
     match config.later.as_ref().filter(|_| is_manifest) {
         Some(later) => SettingsEdit {
             path: later.path.clone(),
-            was: FileState::of(later.there.then_some(edit.before.as_str())),
+            expected: FileState::from_content(later.there.then_some(edit.before.as_str())),
             content: edit.after,
         },
         None => SettingsEdit::new(edit, config),

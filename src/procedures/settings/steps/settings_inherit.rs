@@ -54,8 +54,9 @@ impl SettingsInherit {
         let members = observations.cluster().into_iter().flat_map(|observed| &observed.members);
         let hosts =
             members.filter(|row| row.member.is_some() && row.version.is_some()).filter_map(|row| row.host.as_ref());
-        let services =
-            observations.ask_each(hosts.filter(|host| !context.dead.contains(host)), &op::InspectService).into_iter();
+        let services = observations
+            .query_hosts(hosts.filter(|host| !context.dead.contains(host)), &op::InspectService)
+            .into_iter();
         let running = services.filter_map(|(host, service)| Some((host, service.ok().filter(|one| one.is_active())?)));
         // The process that is replaced on the same host must not undo the operator's edits.
         running

@@ -29,7 +29,7 @@ impl Condition for MemberStore {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        for (host, data_dir) in observations.ask_each(&self.on, &op::ReadDataDir) {
+        for (host, data_dir) in observations.query_hosts(&self.on, &op::ReadDataDir) {
             let data_dir = data_dir?;
             if let Some(id) = data_dir.wrongly_removed.first() {
                 return refuse_without_hint(format!("{host}: {}", why_wrong(*id)));

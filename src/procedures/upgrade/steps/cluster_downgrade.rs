@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::cluster::version::Version;
-use crate::op::{Call, CallError, EtcdOp, Observations, To};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations};
 use crate::step::{Action, ActionKind, Probe, StepContext, conflict, membership, not_yet, unknown};
 
 /// Makes the running cluster convert its data for the previous minor version. Requires etcd 3.6 or later.
@@ -51,7 +51,7 @@ impl Action for ClusterDowngrade {
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok()?;
         let through = observed.members.iter().find(|member| member.standing == Standing::Healthy)?;
-        Some(context.call(To::Etcd { endpoint: through.endpoint.clone(), op: self.op() }))
+        Some(context.call(CallTarget::Etcd { endpoint: through.endpoint.clone(), op: self.op() }))
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
@@ -102,7 +102,7 @@ impl Action for CancelDowngrade {
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let through = reporting(observations.cluster().ok()?)?;
-        Some(context.call(To::Etcd { endpoint: through.endpoint.clone(), op: EtcdOp::CancelDowngrade }))
+        Some(context.call(CallTarget::Etcd { endpoint: through.endpoint.clone(), op: EtcdOp::CancelDowngrade }))
     }
 
     fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {

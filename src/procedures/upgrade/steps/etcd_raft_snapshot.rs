@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::base::duration::Span;
-use crate::op::host::upgrade::OFTEN;
-use crate::op::{self, Call, EtcdOp, Observations, To};
+use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
+use crate::op::{self, Call, CallTarget, EtcdOp, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, observation};
 
 /// Makes the member write a Raft snapshot, so that a newer etcd does not replay older WAL entries.
@@ -45,8 +45,11 @@ impl Action for RaftSnapshot {
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
-        if !service.overrides.contains_key(OFTEN) {
-            let op = op::SetOverride { name: OFTEN.to_owned(), settings: [(COUNT.to_owned(), EACH.to_owned())].into() };
+        if !service.overrides.contains_key(SNAPSHOT_OVERRIDE) {
+            let op = op::SetOverride {
+                name: SNAPSHOT_OVERRIDE.to_owned(),
+                settings: [(COUNT.to_owned(), EACH.to_owned())].into(),
+            };
             return Some(observation::on_host(context, op));
         }
         let running = service.setting(COUNT);
@@ -54,7 +57,12 @@ impl Action for RaftSnapshot {
             return Some(observation::on_host(context, op::Restart));
         }
         let member = observations.cluster().ok()?.on_host(context.host_name())?;
-        Some(context.call(To::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::LogEntries { count: ENTRIES } }))
+        Some(
+            context.call(CallTarget::Etcd {
+                endpoint: member.endpoint.clone(),
+                op: EtcdOp::LogEntries { count: ENTRIES },
+            }),
+        )
     }
 
     fn is_in_progress(&self, context: &StepContext<'_>, observations: &Observations) -> bool {

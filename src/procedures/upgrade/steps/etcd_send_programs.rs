@@ -118,10 +118,10 @@ impl Action for SendBinaries {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let [server, ..] =
             BINARIES.map(|binary| observations.stat(context.host_name(), &place(context, binary, &self.version)));
-        let binary = EtcdBinary::Sent(place(context, BINARIES[0], &self.version));
+        let binary = EtcdBinary::Uploaded(place(context, BINARIES[0], &self.version));
         let trial = op::CheckFlags { binary, flags: Vec::new() };
         let (message, missing) =
-            (observations.ask(context.host_name(), trial), self.next_missing(context, observations));
+            (observations.query_host(context.host_name(), trial), self.next_missing(context, observations));
         server?;
         if let Some(binary) = missing.map_err(Undone::Conflict)? {
             return not_yet(format!("{} is not there", binary.name));

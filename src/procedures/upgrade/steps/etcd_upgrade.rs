@@ -11,7 +11,7 @@ use crate::cluster::upgrade::WantedVersion;
 use crate::host::settings::flag_check::{FlagReport, RequiredFlags};
 use crate::host::settings::renamed;
 use crate::host::settings::writer::{self, WantedSettings};
-use crate::op::host::upgrade::{OFTEN, SettingsEdit};
+use crate::op::host::upgrade::{SNAPSHOT_OVERRIDE, SettingsEdit};
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, not_yet, observation};
 
@@ -55,10 +55,10 @@ impl EtcdUpgrade {
 
     fn settings(&self, context: &StepContext<'_>, observations: &Observations) -> Result<SettingsChange, Undone> {
         let host = context.host_name();
-        let (service, config) = (observations.service(host), observations.ask(host, op::ReadConfig));
+        let (service, config) = (observations.service(host), observations.query_host(host, op::ReadConfig));
         let (service, config) = (service?, config?);
         let wanted = renamed::for_version(config, self.wanted()?.version()).map_err(Undone::Conflict)?;
-        if wanted != WantedSettings::default() && service.overrides.contains_key(OFTEN) {
+        if wanted != WantedSettings::default() && service.overrides.contains_key(SNAPSHOT_OVERRIDE) {
             return Ok(SettingsChange::Overridden);
         }
         let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
@@ -66,7 +66,7 @@ impl EtcdUpgrade {
             Undone::Conflict(format!("{}. Change by hand on {host}: {}", refused.reason, refused.lines.join("  ")))
         })?;
         let required = RequiredFlags::of(&renamed::after(config, &wanted, &edits));
-        let installed = observations.ask(host, op::CheckFlags::installed(config))?;
+        let installed = observations.query_host(host, op::CheckFlags::installed(config))?;
         let flags = match FlagReport::parse(&installed.stdout) {
             Ok(installed) => required.in_effect(&installed).arguments(),
             // An interrupted installation can leave a broken binary. The host still has the flags from that attempt.
@@ -120,7 +120,9 @@ impl Action for EtcdUpgrade {
 
     fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         Some(match self.settings(context, observations).ok()? {
-            SettingsChange::Overridden => observation::on_host(context, op::DropOverride { name: OFTEN.to_owned() }),
+            SettingsChange::Overridden => {
+                observation::on_host(context, op::DropOverride { name: SNAPSHOT_OVERRIDE.to_owned() })
+            }
             SettingsChange::Ready { edits, flags } => {
                 observation::slow_on_host(context, op::Upgrade { edits, flags, ..self.op(context)? }, TIMEOUT)
             }

@@ -81,7 +81,7 @@ impl UpgradePath {
             Ok(Install::Binaries(dir)) => vec![observations.bastion(disk_space::list_command(dir), false)],
             Ok(Install::Package(name)) => {
                 let command = Command::Argv(["apt-cache", "madison", name].map(str::to_owned).to_vec());
-                let each = observations.ask_each(&self.hosts, &op::RunQuery { command, become_root: true });
+                let each = observations.query_hosts(&self.hosts, &op::RunQuery { command, become_root: true });
                 each.into_iter().map(|(_, offer)| offer).collect()
             }
             _ => Vec::new(),
@@ -139,11 +139,11 @@ impl UpgradePath {
     fn path(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Value, String> {
         let to: WantedVersion =
             self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
-        let (units, observed) = (observations.ask_each(&self.hosts, &op::InspectForUpgrade), observations.cluster());
+        let (units, observed) = (observations.query_hosts(&self.hosts, &op::InspectForUpgrade), observations.cluster());
         let _asked = self.offers(context, observations);
         let old = || self.hosts.iter().filter(|_| self.old);
         let data_dirs: Vec<&DataDirState> =
-            old().filter_map(|host| observations.ask(host, op::ReadDataDir).ok()).collect();
+            old().filter_map(|host| observations.query_host(host, op::ReadDataDir).ok()).collect();
         let client_url = |host: &String| {
             let listed = || Some(observed.as_ref().ok()?.on_host(host)?.endpoint.as_str());
             context.cluster.host(host)?.client_url.as_deref().or_else(listed)
@@ -275,7 +275,7 @@ mod tests {
         let off = response(404, "404 page not found");
         let served = |responses: &[Observation]| {
             let urls = || ["http://a:2379", "http://b:2379", "http://c:2379"].into_iter().take(responses.len());
-            let queries = Observations::wanted(|observations| has_v2_keys(urls(), observations));
+            let queries = Observations::required_queries(|observations| has_v2_keys(urls(), observations));
             has_v2_keys(urls(), &answering(queries, responses))
         };
         assert_eq!(served(std::slice::from_ref(&off)), None);

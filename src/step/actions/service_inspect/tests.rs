@@ -24,8 +24,8 @@ fn status_line(version: Version, settings: &[(&str, &str)], log: &[&str]) -> Str
     let log = LogState {
         lines: log.iter().map(|line| (*line).to_owned()).collect(),
         from: "2025-11-20T12:00:00Z".parse().ok(),
-        cut: false,
-        found: None,
+        truncated: false,
+        detected_kind: None,
     };
     summary(&service, "etcd-1", &level(&service, Some(Ok(&log))))
 }

@@ -18,7 +18,7 @@ impl HostCall<'_> {
         data_dir: &DataDirState,
         service: &ServiceState,
     ) -> Result<Option<String>, CallError> {
-        let Some(own) = data_dir.own() else { return Ok(None) };
+        let Some(own) = data_dir.own_member() else { return Ok(None) };
         let setting = |name: &str| service.settings.get(name).map(|setting| urls(&setting.value));
         let wanted = setting("initial-advertise-peer-urls").unwrap_or_default();
         let wanted = wanted.into_iter().chain(self.state.host.peer_url.as_deref().and_then(parse_url));

@@ -61,9 +61,9 @@ impl HostCall<'_> {
         let log = service.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
         let member = format!("{data}/member");
         let listing = self.listing(&member, &log).await?;
-        data_dir.there &= !listing.is_nothing();
+        data_dir.has_data &= !listing.is_nothing();
         let mut is_young = false;
-        if data_dir.there {
+        if data_dir.has_data {
             let dir = self.read(&mut data_dir, (&member, &log), listing).await?;
             if let Some(other) = dir.listing.other_log.as_ref().filter(|_| !data_dir.damage.is_empty()) {
                 data_dir.notes.push(format!(
@@ -77,18 +77,18 @@ impl HostCall<'_> {
                 }
             }
             is_young = dir.covered() == 0;
-            let is_behind = data_dir.consistent_index < data_dir.last_index || !data_dir.sound_database;
+            let is_behind = data_dir.consistent_index < data_dir.last_index || !data_dir.database_intact;
             // etcd replaces a missing database with an empty one before it fails.
             let is_replaced = data_dir.consistent_index == 0 && data_dir.revision == 0 && !is_young;
-            if data_dir.member.is_some() && is_behind && (!data_dir.intact() || is_replaced) {
+            if data_dir.member.is_some() && is_behind && (!data_dir.is_intact() || is_replaced) {
                 self.read_whole_wal(&mut data_dir, dir).await;
             }
-            data_dir.lost_address = self.lost_address(&data_dir, &service).await?;
+            data_dir.stale_peer_url = self.lost_address(&data_dir, &service).await?;
         }
         // If `data-dir` points to the wrong directory, etcd creates new data there and the old data still exists. A
         // restore that was abandoned before it started etcd also leaves old data.
         let is_new = is_young || !data_dir.has_served();
-        if data_dir.intact() && is_new || !data_dir.intact() && !data_dir.running {
+        if data_dir.is_intact() && is_new || !data_dir.is_intact() && !data_dir.running {
             self.put_aside(&mut data_dir, &data, &service).await?;
         }
         Ok(data_dir)
@@ -170,7 +170,7 @@ impl HostCall<'_> {
         let bytes = frame.bytes("bytes").map(<[u8]>::to_vec);
         bytes
             .zip(frame.number("size"))
-            .ok_or_else(|| self.error(Fault::Garbage, format!("{path}: the host sent no bytes")))
+            .ok_or_else(|| self.error(Fault::InvalidResponse, format!("{path}: the host sent no bytes")))
     }
 
     /// Returns the newest readable raft snapshot, and a note for each newer unreadable one. Those do not count as
@@ -200,9 +200,9 @@ fn beginning(service: &ServiceState) -> DataDirState {
     DataDirState {
         data_dir: service.data_dir.clone(),
         wal_dir: service.wal_dir.clone(),
-        there: service.data_dir_exists && !service.data_dir_empty,
+        has_data: service.data_dir_exists && !service.data_dir_empty,
         running: service.main_pid.is_some() || !service.holders.is_empty(),
-        unit: service.exists,
+        has_unit: service.exists,
         fenced: service.fenced,
         version: service.version,
         ..DataDirState::default()

@@ -105,14 +105,15 @@ impl HostCall<'_> {
             };
             for log in logs {
                 let listing = self.listing(&member, &log).await?;
-                let mut other = DataDirState { there: true, ..DataDirState::default() };
+                let mut other = DataDirState { has_data: true, ..DataDirState::default() };
                 self.read(&mut other, (&member, &log), listing).await?;
                 // Only the revision of the database in use is compared: the log in use may not belong to it.
-                let older = other.cluster == data_dir.cluster && other.reaches() < data_dir.revision;
-                let further = !data_dir.intact()
+                let older = other.cluster == data_dir.cluster && other.revision_after_replay() < data_dir.revision;
+                let further = !data_dir.is_intact()
                     || other.cluster != data_dir.cluster && !data_dir.has_served()
-                    || other.cluster == data_dir.cluster && other.reaches() > data_dir.reaches();
-                let fits = other.intact() && other.part == MemberRole::Voter && !older && further;
+                    || other.cluster == data_dir.cluster
+                        && other.revision_after_replay() > data_dir.revision_after_replay();
+                let fits = other.is_intact() && other.role == MemberRole::Voter && !older && further;
                 if !fits || !(old.path.starts_with(data) || is_of_this_host(&other, service)) {
                     continue;
                 }
@@ -122,12 +123,12 @@ impl HostCall<'_> {
                         old.path
                     ));
                 } else {
-                    data_dir.beside.push(found(&old, other, separate.map(|own| (own, log))));
+                    data_dir.set_aside.push(found(&old, other, separate.map(|own| (own, log))));
                 }
                 break;
             }
         }
-        SetAsideData::newest_first(&mut data_dir.beside);
+        SetAsideData::sort_newest_first(&mut data_dir.set_aside);
         Ok(())
     }
 }
@@ -141,31 +142,31 @@ fn found(old: &Old, data_dir: DataDirState, logs: Option<(&String, String)>) -> 
     };
     SetAsideData {
         path: old.path.clone(),
-        only_member: old.only_member,
+        is_member_subdir: old.only_member,
         member: data_dir.member,
         cluster: data_dir.cluster,
         commit: data_dir.committed(),
         last_term: data_dir.last_term,
         last_index: data_dir.last_index,
-        revision: data_dir.reaches(),
-        changed: old.changed,
+        revision: data_dir.revision_after_replay(),
+        modified: old.changed,
         db_size: data_dir.db_size,
         kubernetes: data_dir.kubernetes,
-        unapplied: data_dir.reaches() - data_dir.revision,
-        is_restricted: data_dir.auth || !data_dir.alarms.is_empty(),
+        unapplied: data_dir.revision_after_replay() - data_dir.revision,
+        is_restricted: data_dir.auth_enabled || !data_dir.alarms.is_empty(),
         members: data_dir.members,
         voters: data_dir.voters,
         leased: data_dir.leased,
         recent_writes: data_dir.recent_writes,
-        with_log,
-        log,
+        uses_current_wal: with_log,
+        wal_dir: log,
     }
 }
 
 /// Whether the data belongs to the member of this host, known by its peer URL. Other members may run here, too, even of other clusters.
 fn is_of_this_host(data_dir: &DataDirState, service: &ServiceState) -> bool {
     let urls = service.settings.get("initial-advertise-peer-urls");
-    let known = data_dir.own().map(|own| own.peer_urls.as_slice()).unwrap_or_default();
+    let known = data_dir.own_member().map(|own| own.peer_urls.as_slice()).unwrap_or_default();
     urls.is_some_and(|urls| {
         let mut own = urls.value.split(',').filter_map(parse_url);
         own.any(|own| known.iter().filter_map(|url| parse_url(url)).any(|known| known == own))

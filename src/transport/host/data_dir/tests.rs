@@ -41,7 +41,7 @@ fn sound() -> Judged {
 
 fn data_dir_state(judged: &Judged, snap: Option<Snap>) -> DataDirState {
     let dir = MemberDir { member: "/d/member", log: "/d/member/wal", live: false, listing: Listing::default(), snap };
-    let mut data_dir = DataDirState { there: true, ..DataDirState::default() };
+    let mut data_dir = DataDirState { has_data: true, ..DataDirState::default() };
     fill(&mut data_dir, &dir, judged);
     data_dir
 }
@@ -49,8 +49,8 @@ fn data_dir_state(judged: &Judged, snap: Option<Snap>) -> DataDirState {
 #[test]
 fn intact_data_dir_reports_last_entry_and_voters() {
     let data_dir = data_dir_state(&sound(), None);
-    assert!(data_dir.intact() && data_dir.sound_database && data_dir.unread.is_none(), "{data_dir:?}");
-    assert_eq!((data_dir.part, data_dir.committed(), data_dir.uncommitted()), (MemberRole::Voter, 9, 1));
+    assert!(data_dir.is_intact() && data_dir.database_intact && data_dir.unread_reason.is_none(), "{data_dir:?}");
+    assert_eq!((data_dir.role, data_dir.committed(), data_dir.uncommitted()), (MemberRole::Voter, 9, 1));
     assert_eq!(data_dir.voters.len(), 3);
 }
 
@@ -72,7 +72,7 @@ fn a_log_that_ends_before_its_database_is_damaged_but_not_the_database() {
     let mut judged = sound();
     judged.log.last = Some(Position { term: 2, index: 6 });
     let data_dir = data_dir_state(&judged, None);
-    assert!(!data_dir.intact() && data_dir.sound_database, "{data_dir:?}");
+    assert!(!data_dir.is_intact() && data_dir.database_intact, "{data_dir:?}");
     assert!(data_dir.damage[0].contains("the log ends at entry 6, and the database has entries up to 9"));
 }
 
@@ -85,7 +85,7 @@ fn a_database_behind_the_raft_snapshot_and_one_with_a_bad_page_are_damage() {
     let judged = Judged { database: None, database_damage: Some("page 45: calls itself page 7".to_owned()), ..sound() };
     let data_dir = data_dir_state(&judged, None);
     assert_eq!(data_dir.damage, ["database: page 45: calls itself page 7"]);
-    assert_eq!((data_dir.sound_database, data_dir.voters.len()), (false, 3), "the log still says who votes");
+    assert_eq!((data_dir.database_intact, data_dir.voters.len()), (false, 3), "the log still says who votes");
 }
 
 #[test]

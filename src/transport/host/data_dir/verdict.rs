@@ -60,7 +60,7 @@ pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Ju
 /// Adds what the whole WAL has, including the entries before the raft snapshot.
 pub(super) fn add_span(data_dir: &mut DataDirState, log: ReplayedLog) {
     let Some(span) = log.span else { return };
-    if data_dir.sound_database {
+    if data_dir.database_intact {
         data_dir.unapplied = span.writes_after(data_dir.consistent_index);
     }
     if data_dir.members.is_empty() {
@@ -70,7 +70,7 @@ pub(super) fn add_span(data_dir: &mut DataDirState, log: ReplayedLog) {
         data_dir.members = data_dir.voters.iter().map(named).collect::<Option<_>>().unwrap_or_default();
     }
     data_dir.wal_span = Some(span);
-    if data_dir.is_restored_with_log() {
+    if data_dir.restore_replays_wal() {
         data_dir.notes.push("the WAL has every entry that the database lacks".to_owned());
     }
 }
@@ -80,15 +80,15 @@ fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog,
     data_dir.consistent_index = summary.applied_index;
     data_dir.revision = summary.revision;
     data_dir.alarms.clone_from(&summary.alarms);
-    data_dir.auth = summary.auth;
+    data_dir.auth_enabled = summary.auth;
     data_dir.kubernetes = summary.kubernetes;
     data_dir.leased.clone_from(&summary.leased);
     data_dir.leased.add_unapplied(&log.leased);
-    data_dir.sound_database = summary.whole;
+    data_dir.database_intact = summary.whole;
     if !summary.whole {
         let reason =
             "only part of the database was read, because the reader could not run on the host or ran out of time";
-        data_dir.unread = Some(reason.to_owned());
+        data_dir.unread_reason = Some(reason.to_owned());
     }
     let mut members: Vec<Member> = Vec::new();
     for text in &summary.members {
@@ -106,7 +106,7 @@ fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog,
     let applied = AppliedMembers { index: summary.applied_index, members: &members, removed: &removed };
     parts(data_dir, dir, log, applied, &members);
     if data_dir.member.is_some_and(|id| removed.contains(&id.0)) {
-        data_dir.part = MemberRole::Removed;
+        data_dir.role = MemberRole::Removed;
     }
     data_dir.damage.extend(between(data_dir, dir, summary.applied_index));
 }
@@ -146,7 +146,7 @@ fn parts(
     let is_outdated = data_dir.last_index < applied.index;
     if let Some(known) = Voters::after(log, &base, from, commit, applied) {
         data_dir.voters = known.voters.iter().copied().map(Id).collect();
-        data_dir.part = match log.identity {
+        data_dir.role = match log.identity {
             Some((own, _)) if known.voters.contains(&own) => MemberRole::Voter,
             Some((own, _)) if known.learners.contains(&own) => MemberRole::Learner,
             Some(_) if !known.voters.is_empty() => MemberRole::Removed,
@@ -167,10 +167,10 @@ fn parts(
         let voters = data_dir.members.iter().filter(|member| !member.learner);
         data_dir.voters = voters.map(|member| member.id).collect();
         let own = data_dir.members.iter().find(|member| Some(member.id) == data_dir.member);
-        data_dir.part = match own {
+        data_dir.role = match own {
             Some(member) if member.learner => MemberRole::Learner,
             Some(_) => MemberRole::Voter,
-            None => data_dir.part,
+            None => data_dir.role,
         };
     }
 }

@@ -8,7 +8,7 @@ use crate::op::BackupStoreOp;
 pub(super) fn manual(cluster: &ClusterConfig, op: &BackupStoreOp) -> String {
     let dir = cluster.backup_store_dir().map_or_else(String::new, |path| path.display().to_string());
     let BackupStoreOp::Take(take) = op else {
-        return format!("# {} in {}", op.what(), quote(&dir));
+        return format!("# {} in {}", op.description(), quote(&dir));
     };
     let own = format!("{dir}/{}", take.name);
     let file = format!("{own}/snapshot.db");

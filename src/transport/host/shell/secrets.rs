@@ -33,8 +33,8 @@ pub(super) const LOAD: &str = concat!(secrets_file!(), ". \"$secrets\" || exit 1
 /// Shell text with the values that the script of this operation must not contain; `None`: there are none.
 pub(super) fn apart(op: &HostOp, host: &Host) -> Result<Option<String>, String> {
     match op {
-        HostOp::Run(op::Run { command: Command::Secretly { secrets, .. }, .. })
-        | HostOp::RunQuery(op::RunQuery { command: Command::Secretly { secrets, .. }, .. }) => {
+        HostOp::Run(op::Run { command: Command::WithSecrets { secrets, .. }, .. })
+        | HostOp::RunQuery(op::RunQuery { command: Command::WithSecrets { secrets, .. }, .. }) => {
             exported(secrets).map(Some)
         }
         HostOp::Freeze(_) | HostOp::Thaw(_) => {
@@ -74,7 +74,7 @@ fn exported(secrets: &BTreeMap<String, String>) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Scripts, Values};
+    use super::super::{ScriptVariables, Scripts};
     use super::*;
     use crate::op::Tag;
 
@@ -83,14 +83,14 @@ mod tests {
         let host = Host::named("etcd-1");
         let scripts = Scripts { host: &host, cluster: "c" };
         let op = op::Run {
-            command: Command::Secretly {
+            command: Command::WithSecrets {
                 secrets: BTreeMap::new(),
                 command: Box::new(Command::Script("true".to_owned())),
             },
             become_root: true,
         };
         let tag = Tag { run: "2026-11-20-1304-k3f9".parse().unwrap(), key: "step.1".to_owned() };
-        let text = scripts.detached(&op.into(), &tag, &Values::new(), 9).unwrap().text;
+        let text = scripts.detached(&op.into(), &tag, &ScriptVariables::new(), 9).unwrap().text;
         // Both sides: what the script knows of the host, and what it makes of that.
         assert!(text.contains("\ninit=systemd\n") || text.starts_with("init=systemd\n"), "{text}");
         assert!(text.contains("[ \"$init\" != systemd ] || secrets=/run/"), "{text}");

@@ -50,7 +50,7 @@ pub(super) fn classify(message: &str) -> (Fault, &'static str) {
             ". Check `ssh: {user: …}` in the inventory. A key with a passphrase must be in the agent (`ssh-add -l`)",
         )
     } else if has(&["Could not resolve", "not known", "Name or service"]) {
-        (Fault::Name, ". If SSH knows the host by another name, set `ssh: NAME` for it in the inventory")
+        (Fault::Dns, ". If SSH knows the host by another name, set `ssh: NAME` for it in the inventory")
     } else if has(&["timed out", "Timeout"]) {
         (Fault::Timeout, "")
     } else if is_dropped_before_login(message) && has(&[PROXY]) {

@@ -8,7 +8,7 @@ use crate::base::hash::sha256_hex;
 use crate::op;
 
 fn carry(file: &str, path: &str, sha256: &str) -> HostOp {
-    op::Carry { from: "other".to_owned(), file: file.to_owned(), path: path.to_owned(), sha256: sha256.to_owned() }
+    op::RelayFile { from: "other".to_owned(), file: file.to_owned(), path: path.to_owned(), sha256: sha256.to_owned() }
         .into()
 }
 
@@ -30,7 +30,7 @@ async fn a_file_from_another_host_arrives_completely_or_not_at_all() {
     assert!(wrong.message.contains("the file that arrived has SHA-256"), "{wrong}");
     assert_eq!(world.stat(&path).await.kind, None);
     let missing = world.change(carry(&world.path("none"), &path, &sha256), "missing").await.unwrap_err();
-    assert_eq!((missing.fault, missing.place.as_str()), (Fault::Missing, "other"));
+    assert_eq!((missing.fault, missing.target.as_str()), (Fault::Missing, "other"));
 
     // The kernel gives this file a size, and refuses every read.
     let closed = world.change(carry("/sys/class/net/lo/speed", &path, &sha256), "closed").await.unwrap_err();
@@ -58,7 +58,7 @@ async fn the_receiver_has_cleaned_up_when_a_failure_of_the_source_is_reported() 
     for source in ["/sys/class/net/lo/speed", "/sys/devices/system/cpu/online"] {
         write(&part, "left by an earlier attempt");
         let error = world.change(carry(source, &path, &sha256), "broken").await.unwrap_err();
-        assert_eq!(error.place, "other", "{error}");
+        assert_eq!(error.target, "other", "{error}");
         assert!(!Path::new(&part).exists(), "a partial copy of {source} remains");
         assert!(!Path::new(&path).exists(), "{source}");
     }
@@ -69,7 +69,7 @@ async fn a_missing_source_leaves_the_destination_untouched() {
     let world = World::new();
     let path = world.path("here/x");
     let error = world.change(carry(&world.path("none"), &path, &sha256_hex(b"x")), "missing").await.unwrap_err();
-    assert_eq!((error.fault, error.place.as_str()), (Fault::Missing, "other"));
+    assert_eq!((error.fault, error.target.as_str()), (Fault::Missing, "other"));
     assert_eq!(world.stat(&world.path("here")).await.kind, None);
 }
 
@@ -107,7 +107,7 @@ async fn a_data_directory_is_packed_there_and_unpacked_here() {
         into: into.clone(),
         wal_into: Some(log.clone()),
         pack: false,
-        inside: Some("./member".to_owned()),
+        archive_subdir: Some("./member".to_owned()),
         ..packed
     };
     world.change(restore(&unpacked), "unpack").await.unwrap();

@@ -78,7 +78,7 @@ async fn the_other_certificates_of_etcds_ca_are_found_in_kubeadms_layout() {
     write(world.path("argv"), format!("/usr/bin/etcd\n--peer-cert-file={peer}\n--peer-trusted-ca-file={trusted}\n"));
     write(world.path("pki/apiserver-etcd-client.crt"), issued().certificate);
     let found = query_certificates(&world).await;
-    let clients = found.files.iter().filter(|file| file.is_of_client());
+    let clients = found.files.iter().filter(|file| file.is_client_certificate());
     let clients: Vec<_> = clients.map(|file| (file.path.rsplit('/').next().unwrap(), file.key.is_some())).collect();
     assert_eq!(
         clients,

@@ -169,7 +169,7 @@ async fn a_log_inside_the_data_directory_is_restored_in_its_place() {
         sha256: sha256_hex(&fs::read(&packed.into).unwrap()),
         into: into("2.new"),
         wal_into: Some(into("2.new/logs/wal")),
-        inside: Some("./member".to_owned()),
+        archive_subdir: Some("./member".to_owned()),
         ..made.clone()
     };
     for (key, one) in [("made", &made), ("unpacked", &unpacked)] {

@@ -11,7 +11,7 @@ use crate::base::hash::sha256_hex;
 use crate::base::quote::quote;
 use crate::etcd_files::archive::head;
 use crate::op::host::script::OWNER;
-use crate::op::host::{HostPrompt, read_data_dir};
+use crate::op::host::{ManualContext, read_data_dir};
 use crate::transport::host::frame::Frame;
 use crate::transport::host::script::COMMON;
 use crate::transport::process;
@@ -59,12 +59,12 @@ async fn an_archive_creates_only_private_regular_files() {
         tool: "tar".to_owned(),
         file: file.clone(),
         sha256: sha256_hex(&archive),
-        inside: Some("./v2/member".to_owned()),
+        archive_subdir: Some("./v2/member".to_owned()),
         ..restore_into(&world, world.path(into))
     };
     world.change(restore("run.etcdops-1.new").into(), "unpack").await.unwrap();
-    let prompt = HostPrompt { host: &Host::named("h"), fence: "", service: None };
-    let manual = HostOp::from(restore("manual")).by_hand(&prompt).unwrap();
+    let prompt = ManualContext { host: &Host::named("h"), fence: "", service: None };
+    let manual = HostOp::from(restore("manual")).manual_commands(&prompt).unwrap();
     let ended = process::run(&["sh", "-ec", &manual[..2].join("\n")], &[], TIMEOUT).await.unwrap();
     assert_eq!(ended.code, Some(0), "{}", ended.stderr);
 
@@ -149,7 +149,9 @@ async fn a_directory_of_another_user_is_neither_offered_nor_cleaned() {
     }
     write(world.path("argv"), format!("etcd\n--data-dir={data}\n"));
 
-    let HostResponse::OldDataDirs(state) = world.ask(op::ListOldDataDirs { whole: false }.into()).await.unwrap() else {
+    let HostResponse::OldDataDirs(state) =
+        world.ask(op::ListOldDataDirs { read_contents: false }.into()).await.unwrap()
+    else {
         panic!("unexpected answer");
     };
     assert_eq!(state.entries.iter().map(|data_dir| &data_dir.path).collect::<Vec<_>>(), [&own]);

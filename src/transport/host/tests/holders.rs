@@ -35,7 +35,7 @@ impl Reader {
         );
         let query = op::RunQuery { command: Command::Script(script.clone()), become_root: true };
         let (read, tag) = if self.is_query { (query.into(), None) } else { (run(&script), Some(tag("read"))) };
-        let reading = world.hosts.perform("h", &read, tag.as_ref(), TIMEOUT, &Unwatched);
+        let reading = world.hosts.perform("h", &read, tag.as_ref(), TIMEOUT, &NoProgress);
         let working = async {
             while !fs::exists(world.path("open")).unwrap() {
                 tokio::time::sleep(Duration::from_millis(20)).await;

@@ -11,7 +11,7 @@ const READER: &str = "p=$$; while :; do case $(tr '\\0' ' ' </proc/$p/cmdline) i
 async fn reader(world: &World) -> String {
     let query = op::RunQuery { command: Command::Script(READER.to_owned()), become_root: false };
     match world.ask(query.into()).await.unwrap() {
-        HostResponse::Ran(RunOutput { code: 0, stdout, .. }) => stdout.trim().to_owned(),
+        HostResponse::CommandOutput(RunOutput { code: 0, stdout, .. }) => stdout.trim().to_owned(),
         other => panic!("{other:?}"),
     }
 }
@@ -44,7 +44,7 @@ async fn unread_input_is_not_run_as_the_next_script() {
     let append = op::AppendJournal {
         run: run.parse().unwrap(),
         attempt: Some(attempt),
-        held: true,
+        requires_marker: true,
         from_seq: 1,
         text: tempting(&world),
         summary: crate::cluster::runs::summary::tests::sample(1, "restart").into(),

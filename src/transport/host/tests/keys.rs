@@ -21,7 +21,8 @@ async fn a_key_is_matched_with_its_certificate_and_is_not_sent() {
     assert_eq!(files[&both].key_of, Some(vec![both.clone()]));
     assert_eq!(files[&foreign].key_of, Some(Vec::new()));
     assert_eq!(files[&both].certificates.replace('\n', ""), certificate.replace('\n', ""));
-    let causes: Vec<String> = op::host::certificates::unusable(&service).into_iter().map(|(cause, _)| cause).collect();
+    let causes: Vec<String> =
+        op::host::certificates::find_unusable_files(&service).into_iter().map(|(cause, _)| cause).collect();
     let [mismatch, no_ca] = &causes[..] else { panic!("{causes:?}") };
     assert!(mismatch.ends_with(&format!("is not the key of {both}")), "{mismatch}");
     assert!(no_ca.ends_with("holds no certificate"), "{no_ca}");

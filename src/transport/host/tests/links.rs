@@ -97,7 +97,7 @@ async fn a_file_beside_etcds_data_is_written_through_no_link() {
         content: "new".to_owned(),
         mode: None,
         owner: Some(ETCD.to_string()),
-        was: None,
+        expected: None,
     };
     planted.world.change(text(planted.path("conf")).into(), "write").await.unwrap();
     assert_eq!(fs::read_to_string(planted.path("conf")).unwrap(), "new");
@@ -195,7 +195,8 @@ async fn an_empty_dir_that_stays_is_given_to_etcd_through_no_link() {
 #[tokio::test]
 async fn no_other_name_of_a_file_gets_its_new_owner() {
     let Some(planted) = Planted::new().await else { return };
-    let own = |name: &str| op::Own { path: planted.path(name), owner: ETCD.to_string(), mode: Some("666".to_owned()) };
+    let own =
+        |name: &str| op::SetOwner { path: planted.path(name), owner: ETCD.to_string(), mode: Some("666".to_owned()) };
     planted.link(&["link", "data/link"]);
     fs::hard_link(&planted.kept, planted.path("data/name")).unwrap();
     for (name, expected) in [("link", "is a link"), ("data", "has another name")] {

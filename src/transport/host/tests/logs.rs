@@ -22,13 +22,13 @@ async fn a_truncated_log_reports_where_it_begins() {
         }
     };
     let whole = ask(9, None).await;
-    assert_eq!((whole.lines.len(), whole.cut), (4, false));
+    assert_eq!((whole.lines.len(), whole.truncated), (4, false));
     let end = ask(2, None).await;
-    assert_eq!((end.lines.len(), end.cut), (2, true));
+    assert_eq!((end.lines.len(), end.truncated), (2, true));
     let later = end.from.unwrap().duration_since(whole.from.unwrap());
     assert_eq!(later.as_secs(), 1, "the first line with a time counts");
     let found = ask(2, Some("\\ 'it'")).await;
-    assert_eq!((found.lines.len(), found.cut, found.from), (1, false, whole.from));
+    assert_eq!((found.lines.len(), found.truncated, found.from), (1, false, whole.from));
 }
 
 #[tokio::test]

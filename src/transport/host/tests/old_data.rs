@@ -63,8 +63,8 @@ impl Old {
         let op = op::DeleteData {
             data_dir: self.data.clone(),
             wal_dir: Some(self.log.clone()),
-            kept_on: "other".to_owned(),
-            kept: self.kept.clone(),
+            archive_host: "other".to_owned(),
+            archive_path: self.kept.clone(),
             sha256: sha256.to_owned(),
             size: fs::metadata(&self.kept).unwrap().len(),
         };
@@ -99,8 +99,8 @@ fn refused(ended: Result<HostResponse, CallError>, expected: &str) {
 async fn old_data_is_complete_on_the_other_host_before_it_is_deleted() {
     let old = Old::new();
     let state = old.query_old_data().await;
-    assert!(state.holds && state.refused.is_none(), "{state:?}");
-    assert!(state.packed > 5_000_003 && state.data_used >= 5_000_000 && state.log_used > 0, "{state:?}");
+    assert!(state.has_data && state.refusal.is_none(), "{state:?}");
+    assert!(state.archive_size > 5_000_003 && state.data_used >= 5_000_000 && state.wal_used > 0, "{state:?}");
 
     refused(old.send("unfenced").await, "not fenced");
     old.fence();
@@ -116,7 +116,7 @@ async fn old_data_is_complete_on_the_other_host_before_it_is_deleted() {
 
     assert_eq!(old.send("whole").await.unwrap(), HostResponse::Done);
     let archive = fs::read(&old.kept).unwrap();
-    assert_eq!(archive.len() as u64, state.packed);
+    assert_eq!(archive.len() as u64, state.archive_size);
     assert_eq!(fs::metadata(&old.kept).unwrap().permissions().mode() & 0o777, 0o600);
     assert!(!Path::new(&format!("{}.etcdops-part", old.kept)).exists());
     let sha256 = sha256_hex(&archive);
@@ -193,7 +193,7 @@ async fn deleted_data_can_be_restored_from_the_archive() {
         assert_eq!(fs::read_dir(&old.log).unwrap().count(), 0);
     }
     assert!(Path::new(&old.world.path("data/keep.etcdops-1.old/older")).exists());
-    assert!(!old.query_old_data().await.holds);
+    assert!(!old.query_old_data().await.has_data);
 
     let into = old.unpacked().await;
     assert!(fs::read(format!("{into}/member/snap/db")).unwrap() == database);
@@ -214,7 +214,7 @@ async fn an_interrupted_deletion_continues() {
     write(old.world.path(&format!("state/2026-11-20-1304-k3f9/old-data.{sha256}")), "");
     fs::remove_dir_all(old.world.path("data/member")).unwrap();
     old.delete(&sha256, "on").await.unwrap();
-    assert!(!old.query_old_data().await.holds);
+    assert!(!old.query_old_data().await.has_data);
     assert_eq!(fs::read_dir(&old.data).unwrap().count(), 1);
 }
 
@@ -242,11 +242,17 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
         let HostResponse::OldData(state) = world.ask(query.into()).await.unwrap() else {
             panic!("another answer");
         };
-        assert!(state.refused.as_ref().is_some_and(|reason| reason.contains(expected)), "{expected}: {state:?}");
+        assert!(state.refusal.as_ref().is_some_and(|reason| reason.contains(expected)), "{expected}: {state:?}");
         let kept = world.path("archive");
         write(&kept, "");
-        let delete =
-            op::DeleteData { data_dir, wal_dir, kept_on: "other".to_owned(), kept, sha256: sha256_hex(b""), size: 0 };
+        let delete = op::DeleteData {
+            data_dir,
+            wal_dir,
+            archive_host: "other".to_owned(),
+            archive_path: kept,
+            sha256: sha256_hex(b""),
+            size: 0,
+        };
         refused(world.change(delete.into(), expected).await, expected);
     }
     assert!(Path::new(&world.path("foreign/letter")).exists());
@@ -258,7 +264,7 @@ async fn data_with_a_link_or_a_setuid_file_is_not_sent() {
     old.fence();
     let (link, setuid) = (old.world.path("data/member/snap/link"), format!("{}/shell", old.log));
     symlink("/nowhere", &link).unwrap();
-    assert!(old.query_old_data().await.refused.is_some_and(|reason| reason.contains(&link)));
+    assert!(old.query_old_data().await.refusal.is_some_and(|reason| reason.contains(&link)));
     refused(old.send("link").await, "cannot be archived");
     fs::remove_file(&link).unwrap();
     write(&setuid, "");

@@ -9,7 +9,7 @@ use crate::op::host::{OldDataDir, OldDataDirList};
 const RUN: &str = "2026-11-20-1304-k3f9";
 
 async fn list_old_data_dirs(world: &World) -> OldDataDirList {
-    match world.ask(op::ListOldDataDirs { whole: true }.into()).await.unwrap() {
+    match world.ask(op::ListOldDataDirs { read_contents: true }.into()).await.unwrap() {
         HostResponse::OldDataDirs(state) => state,
         other => panic!("{other:?}"),
     }
@@ -47,10 +47,10 @@ async fn only_named_data_dirs_are_removed() {
     assert_eq!(binaries, [false, false, false, true, true, false]);
     let of_run = |data_dir: &OldDataDir| data_dir.run.as_deref() == Some(RUN) && !data_dir.in_use && data_dir.size > 0;
     assert!(found.entries.iter().all(of_run), "{found:?}");
-    assert!(found.entries.iter().all(|data_dir| !data_dir.dead_end));
+    assert!(found.entries.iter().all(|data_dir| !data_dir.is_superseded));
     write(world.path(&format!("state/{RUN}/journal")), r#"{"plan":{"runbook":"recover-put-back","title":""}}"#);
-    assert!(list_old_data_dirs(&world).await.entries.iter().all(|data_dir| data_dir.dead_end));
-    assert!(found.entries[0].holds.as_ref().is_some_and(|held| !held.intact()));
+    assert!(list_old_data_dirs(&world).await.entries.iter().all(|data_dir| data_dir.is_superseded));
+    assert!(found.entries[0].contents.as_ref().is_some_and(|held| !held.is_intact()));
     assert_eq!(found.entries[2].backup, Some(crate::base::hash::sha256_hex(b"backup")));
 
     let remove =

@@ -43,7 +43,7 @@ async fn a_process_whose_run_was_taken_over_changes_neither_marker_nor_journal()
     let append = |by: &Marker, from_seq: u64| op::AppendJournal {
         run: by.run.clone(),
         attempt: Some(by.attempt()),
-        held: from_seq < 3,
+        requires_marker: from_seq < 3,
         from_seq,
         text: format!("{{\"seq\":{from_seq}}}\n"),
         summary: crate::cluster::runs::summary::tests::sample(1, "restart").into(),
@@ -75,7 +75,7 @@ async fn the_copy_of_the_journal_has_each_record_once() {
     let append = |from_seq: u64, text: &str| op::AppendJournal {
         run: run.clone(),
         attempt: None,
-        held: false,
+        requires_marker: false,
         from_seq,
         text: text.to_owned(),
         summary: crate::cluster::runs::summary::tests::sample(1, "restart").into(),
@@ -129,7 +129,8 @@ async fn the_last_summary_of_each_run_is_read_back_and_one_of_another_format_is_
     let newer = RunSummary { schema: "etcdops/run-summary/v99".to_owned(), ..sample(2, "stop") };
     for (from_seq, summary) in [(1, sample(1, "restart")), (2, last.clone()), (1, newer)] {
         let (run, text) = (summary.run.clone(), format!("{{\"seq\":{from_seq}}}\n"));
-        let append = op::AppendJournal { run, attempt: None, held: false, from_seq, text, summary: summary.into() };
+        let append =
+            op::AppendJournal { run, attempt: None, requires_marker: false, from_seq, text, summary: summary.into() };
         world.ask(append.into()).await.unwrap();
     }
     let left = world.ask(op::Leftovers { any_freeze: false }.into()).await.unwrap();

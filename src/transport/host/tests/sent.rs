@@ -2,7 +2,7 @@
 
 use tokio::io::AsyncWriteExt;
 
-use super::super::Values;
+use super::super::ScriptVariables;
 use super::super::shell::{Feed, Payload, Scripts};
 use super::*;
 use crate::base::quote::quote;
@@ -30,7 +30,7 @@ async fn nothing_is_written_if_the_input_breaks_off() {
     let path = world.path("etcd.env");
     write(&path, "ETCD_NAME=h\n");
     let op = replace_text(&path, Some("ETCD_NAME=h\n"), "ETCD_NAME=h\nETCD_INITIAL_CLUSTER=h=http://h:2380\n");
-    let (values, tag) = (Values::new(), tag("cut"));
+    let (values, tag) = (ScriptVariables::new(), tag("cut"));
     for script in [scripts.direct(&op, &values), scripts.detached(&op, &tag, &values, 9)] {
         let message = cut_off(script.unwrap()).await;
         assert!(message.contains("\nlost\n"), "{message}");

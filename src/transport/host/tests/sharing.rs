@@ -1,6 +1,6 @@
 //! Several clusters on one host.
 
-use super::super::Values;
+use super::super::ScriptVariables;
 use super::super::shell::Scripts;
 use super::*;
 use crate::host::service;
@@ -26,7 +26,7 @@ async fn clusters_on_one_host_have_their_own_marker_and_fence() {
     let runs = ["aaaa", "bbbb", "cccc", "dddd"].map(|end| marker(&format!("2026-11-20-1304-{end}")));
     let all: Vec<(&str, Hosts, &Marker)> =
         NAMES.iter().zip(&runs).map(|(name, run)| (*name, of_cluster(dir.path(), name), run)).collect();
-    let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await.unwrap();
+    let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &NoProgress).await.unwrap();
     for (_, hosts, run) in &all {
         ask(hosts, write_marker(run, false)).await;
         ask(hosts, op::Fence { last: true }.into()).await;
@@ -65,7 +65,7 @@ fn under_systemd_each_cluster_and_unit_has_paths_of_its_own() {
         host.service.unit = format!("etcd@{number}");
         let scripts = Scripts { host: &host, cluster };
         let op = op::Fence { last: false };
-        let script = scripts.direct(&op.into(), &Values::new()).unwrap();
+        let script = scripts.direct(&op.into(), &ScriptVariables::new()).unwrap();
         let set: Vec<&str> =
             script.text.lines().filter(|line| line.starts_with("cluster=") || line.starts_with("unit=")).collect();
         assert_eq!(set.len(), 2, "{set:?}");
@@ -76,7 +76,7 @@ fn under_systemd_each_cluster_and_unit_has_paths_of_its_own() {
         ] {
             assert!(script.text.lines().any(|line| line == path), "no {path}");
         }
-        let marker = scripts.direct(&op::ReadMarker.into(), &Values::new());
+        let marker = scripts.direct(&op::ReadMarker.into(), &ScriptVariables::new());
         assert!(marker.unwrap().text.contains("marker=$root/$cluster.run\n"));
     }
 }
@@ -87,7 +87,7 @@ async fn runs_exclude_each_other_if_inventories_name_one_cluster_differently() {
     let dir = tempfile::tempdir().unwrap();
     let [one, two, neighbour] = [("etcd", "etcd"), ("prod", "etcd"), ("events", "etcd-events")]
         .map(|(name, unit)| with_unit(dir.path(), name, unit));
-    let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await;
+    let ask = async |hosts: &Hosts, op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &NoProgress).await;
     let of = |run: &str, unit: &str| Marker { unit: Some(unit.to_owned()), ..marker(run) };
     let (first, second) = (of("2026-11-20-1304-aaaa", "etcd"), of("2026-11-20-1304-bbbb", "etcd"));
     ask(&one, write_marker(&first, false)).await.unwrap();
@@ -123,7 +123,7 @@ async fn a_fence_holds_under_every_name_of_the_cluster() {
         let script = crate::base::quote::quote(&format!("{values}\n{script}\n{stubs}\n{call}\n"));
         let query = op::RunQuery { command: Command::Script(format!("sh -c {script}")), become_root: true };
         match world.ask(query.into()).await.unwrap() {
-            HostResponse::Ran(RunOutput { stdout, .. }) => stdout,
+            HostResponse::CommandOutput(RunOutput { stdout, .. }) => stdout,
             other => panic!("{other:?}"),
         }
     };
@@ -145,7 +145,7 @@ async fn a_fence_holds_under_every_name_of_the_cluster() {
 async fn a_thaw_fails_while_the_check_still_reports_the_freeze() {
     let dir = tempfile::tempdir().unwrap();
     let (cluster, flag) = (of_cluster(dir.path(), "a"), dir.path().join("frozen"));
-    let change = async |op: HostOp, key: &str| cluster.perform("h", &op, Some(&tag(key)), TIMEOUT, &Unwatched).await;
+    let change = async |op: HostOp, key: &str| cluster.perform("h", &op, Some(&tag(key)), TIMEOUT, &NoProgress).await;
     change(op::Freeze { warn_after: None }.into(), "freeze").await.unwrap();
     let stuck = dir.path().join("stuck");
     std::fs::create_dir(&stuck).unwrap();
@@ -162,11 +162,11 @@ async fn a_freeze_that_two_clusters_share_ends_with_the_last_of_them() {
     let is_frozen = || dir.path().join("frozen").exists();
     let change = async |who: usize, op: HostOp, key: &str| {
         let tag = tag(key);
-        let done = clusters[who].perform("h", &op, Some(&tag), TIMEOUT, &Unwatched).await;
+        let done = clusters[who].perform("h", &op, Some(&tag), TIMEOUT, &NoProgress).await;
         assert_eq!(done.unwrap(), HostResponse::Done, "{key}");
     };
     let counts = async |who: usize| {
-        clusters[who].perform("h", &op::FreezeCheck.into(), None, TIMEOUT, &Unwatched).await.unwrap()
+        clusters[who].perform("h", &op::FreezeCheck.into(), None, TIMEOUT, &NoProgress).await.unwrap()
     };
     let freeze = || op::Freeze { warn_after: None };
 

@@ -3,7 +3,7 @@
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 
-use super::super::Values;
+use super::super::ScriptVariables;
 use super::super::shell::Scripts;
 use super::*;
 use crate::op;
@@ -22,7 +22,7 @@ async fn the_last_member_runs_while_another_one_is_connected() {
     let mut cluster = ClusterConfig::clone(&cluster(dir.path()));
     cluster.hosts[0].peer_url = Some(format!("http://{peers}"));
     let hosts = Hosts::new(Arc::new(cluster), None);
-    let ask = async |op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &Unwatched).await.unwrap();
+    let ask = async |op: HostOp| hosts.perform("h", &op, None, TIMEOUT, &NoProgress).await.unwrap();
     let start = op::Start { enable: false, unfence: true };
     ask(start.into()).await;
     let runs = async || match ask(op::InspectService.into()).await {
@@ -80,7 +80,7 @@ async fn the_timer_of_an_earlier_stop_is_removed_before_etcd_stops() {
     }
     let host = Host::named("h");
     let scripts = Scripts { host: &host, cluster: "c" };
-    let script = scripts.direct(&stop(None), &Values::new()).unwrap();
+    let script = scripts.direct(&stop(None), &ScriptVariables::new()).unwrap();
     let path = format!("{}:/usr/bin:/bin", dir.path().display());
     let done = process::run(&["sh", "-c", &script.text], &[("PATH", &path)], TIMEOUT).await;
     assert_eq!(done.unwrap().code, Some(0));

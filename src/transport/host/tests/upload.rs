@@ -50,7 +50,7 @@ async fn an_upload_that_breaks_off_leaves_nothing_of_that_name_and_the_next_one_
     // A file of /sys reports 4096 bytes and returns fewer, like a stream that ends early.
     let short = put("/sys/devices/system/cpu/online", &path, &sha256);
     let error = world.change(short, "short").await.unwrap_err();
-    assert_eq!(error.fault, Fault::Lost, "{error}");
+    assert_eq!(error.fault, Fault::ConnectionLost, "{error}");
     assert!(error.message.contains("only a part"), "{error}");
     assert!(fs::symlink_metadata(&part).is_err(), "a part takes room");
     never_arrived("short").await;

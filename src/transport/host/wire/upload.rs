@@ -7,7 +7,7 @@ use tokio::fs::File;
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::base::directory;
-use crate::op::Watch;
+use crate::op::ProgressSink;
 
 /// The number of bytes that are read at a time.
 const PORTION: usize = 1 << 20;
@@ -18,7 +18,7 @@ pub(super) async fn send(
     path: &Path,
     size: u64,
     pipe: &mut (dyn AsyncWrite + Send + Unpin),
-    watch: &dyn Watch,
+    watch: &dyn ProgressSink,
 ) -> io::Result<()> {
     let mut rest = File::from_std(directory::open(path)?).take(size);
     let (mut portion, mut done) = (vec![0; PORTION], 0);
@@ -41,13 +41,13 @@ mod tests {
     use tokio::io::duplex;
 
     use super::*;
-    use crate::op::Unwatched;
+    use crate::op::NoProgress;
 
     /// Records the reported progress.
     #[derive(Default)]
     struct Progress(Mutex<Vec<(u64, Option<u64>)>>);
 
-    impl Watch for Progress {
+    impl ProgressSink for Progress {
         fn line(&self, _text: &str) {}
 
         fn bytes(&self, done: u64, total: Option<u64>) {
@@ -85,10 +85,10 @@ mod tests {
         let (file, _) = made();
         let (mut pipe, end) = duplex(4096);
         drop(end);
-        send(file.path(), 3_000_001, &mut pipe, &Unwatched).await.unwrap();
+        send(file.path(), 3_000_001, &mut pipe, &NoProgress).await.unwrap();
         file.as_file().set_len(1000).unwrap();
         let (mut pipe, mut end) = duplex(4096);
-        send(file.path(), 3_000_001, &mut pipe, &Unwatched).await.unwrap();
+        send(file.path(), 3_000_001, &mut pipe, &NoProgress).await.unwrap();
         drop(pipe);
         assert_eq!(end.read_to_end(&mut Vec::new()).await.unwrap(), 1000);
     }

@@ -55,7 +55,7 @@ fn fault_of(root: &(dyn Error + 'static)) -> Fault {
         Some(std::io::ErrorKind::TimedOut) => Fault::Timeout,
         _ if text.contains("certificate") => Fault::Tls,
         _ if text.contains("timed out") => Fault::Timeout,
-        _ if text.contains("lookup") => Fault::Name,
+        _ if text.contains("lookup") => Fault::Dns,
         _ => Fault::Refused,
     }
 }

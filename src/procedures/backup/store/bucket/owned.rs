@@ -123,7 +123,7 @@ impl ObjectBucket {
             Ok(true) => Ok(()),
             Ok(false) => {
                 let reason = "what comes back is not what was written";
-                Err(CallError::new(Fault::Garbage, what, &self.shown, reason))
+                Err(CallError::new(Fault::InvalidResponse, what, &self.shown, reason))
             }
             Err(error) => Err(self.failed(what, &error)),
         }

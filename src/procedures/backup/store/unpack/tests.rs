@@ -1,5 +1,5 @@
 use super::*;
-use crate::op::Unwatched;
+use crate::op::NoProgress;
 
 fn choose(names: &[&str]) -> Result<BackupInArchive, String> {
     let names: Vec<(String, u64)> = names.iter().map(|name| ((*name).to_owned(), 1)).collect();
@@ -40,7 +40,7 @@ fn a_file_that_unpacks_to_more_than_the_free_space_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let packed = gzip(&database_with_tail(8 << 20));
     let unpacked = |max_size| {
-        let unpacker = Unpacker::new(dir.path(), SPARE + max_size, Err(String::new()), &Unwatched);
+        let unpacker = Unpacker::new(dir.path(), SPARE + max_size, Err(String::new()), &NoProgress);
         unpacker.unpacked(&packed).map(|found| found.unwrap().file.metadata().unwrap().len())
     };
     assert_eq!(unpacked(8 << 20), Ok(8 << 20));
@@ -52,7 +52,7 @@ fn a_file_that_unpacks_to_more_than_the_free_space_is_refused() {
 #[test]
 fn truncated_and_deeply_nested_files_are_reported() {
     let dir = tempfile::tempdir().unwrap();
-    let unpacker = Unpacker::new(dir.path(), u64::MAX, Err(String::new()), &Unwatched);
+    let unpacker = Unpacker::new(dir.path(), u64::MAX, Err(String::new()), &NoProgress);
     let content: Vec<u8> =
         (0..200_000_u32).flat_map(|number| (number.wrapping_mul(2_654_435_761)).to_le_bytes()).collect();
     let packed = gzip(&content);

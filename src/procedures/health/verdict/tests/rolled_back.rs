@@ -19,7 +19,7 @@ fn a_rolled_back_leader_needs_a_recovery_and_a_follower_only_a_replacement() {
             ..Observed::default()
         };
         let evidence =
-            Evidence { observed, compared: Some(Comparison::of(11, stores.collect())), ..Evidence::default() };
+            Evidence { observed, compared: Some(Comparison::from_stores(11, stores.collect())), ..Evidence::default() };
         let problems = crate::procedures::health::problems::of_alarms(&evidence, &cluster());
         assert_eq!(problems[0].hint.to_string(), hint);
     }

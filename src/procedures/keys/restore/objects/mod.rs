@@ -101,7 +101,7 @@ pub(super) async fn prepare(
     if !found.kubernetes {
         return Ok(found);
     }
-    let mut changes = Changes { dir, digest: found.list.clone(), stored, additions: Vec::new() };
+    let mut changes = Changes { dir, digest: found.list_digest.clone(), stored, additions: Vec::new() };
     let mut survey = Survey::default();
     changes.each(|difference, value| {
         survey.add(&difference, value);
@@ -143,7 +143,7 @@ pub(super) async fn prepare(
     }
     findings.warnings.splice(..0, warnings);
     found.objects = Some(findings);
-    found.list = write_in_order(&changes, &survey, compare.undo, |difference, value| {
+    found.list_digest = write_in_order(&changes, &survey, compare.undo, |difference, value| {
         // Skip objects whose owner has been written since the change and has new pods.
         let is_orphan = compare.change.is_some()
             && !difference.is_in_cluster()

@@ -45,7 +45,7 @@ fn levels_have_the_names_that_the_old_logger_knows() {
         with_context(|context| {
             let now = StepContext { attempts, ..*context };
             body = action.called(&now, &observations).map(|call| match call.to {
-                To::Http(request) => request.body.unwrap_or_default(),
+                CallTarget::Http(request) => request.body.unwrap_or_default(),
                 other => format!("{other:?}"),
             });
         });
@@ -63,8 +63,8 @@ fn searched(from: &str, lines: &[&str]) -> LogState {
     LogState {
         lines: lines.iter().map(|line| (*line).to_owned()).collect(),
         from: from.parse().ok(),
-        cut: false,
-        found: None,
+        truncated: false,
+        detected_kind: None,
     }
 }
 

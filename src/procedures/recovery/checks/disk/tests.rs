@@ -152,8 +152,8 @@ fn helper_host_needs_additional_space() {
 fn moved_data_frees_its_source_and_needs_space_at_its_destination() {
     let old = |packed: u64, data_used: u64| {
         Observation::Host(HostResponse::OldData(OldDataState {
-            holds: true,
-            packed,
+            has_data: true,
+            archive_size: packed,
             data_used,
             ..OldDataState::default()
         }))

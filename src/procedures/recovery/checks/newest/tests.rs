@@ -28,15 +28,15 @@ fn member_data(number: u64, commit: u64, last: (u64, u64), term: u64) -> DataDir
     };
     DataDirState {
         data_dir: Some("/var/lib/etcd".to_owned()),
-        there: true,
-        unit: true,
+        has_data: true,
+        has_unit: true,
         member: Some(Id(number)),
         cluster: Some(Id(0xc1)),
         term,
         commit,
         last_term: last.0,
         last_index: last.1,
-        part: MemberRole::Voter,
+        role: MemberRole::Voter,
         voters: (1..=5).map(Id).collect(),
         members: (1..=5).map(member).collect(),
         ..DataDirState::default()
@@ -61,7 +61,7 @@ fn read(data_dir: DataDirState) -> Observation {
 }
 
 fn ran(code: i32) -> Observation {
-    Observation::Host(HostResponse::Ran(RunOutput { code, stdout: String::new(), stderr: String::new() }))
+    Observation::Host(HostResponse::CommandOutput(RunOutput { code, stdout: String::new(), stderr: String::new() }))
 }
 
 fn gone(fault: Fault) -> Observation {
@@ -192,7 +192,7 @@ fn enough_intact_voters_are_started_instead() {
             panic!("a damaged copy makes no quorum");
         };
         assert!(saw.contains("the data on etcd-3 is corrupt"), "{saw}");
-        let learner = DataDirState { part: MemberRole::Learner, ..member_data(9, 8, (2, 8), 2) };
+        let learner = DataDirState { role: MemberRole::Learner, ..member_data(9, 8, (2, 8), 2) };
         assert!(judge(context, &newest("etcd-1", dead), data_dirs(read(learner))).is_ok());
     });
 }
@@ -201,7 +201,7 @@ fn enough_intact_voters_are_started_instead() {
 #[test]
 fn no_survivor_is_forced_while_others_have_a_unit_with_another_name() {
     on_five(|context| {
-        let unnamed = |number| read(DataDirState { unit: false, ..member_data(number, 9, (2, 9), 2) });
+        let unnamed = |number| read(DataDirState { has_unit: false, ..member_data(number, 9, (2, 9), 2) });
         let survivor = || read(member_data(1, 9, (2, 9), 2));
         let wanted = newest("etcd-1", &[4, 5]);
         let verdict = judge(context, &wanted, vec![survivor(), unnamed(2), unnamed(3)]);
@@ -219,7 +219,7 @@ fn unread_data_dir_may_be_newer() {
         let text = refused(judge(context, &newest("etcd-1", &[4, 5]), data_dirs), "--dead etcd-3");
         assert!(text.contains("may be newer"), "{text}");
         // A host that was read and has no data any more cannot be newer.
-        let wiped = read(DataDirState { unit: true, ..DataDirState::default() });
+        let wiped = read(DataDirState { has_unit: true, ..DataDirState::default() });
         let data_dirs = vec![read(member_data(1, 9, (2, 9), 2)), read(member_data(2, 9, (2, 9), 2)), wiped];
         let Ok(saw) = judge(context, &newest("etcd-1", &[4, 5]), data_dirs) else {
             panic!("it does not refuse the restore");
@@ -306,10 +306,10 @@ fn too_few_voters_are_not_started() {
             condition.judged(context, &observations)
         };
         assert!(judge(read(member_data(3, 1, (1, 1), 1))).is_ok());
-        let wiped = DataDirState { unit: true, ..DataDirState::default() };
+        let wiped = DataDirState { has_unit: true, ..DataDirState::default() };
         refused(judge(read(wiped)), "2 of 5 voters intact, 3 needed; etcd-3 has no data");
         // Its unit has another name: it may be one more, wherever its data is.
-        let unnamed = DataDirState { unit: false, ..member_data(3, 9, (2, 9), 2) };
+        let unnamed = DataDirState { has_unit: false, ..member_data(3, 9, (2, 9), 2) };
         refused(judge(read(unnamed)), "unit that the inventory names does not exist on etcd-3");
         refused(judge(read(DataDirState::default())), "service: {unit: …}");
         refused(judge(gone(Fault::Timeout)), "etcd-3 cannot be read");
@@ -333,7 +333,7 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
 
         let with_old = |numbers: &[u64]| -> Vec<DataDirState> {
             let beside = |number: u64| if numbers.contains(&number) { vec![old(number)] } else { Vec::new() };
-            (1..=5).map(|number| DataDirState { beside: beside(number), running: true, ..young(number) }).collect()
+            (1..=5).map(|number| DataDirState { set_aside: beside(number), running: true, ..young(number) }).collect()
         };
         let back = |data_dirs: &[DataDirState]| {
             let hosts = names(&[1, 2, 3, 4, 5]);

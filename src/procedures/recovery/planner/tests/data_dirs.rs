@@ -28,7 +28,7 @@ fn damaged_data_dir_with_intact_database_is_restored() {
     let broken = |number, reason: &str, sound_database| {
         Some(DataDirState {
             damage: vec![reason.to_owned()],
-            sound_database,
+            database_intact: sound_database,
             consistent_index: 1000,
             ..member_data(number, 1000, 1000)
         })
@@ -58,9 +58,9 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
     let moved = |number: u64| {
         Some(DataDirState {
             running: true,
-            sound_database: true,
+            database_intact: true,
             consistent_index: 50,
-            lost_address: Some(format!("http://10.77.0.11{number}:2380")),
+            stale_peer_url: Some(format!("http://10.77.0.11{number}:2380")),
             ..member_data(number, 50, 50)
         })
     };
@@ -81,7 +81,11 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
             unapplied: last - 20,
             ..member_data(number, last, last)
         };
-        moved(number).map(|moved| DataDirState { sound_database: true, lost_address: moved.lost_address, ..behind })
+        moved(number).map(|moved| DataDirState {
+            database_intact: true,
+            stale_peer_url: moved.stale_peer_url,
+            ..behind
+        })
     };
     let choices = found(&[behind(1, 40), behind(2, 50), behind(3, 50)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices), Some(("from-copy", "etcdops recover --from-copy etcd-2", "nothing".to_owned())));
@@ -94,7 +98,7 @@ fn members_that_cannot_find_each_other_are_restored_on_their_hosts() {
 
     // Two that are at their old addresses are a quorum, and the third does not need a recovery.
     let still =
-        |number| Some(DataDirState { sound_database: true, consistent_index: 50, ..member_data(number, 50, 50) });
+        |number| Some(DataDirState { database_intact: true, consistent_index: 50, ..member_data(number, 50, 50) });
     let choices = found(&[moved(1), still(2), still(3)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices).map(|(method, ..)| method), Some("start"));
 }
@@ -105,8 +109,8 @@ fn old_data_that_fits_the_log_is_put_back() {
     let restored = |number: u64| {
         Some(DataDirState {
             damage: vec!["no raft snapshot that can be read covers what came before".to_owned()],
-            beside: vec![SetAsideData { commit: 600, with_log: true, ..old(number, 500) }],
-            sound_database: true,
+            set_aside: vec![SetAsideData { commit: 600, uses_current_wal: true, ..old(number, 500) }],
+            database_intact: true,
             consistent_index: 3,
             ..member_data(number, 300, 300)
         })
@@ -125,7 +129,7 @@ fn old_data_that_fits_the_log_is_put_back() {
 fn unapplied_requests_do_not_hide_the_loss_of_old_data() {
     let loses = |observed: u64| {
         let moved =
-            |number| Some(DataDirState { beside: vec![SetAsideData { unapplied: 1, ..old(number, 8) }], ..empty() });
+            |number| Some(DataDirState { set_aside: vec![SetAsideData { unapplied: 1, ..old(number, 8) }], ..empty() });
         let record = LastKnown { revision: Some(observed), ..LastKnown::default() };
         let choices = found(&[moved(1), moved(2), moved(3)]).choices(&cluster(), &[], Some(&record));
         choices.all.iter().find(|choice| choice.method.name() == "put-back").unwrap().loses()
@@ -227,7 +231,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
     };
     let begun_again = |old: Option<DataDirState>| {
         let live = |number| {
-            Some(DataDirState { running: true, revision: 1, sound_database: true, ..member_data(number, 6, 7) })
+            Some(DataDirState { running: true, revision: 1, database_intact: true, ..member_data(number, 6, 7) })
         };
         let mut all = found(&[old, live(2), live(3)]);
         all.evidence.observed = Observed {
@@ -239,7 +243,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
         };
         all
     };
-    let old = DataDirState { sound_database: true, revision: 101, ..member_data(1, 106, 106) };
+    let old = DataDirState { database_intact: true, revision: 101, ..member_data(1, 106, 106) };
     let all = begun_again(Some(old));
     let fallen = all.revision_drop(&cluster(), None).unwrap();
     assert_eq!((fallen.now, fallen.highest), (1, 101));
@@ -267,7 +271,7 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
     let list_sources = |revisions: [u64; 3]| {
         let members = || (1..).zip(revisions);
         let running = |(number, revision)| {
-            Some(DataDirState { running: true, revision, sound_database: true, ..member_data(number, 29, 29) })
+            Some(DataDirState { running: true, revision, database_intact: true, ..member_data(number, 29, 29) })
         };
         let serving = |(number, revision)| MemberState {
             host: Some(format!("etcd-{number}")),
@@ -297,7 +301,7 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
 fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     let restored = |number| {
         let beside = vec![old(number, 191)];
-        Some(DataDirState { cluster: Some(Id(8)), last_term: 1, beside, ..sound(number, 3, 151) })
+        Some(DataDirState { cluster: Some(Id(8)), last_term: 1, set_aside: beside, ..sound(number, 3, 151) })
     };
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(191), ..LastKnown::default() };
     let choices = found(&[restored(1), restored(2), restored(3)]).choices(&cluster(), &[backup(151)], Some(&record));
@@ -305,7 +309,7 @@ fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     assert_eq!(recommended(&choices), Some(wanted));
 
     // Without the old data only the restored data can be started, which is not done without a question.
-    let alone = |number| restored(number).map(|data_dir| DataDirState { beside: Vec::new(), ..data_dir });
+    let alone = |number| restored(number).map(|data_dir| DataDirState { set_aside: Vec::new(), ..data_dir });
     let choices = found(&[alone(1), alone(2), alone(3)]).choices(&cluster(), &[], Some(&record));
     assert_eq!(recommended(&choices).map(|(method, ..)| method), Some("start"));
     assert_eq!(choices.without_loss(), None);
@@ -329,7 +333,7 @@ fn stale_data_is_not_started_while_a_host_is_unreachable() {
 
 /// A fully verified database of member `number` at this revision.
 fn sound(number: u64, commit: u64, revision: u64) -> DataDirState {
-    DataDirState { sound_database: true, revision, ..member_data(number, commit, commit) }
+    DataDirState { database_intact: true, revision, ..member_data(number, commit, commit) }
 }
 
 fn list_methods(choices: &Choices) -> Vec<&str> {
@@ -373,7 +377,7 @@ fn no_loss_is_claimed_only_if_all_hosts_have_their_data() {
 /// A backup without a host that is off loses two revisions, and old data on all others loses nearly everything.
 #[test]
 fn nothing_is_recommended_if_a_manual_choice_loses_less() {
-    let aside = |number| Some(DataDirState { beside: vec![old(number, 5)], ..empty() });
+    let aside = |number| Some(DataDirState { set_aside: vec![old(number, 5)], ..empty() });
     let choices = found(&[aside(1), None, aside(3)]).choices(&cluster(), &[backup(998)], None);
     assert_eq!(list_methods(&choices), ["from-backup", "put-back"]);
     assert_eq!(choices.recommended, None);
@@ -382,9 +386,9 @@ fn nothing_is_recommended_if_a_manual_choice_loses_less() {
 /// After a restore there is old data of two clusters: the one before had the longer log, and perhaps the higher revision.
 #[test]
 fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommended() {
-    let before = |number| SetAsideData { cluster: Some(Id(8)), changed: 10, commit: 900, ..old(number, 50) };
-    let after = |number| SetAsideData { path: "/srv/after".to_owned(), changed: 20, commit: 7, ..old(number, 41) };
-    let aside = |beside: Vec<SetAsideData>| Some(DataDirState { beside, ..empty() });
+    let before = |number| SetAsideData { cluster: Some(Id(8)), modified: 10, commit: 900, ..old(number, 50) };
+    let after = |number| SetAsideData { path: "/srv/after".to_owned(), modified: 20, commit: 7, ..old(number, 41) };
+    let aside = |beside: Vec<SetAsideData>| Some(DataDirState { set_aside: beside, ..empty() });
     let record = |cluster, revision| LastKnown {
         cluster_id: Some(Id(cluster)),
         revision: Some(revision),
@@ -412,7 +416,7 @@ fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommende
 
 #[test]
 fn containers_without_a_unit_are_restored_from_the_survivor_instead_of_forced() {
-    let survivor = DataDirState { sound_database: true, consistent_index: 9, ..member_data(2, 9, 9) };
+    let survivor = DataDirState { database_intact: true, consistent_index: 9, ..member_data(2, 9, 9) };
     let all = Findings { has_fixed_settings: true, ..found(&[Some(empty()), Some(survivor), Some(empty())]) };
     let choices = all.choices(&cluster(), &[], None);
     let commands: Vec<&str> = choices.all[1..].iter().map(|choice| choice.command.as_str()).collect();

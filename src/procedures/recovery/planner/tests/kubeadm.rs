@@ -8,7 +8,7 @@ const PATH: &str = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2026-03-01-10-00-00"
 
 fn with_upgrade_backup(findings: &Findings, known: &Remembered) -> Choices {
     let (taken, data_dir) =
-        ("2026-03-01T10:00:00Z".parse().unwrap(), DataDirState { sound_database: true, ..member_data(1, 5, 5) });
+        ("2026-03-01T10:00:00Z".parse().unwrap(), DataDirState { database_intact: true, ..member_data(1, 5, 5) });
     let backup =
         ("etcd-1".to_owned(), UpgradeBackup { path: PATH.to_owned(), database: String::new(), taken, data_dir });
     let mut choices = findings.choices(&cluster(), &[], None);

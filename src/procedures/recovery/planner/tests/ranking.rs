@@ -6,7 +6,7 @@ use crate::host::service::ServiceState;
 /// The data of this member in each state. The cluster has reached revision 30.
 fn list_data_dirs(number: u64) -> Vec<Option<DataDirState>> {
     let at = |revision: u64| DataDirState {
-        sound_database: true,
+        database_intact: true,
         consistent_index: revision,
         recent_writes: (2..=revision).map(|revision| (revision, 0, 0)).collect(),
         ..member_data(number, revision, revision)
@@ -19,7 +19,7 @@ fn list_data_dirs(number: u64) -> Vec<Option<DataDirState>> {
     };
     let only_in_wal = DataDirState { commit: 30, last_index: 30, unapplied: 20, ..at(10) };
     let uncommitted = DataDirState { last_index: 31, unapplied: 1, ..at(30) };
-    let destroyed = DataDirState { there: true, damage: vec!["database: page 7".to_owned()], ..empty() };
+    let destroyed = DataDirState { has_data: true, damage: vec!["database: page 7".to_owned()], ..empty() };
     let all = [at(30), at(20), at(10), only_in_wal, uncommitted, without_wal(30), without_wal(15), destroyed, empty()];
     all.into_iter().map(Some).chain([None]).collect()
 }
@@ -56,7 +56,7 @@ fn check(data_dirs: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
         let data: Vec<_> = data_dirs
             .iter()
             .map(|data_dir| {
-                data_dir.as_ref().map(|data_dir| (data_dir.revision, data_dir.unapplied, data_dir.intact()))
+                data_dir.as_ref().map(|data_dir| (data_dir.revision, data_dir.unapplied, data_dir.is_intact()))
             })
             .collect();
         format!("{data:?}, faulty {faulty:b}, backup {backed_up}\n{sequence:?}\n{choices:?}")
@@ -64,9 +64,10 @@ fn check(data_dirs: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
     let best = choices.preferred().unwrap_or_else(|| panic!("{}", context()));
     assert!(choices.offered().all(|other| other.loss.size() >= best.loss.size()), "{}", context());
 
-    let newest = data_dirs.iter().flatten().map(DataDirState::reaches).fold(backed_up, u64::max);
+    let newest = data_dirs.iter().flatten().map(DataDirState::revision_after_replay).fold(backed_up, u64::max);
     let sequence = sequence.as_ref().unwrap_or_else(|_| panic!("{}", context()));
-    let kept = sequence.source.as_ref().map_or(backed_up, |host| findings.data_dir_on(host).unwrap().reaches());
+    let kept =
+        sequence.source.as_ref().map_or(backed_up, |host| findings.data_dir_on(host).unwrap().revision_after_replay());
     assert_eq!((&best.method, kept, best.loss.revisions), (&Method::Full, newest, 30 - newest), "{}", context());
     let is_usable =
         |host: &String| findings.refused_hosts.iter().all(|fault| fault.host != *host) && !goal.dead.contains(host);

@@ -194,7 +194,7 @@ impl VersionPath<'_> {
         if let Some(id) = wrongly_removed.filter(|_| reaches(V3_6)) {
             return Err(why_wrong(*id));
         }
-        if reaches(V3_5) && data_dirs.iter().any(|data_dir| data_dir.auth) {
+        if reaches(V3_5) && data_dirs.iter().any(|data_dir| data_dir.auth_enabled) {
             return Err(
                 "authentication is on, and members of 3.4 and 3.5 cannot work together with it. Turn it off for the upgrade, while only trusted \
                  clients reach etcd: etcdctl auth disable; afterwards: etcdctl auth enable"

@@ -47,7 +47,7 @@ impl Validator<'_> {
         let installed: BTreeMap<&str, _> = self
             .units
             .iter()
-            .map(|(host, unit)| (*host, self.observations.ask(host, op::CheckFlags::installed(&unit.config))))
+            .map(|(host, unit)| (*host, self.observations.query_host(host, op::CheckFlags::installed(&unit.config))))
             .collect();
         let target = match FlagReport::parse(&target?.stdout) {
             Ok(report) if version.is(report.version) => report,

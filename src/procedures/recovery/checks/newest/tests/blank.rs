@@ -7,9 +7,9 @@ use crate::procedures::recovery::checks::old_copies::OldDataDirsUsable;
 #[test]
 fn blank_data_dir_is_neither_a_survivor_nor_started() {
     on_five(|context| {
-        let blank = |number| read(DataDirState { sound_database: true, ..member_data(number, 3, (1, 3), 1) });
+        let blank = |number| read(DataDirState { database_intact: true, ..member_data(number, 3, (1, 3), 1) });
         let full =
-            |number| read(DataDirState { sound_database: true, revision: 90, ..member_data(number, 99, (2, 99), 2) });
+            |number| read(DataDirState { database_intact: true, revision: 90, ..member_data(number, 99, (2, 99), 2) });
         let began_again = "restarted with an empty data directory";
         let dead = &[3, 4, 5];
         refused(judge(context, &Newest { seen: 90, ..newest("etcd-1", dead) }, vec![blank(1), blank(2)]), began_again);
@@ -29,8 +29,9 @@ fn blank_data_dir_is_neither_a_survivor_nor_started() {
 #[test]
 fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
     on_five(|context| {
-        let aside = |number| read(DataDirState { unit: true, beside: vec![old(number)], ..DataDirState::default() });
-        let blank = |running| read(DataDirState { sound_database: true, running, ..member_data(3, 3, (1, 3), 1) });
+        let aside =
+            |number| read(DataDirState { has_unit: true, set_aside: vec![old(number)], ..DataDirState::default() });
+        let blank = |running| read(DataDirState { database_intact: true, running, ..member_data(3, 3, (1, 3), 1) });
         let full = || read(DataDirState { revision: 36, ..member_data(3, 40, (1, 40), 1) });
         let judged = |on: &[u64], third: Observation| {
             let condition =
@@ -64,7 +65,7 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
             move |number| SetAsideData {
                 path: path.clone(),
                 cluster: Some(Id(cluster)),
-                changed,
+                modified: changed,
                 commit,
                 ..old(number)
             }
@@ -74,7 +75,8 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
         let copied_by_hand = of("/srv/before", 0xc0, 30, 900);
         let judged =
             |beside: [Vec<SetAsideData>; 3], of_cluster: Option<&str>, last: Option<&str>, in_use: DataDirState| {
-                let aside = |beside| read(DataDirState { unit: true, beside, ..DataDirState::default() });
+                let aside =
+                    |beside| read(DataDirState { has_unit: true, set_aside: beside, ..DataDirState::default() });
                 let condition = OldDataDirsUsable {
                     on: names(&[1, 2, 3]),
                     among: names(&[1, 2, 3, 4]),

@@ -7,10 +7,10 @@ use super::script::Script;
 use crate::cluster::host::Host;
 
 /// The file contains the cluster's data, so only its owner may read it.
-const PRIVATE: &str = "600";
+const PRIVATE_MODE: &str = "600";
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct Carry {
+pub struct RelayFile {
     pub from: String,
     /// The path on the source host.
     pub file: String,
@@ -18,12 +18,12 @@ pub struct Carry {
     pub sha256: String,
 }
 
-impl Op for Carry {
-    fn what(&self) -> String {
+impl Op for RelayFile {
+    fn description(&self) -> String {
         format!("copy {} from {}", self.file, self.from)
     }
 
     fn script(&self, _host: &Host) -> Result<Script, String> {
-        Ok(put_file::finish(&self.path, &self.sha256, Some(PRIVATE), None))
+        Ok(put_file::finalize_script(&self.path, &self.sha256, Some(PRIVATE_MODE), None))
     }
 }

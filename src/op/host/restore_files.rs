@@ -6,12 +6,12 @@ use super::write_file;
 use crate::cluster::host::Host;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct PutBack {
+pub struct RestoreFiles {
     pub paths: Vec<String>,
 }
 
-impl Op for PutBack {
-    fn what(&self) -> String {
+impl Op for RestoreFiles {
+    fn description(&self) -> String {
         format!("put {} back", self.paths.join(", "))
     }
 

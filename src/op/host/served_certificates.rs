@@ -4,15 +4,15 @@ use super::{CertificateState, HostQuery, Op};
 use crate::cluster::certificate::Certificate;
 
 #[derive(Clone, Debug, PartialEq)]
-pub struct ShownCertificates;
+pub struct ServedCertificates;
 
-impl Op for ShownCertificates {
-    fn what(&self) -> String {
+impl Op for ServedCertificates {
+    fn description(&self) -> String {
         "check the certificates that etcd serves".to_owned()
     }
 }
 
-impl HostQuery for ShownCertificates {
+impl HostQuery for ServedCertificates {
     type Response = Vec<ServedCertificate>;
 }
 
@@ -29,8 +29,8 @@ pub struct ServedCertificate {
 }
 
 /// Describes the first port that is unusable, or whose certificate differs from the configured file.
-pub fn certificate_mismatch(files: &[CertificateState], shown: &[ServedCertificate]) -> Option<String> {
-    shown.iter().find_map(|port| {
+pub fn certificate_mismatch(files: &[CertificateState], served: &[ServedCertificate]) -> Option<String> {
+    served.iter().find_map(|port| {
         let file = files.iter().find(|file| file.setting == port.setting)?;
         if let Some(fault) = &port.fault {
             return Some(format!("{}: {fault}", port.url));
