@@ -150,7 +150,7 @@ impl RealTransport {
             CallTarget::Host { host, op, tag } => {
                 let mut response = Box::pin(self.on_host(host, op, tag.as_ref(), timeout, watch)).await;
                 if let (Ok(HostResponse::Service(service)), Some(records)) = (&mut response, &self.records) {
-                    services::remember(records, &self.cluster, host, service);
+                    services::record_service(records, &self.cluster, host, service);
                 }
                 response.map(Reply::Host)
             }

@@ -286,7 +286,7 @@ fn ask(cluster: &ClusterConfig) -> Vec<Member> {
         let observed = found?;
         if observed.member_list_known {
             let current = CurrentState { cluster, observed: &observed, keys: None, now: clock::now() };
-            let _ = LastKnown::of(&current).write(&dirs::cache());
+            let _ = LastKnown::from_current(&current).write(&dirs::cache());
         }
         Some(observed.members.into_iter().filter_map(|state| state.member).collect())
     };

@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::observed::{MemberState, Standing};
 use crate::findings::problem::{Code, Problem};
 use crate::observe::alarms::Alarm;
-use crate::observe::compare::{Hashing, compare};
+use crate::observe::compare::{HashPolicy, compare_members};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::procedures::health::problems::{name, of_alarms};
@@ -59,12 +59,12 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     if !evidence.observed.members.iter().any(is_healthy) {
         return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));
     }
-    compare(
+    compare_members(
         &mut evidence,
         &mut LastKnown::load(cluster, &transport),
         cluster,
         &transport,
-        (remaining(), Hashing::InDoubt),
+        (remaining(), HashPolicy::InDoubt),
     )
     .await;
     // Before 3.4 etcd reports them only to a request that writes to its log, and looking writes nothing.
@@ -79,12 +79,12 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
 
 fn show(context: &Context, evidence: &Evidence, known: bool, problems: &[Problem]) {
     let ui = &context.ui;
-    let by = |alarm: &Alarm| alarm.by.and_then(|id| evidence.observed.by_id(id)).map(name);
+    let by = |alarm: &Alarm| alarm.raised_by.and_then(|id| evidence.observed.by_id(id)).map(name);
     if ui.is_json() {
         let alarms: Vec<_> = evidence
             .alarms
             .iter()
-            .map(|alarm| json!({ "alarm": alarm.kind, "member_id": alarm.by, "member": by(alarm) }))
+            .map(|alarm| json!({ "alarm": alarm.kind, "member_id": alarm.raised_by, "member": by(alarm) }))
             .collect();
         let alarms = known.then_some(alarms);
         ui.json(&json!({ "schema": SCHEMA, "alarms": alarms, "problems": problems }));

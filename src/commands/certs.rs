@@ -14,7 +14,7 @@ use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::quote::quote;
 use crate::cluster::certificate::{Certificate, CertificateAuthority, all};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
-use crate::observe::see;
+use crate::observe::execute_query;
 use crate::op::host::{CertificateState, CertificatesState};
 use crate::op::{self, Query};
 use crate::procedures::certs::listing::{HERE, Overview};
@@ -138,7 +138,7 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     context.ui.status(Some("Reading certificates"));
     let queries = hosts.iter().map(async |host| {
         let query = Query::on_host(&host.name, op::Certificates);
-        let observation = see(&query, &settings.cluster, &transport, settings.query_timeout()).await;
+        let observation = execute_query(&query, &settings.cluster, &transport, settings.query_timeout()).await;
         (host.name.clone(), observation.read::<CertificatesState>().cloned().map_err(Clone::clone))
     });
     let mut states = join_all(queries).await;

@@ -54,9 +54,9 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     if let Some(proxy) = evidence.observed.hidden_by_proxy() {
         return Err(Failure::new(Exit::Unknown, proxy).hint(USE_MEMBERS));
     }
-    evidence.recall(cluster, &last_known(&cluster.name).members);
+    evidence.apply_last_known_members(cluster, &last_known(&cluster.name).members);
     let request = Request { window: args.window, logs: args.since, timeout, inventory: settings.knows_hosts };
-    let samples = Box::pin(collect(&transport, &evidence.named(cluster), request)).await;
+    let samples = Box::pin(collect(&transport, &evidence.with_last_known_members(cluster), request)).await;
     ui.status(None);
     if samples.members.is_empty() {
         let what = format!("cannot diagnose {}: no member or endpoint is known", cluster.name);

@@ -124,7 +124,7 @@ async fn once(
 ) -> Exit {
     let (evidence, health) = examine(context, settings, transport, timeout, rounds, mode).await;
     if mode == Mode::Deep
-        && let Some(same) = evidence.compared.as_ref().and_then(same_data)
+        && let Some(same) = evidence.comparison.as_ref().and_then(same_data)
     {
         context.ui.info(&same);
     }
@@ -173,7 +173,7 @@ fn with_flags(health: &Health, flags: &ClusterFlags) -> Health {
 fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &Health, notes: &[Note], again: bool) {
     let ui = &context.ui;
     let cluster = &settings.cluster;
-    let observed = &evidence.named(cluster);
+    let observed = &evidence.with_last_known_members(cluster);
     let health = with_flags(health, ui.cluster_flags());
     match ui.manner.format {
         Format::Json => health_view::health_json(ui, cluster, observed, &health, again),

@@ -96,8 +96,8 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         None => row,
     });
     let (mut rows, known): (Vec<RunRow>, _) = tokio::join!(join_all(rows), shared_runs::of_selected(context));
-    for run in known.all().iter().filter(|run| run.from.is_some()) {
-        let row = RunRow { from: run.from.clone(), ..runs_view::summarized(&run.summary) };
+    for run in known.all().iter().filter(|run| run.source_host.is_some()) {
+        let row = RunRow { from: run.source_host.clone(), ..runs_view::summarized(&run.summary) };
         if rows.iter().all(|own| own.id != row.id) {
             let place = rows.iter().position(|other| other.began.is_some() && other.began < row.began);
             rows.insert(place.unwrap_or(rows.len()), row);
@@ -198,7 +198,7 @@ async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<Stored, 
     };
     let runs = shared_runs::of_selected(context).await;
     let found = name.map_or_else(|| runs.all().first(), |name| shared_runs::named(&runs, name));
-    let Some((run, host)) = found.and_then(|run| Some((&run.summary.run, run.from.as_ref()?))) else {
+    let Some((run, host)) = found.and_then(|run| Some((&run.summary.run, run.source_host.as_ref()?))) else {
         return Err(missing);
     };
     let (settings, transport) = context.without_password().connected().await?;

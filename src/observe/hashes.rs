@@ -11,7 +11,7 @@ use crate::op::comparison::{Comparison, host_or_endpoint, is_started_voter};
 /// The results of earlier comparisons.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Hashes {
+pub struct HashHistory {
     pub difference: Option<Difference>,
     /// A loss that was accepted or explained before all voters were verified to agree. One of them may return with other data.
     pub closed_loss: Option<KnownLoss>,
@@ -31,8 +31,8 @@ pub struct AgreedHash {
 
 impl AgreedHash {
     /// The common hash, if every voter was compared by hash.
-    pub fn of(found: &Comparison, observed: &Observed) -> Option<Self> {
-        let verified = found.verified_among(&voters(observed));
+    pub fn from_comparison(found: &Comparison, observed: &Observed) -> Option<Self> {
+        let verified = found.verified_among(&voter_names(observed));
         let [group] = verified.groups.as_slice() else { return None };
         let StoreState { hash, compacted, .. } = group.store;
         verified.unknown.is_empty().then_some(Self { revision: found.revision, compacted, hash })
@@ -40,11 +40,11 @@ impl AgreedHash {
 }
 
 /// The names of the voters in a comparison.
-pub fn voters(observed: &Observed) -> Vec<String> {
+pub fn voter_names(observed: &Observed) -> Vec<String> {
     observed.members.iter().filter(|state| is_started_voter(state)).map(host_or_endpoint).collect()
 }
 
-impl Hashes {
+impl HashHistory {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -61,7 +61,7 @@ impl Hashes {
         // A lagging member lowers the revision of a comparison. A restore lowers that of all members.
         let highest = observed.highest_revision().unwrap_or_default();
         let needed = self.difference.as_ref().map_or(0, |known| known.revision.min(highest));
-        let agreed = AgreedHash::of(found, observed).filter(|agreed| agreed.revision >= needed)?;
+        let agreed = AgreedHash::from_comparison(found, observed).filter(|agreed| agreed.revision >= needed)?;
         self.difference = None;
         // A member that has returned with a longer history agrees with the others up to their revision, but does not follow their leader.
         if observed
@@ -104,7 +104,7 @@ mod tests {
     #[test]
     fn a_difference_stays_until_every_voter_has_the_same_hash() {
         let (same, other) = (Some((1, 0)), Some((2, 0)));
-        let mut hashes = Hashes::default();
+        let mut hashes = HashHistory::default();
         let mut is_open = |found: Comparison, observed: Observed| {
             hashes.update(&found, &observed, NOW);
             hashes.difference.is_some()

@@ -12,14 +12,14 @@ use crate::op::CallError;
 use crate::op::host::LeftoversState;
 
 /// A host name and the result of its `Leftovers` query.
-pub type LeftOnHost = (String, Result<LeftoversState, CallError>);
+pub type HostLeftovers = (String, Result<LeftoversState, CallError>);
 
 /// The latest summary of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownRun {
     pub summary: RunSummary,
     /// The host that has this summary. `None`: the record of this account is up to date.
-    pub from: Option<String>,
+    pub source_host: Option<String>,
 }
 
 /// The runs of one cluster, the newest first.
@@ -28,14 +28,14 @@ pub struct KnownRuns(Vec<KnownRun>);
 
 impl KnownRuns {
     /// The runs of this account. `own` may include those of other clusters.
-    pub fn own(cluster: &ClusterConfig, own: impl IntoIterator<Item = RunSummary>) -> Self {
+    pub fn from_local(cluster: &ClusterConfig, own: impl IntoIterator<Item = RunSummary>) -> Self {
         let own = own.into_iter().filter(|summary| summary.cluster == cluster.name);
-        Self::newest_first(own.map(|summary| KnownRun { summary, from: None }))
+        Self::newest_first(own.map(|summary| KnownRun { summary, source_host: None }))
     }
 
     /// Adds the summaries that these hosts have. A later summary of a run replaces an earlier one.
     #[must_use]
-    pub fn with_hosts<'a>(
+    pub fn with_host_summaries<'a>(
         &self,
         cluster: &ClusterConfig,
         hosts: impl IntoIterator<Item = (&'a str, &'a [RunSummary])>,
@@ -45,10 +45,10 @@ impl KnownRuns {
         // The journal of a killed run may continue for a few records that no host has received.
         let order = |summary: &RunSummary| (summary.is_closed(), summary.last, summary.records);
         for (host, summaries) in hosts {
-            for summary in summaries.iter().filter(|summary| belongs(summary, cluster)) {
+            for summary in summaries.iter().filter(|summary| belongs_to_cluster(summary, cluster)) {
                 if all.get(&summary.run).is_none_or(|known| order(summary) > order(&known.summary)) {
-                    let summary = restricted(summary.clone(), cluster);
-                    all.insert(summary.run.clone(), KnownRun { summary, from: Some(host.to_owned()) });
+                    let summary = restrict_to_inventory(summary.clone(), cluster);
+                    all.insert(summary.run.clone(), KnownRun { summary, source_host: Some(host.to_owned()) });
                 }
             }
         }
@@ -58,7 +58,7 @@ impl KnownRuns {
     /// Adds the summaries in the hosts' `Leftovers` responses. A host outside the cluster may still store runs of a
     /// previous cluster, so it contributes only the run that locks it.
     #[must_use]
-    pub fn with_leftovers(&self, cluster: &ClusterConfig, observed: &Observed, responses: &[LeftOnHost]) -> Self {
+    pub fn with_leftovers(&self, cluster: &ClusterConfig, observed: &Observed, responses: &[HostLeftovers]) -> Self {
         let counts = |host: &String| {
             let serves = observed.sides.iter().any(|side| side.places.contains(host));
             !observed.member_list_known || serves || observed.on_host(host).is_some()
@@ -68,7 +68,7 @@ impl KnownRuns {
             let locking = || runs.iter().find(|run| marker.as_ref().is_some_and(|marker| marker.run == run.run));
             Some((host.as_str(), if counts(host) { runs.as_slice() } else { std::slice::from_ref(locking()?) }))
         });
-        self.with_hosts(cluster, runs)
+        self.with_host_summaries(cluster, runs)
     }
 
     fn newest_first(runs: impl Iterator<Item = KnownRun>) -> Self {
@@ -95,13 +95,13 @@ impl KnownRuns {
 
     /// The runs that are not closed, except those superseded by a later recovery or a successful run of the same
     /// runbook.
-    pub fn open(&self) -> impl Iterator<Item = &KnownRun> {
+    pub fn unfinished(&self) -> impl Iterator<Item = &KnownRun> {
         self.0.iter().enumerate().filter_map(|(at, run)| {
-            let makes_up = |KnownRun { summary: later, .. }: &KnownRun| {
+            let supersedes = |KnownRun { summary: later, .. }: &KnownRun| {
                 later.is_done()
                     && (later.is_recovery() || later.rewrites_history() || later.runbook == run.summary.runbook)
             };
-            (!run.summary.is_closed() && !self.0[..at].iter().any(makes_up)).then_some(run)
+            (!run.summary.is_closed() && !self.0[..at].iter().any(supersedes)).then_some(run)
         })
     }
 
@@ -115,13 +115,13 @@ impl KnownRuns {
 }
 
 /// Clusters can share a host, and inventories can have different names for one cluster.
-fn belongs(summary: &RunSummary, cluster: &ClusterConfig) -> bool {
+fn belongs_to_cluster(summary: &RunSummary, cluster: &ClusterConfig) -> bool {
     let common = summary.endpoints.iter().filter(|url| cluster.endpoints.contains(url)).count();
     common * 2 > summary.endpoints.len() || summary.cluster == cluster.name
 }
 
 /// Removes the hosts that are not in the inventory, so that no hint can name anything else.
-fn restricted(mut summary: RunSummary, cluster: &ClusterConfig) -> RunSummary {
+fn restrict_to_inventory(mut summary: RunSummary, cluster: &ClusterConfig) -> RunSummary {
     let changes = &mut summary.changes;
     changes.unfenced.retain(|unfenced| cluster.host(&unfenced.host).is_some());
     for hosts in [&mut summary.hosts, &mut summary.needed_hosts, &mut changes.joined, &mut changes.settled] {
@@ -153,10 +153,11 @@ pub(crate) mod tests {
     fn a_run_that_a_colleague_has_finished_replaces_the_longer_local_record() {
         let done = sample(1, "restart");
         let killed = RunSummary { records: 99, ..ended(done.clone(), None) };
-        let own = KnownRuns::own(&cluster(), [killed.clone()]);
-        let known = own.with_hosts(&cluster(), [("etcd-1", &[killed][..]), ("etcd-2", std::slice::from_ref(&done))]);
-        assert_eq!((own.open().count(), known.open().count()), (1, 0));
-        assert_eq!(known.all(), [KnownRun { summary: done, from: Some("etcd-2".to_owned()) }]);
+        let own = KnownRuns::from_local(&cluster(), [killed.clone()]);
+        let known =
+            own.with_host_summaries(&cluster(), [("etcd-1", &[killed][..]), ("etcd-2", std::slice::from_ref(&done))]);
+        assert_eq!((own.unfinished().count(), known.unfinished().count()), (1, 0));
+        assert_eq!(known.all(), [KnownRun { summary: done, source_host: Some("etcd-2".to_owned()) }]);
     }
 
     #[test]
@@ -171,13 +172,13 @@ pub(crate) mod tests {
         renamed.hosts = vec!["etcd-1".to_owned(), "--yes".to_owned()];
         renamed.changes.unfenced = vec![UnfencedHost { host: "--yes".to_owned(), members: Vec::new(), removed: false }];
         let neighbor = named(1, "staging", &[own[0].clone(), "http://staging:2379".to_owned()]);
-        let known = KnownRuns::default().with_hosts(&cluster(), [("etcd-1", &[neighbor, renamed][..])]);
+        let known = KnownRuns::default().with_host_summaries(&cluster(), [("etcd-1", &[neighbor, renamed][..])]);
         let [KnownRun { summary, .. }] = known.all() else { panic!("{known:?}") };
         assert_eq!((summary.hosts.as_slice(), summary.changes.unfenced.len()), (&["etcd-1".to_owned()][..], 0));
     }
 
     #[test]
-    fn a_run_is_open_until_another_one_has_made_up_for_it() {
+    fn run_is_unfinished_until_superseded() {
         let failed = |minute, runbook| ended(sample(minute, runbook), Some(RunOutcome::Failed));
         let runs = [
             failed(8, "upgrade"),
@@ -187,7 +188,10 @@ pub(crate) mod tests {
             sample(2, "recover-from-backup"),
             failed(1, "start"),
         ];
-        let known = KnownRuns::own(&cluster(), runs);
-        assert_eq!(known.open().map(|run| run.summary.runbook.as_str()).collect::<Vec<_>>(), ["upgrade", "restart"]);
+        let known = KnownRuns::from_local(&cluster(), runs);
+        assert_eq!(
+            known.unfinished().map(|run| run.summary.runbook.as_str()).collect::<Vec<_>>(),
+            ["upgrade", "restart"]
+        );
     }
 }

@@ -10,14 +10,14 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberState, Observed, Standing};
 
 /// A cluster with fewer keys than this can become empty in normal operation.
-const FEW_KEYS: u64 = 10;
+const MIN_KEYS_FOR_TOTAL_LOSS: u64 = 10;
 
 /// With at least this many keys, losing 90% of them also counts as a loss.
-const MANY_KEYS: u64 = 50;
+const MIN_KEYS_FOR_PARTIAL_LOSS: u64 = 50;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "lost", rename_all = "kebab-case")]
-pub enum Lost {
+pub enum LossKind {
     /// A cluster with a different ID responds.
     Cluster { now: Id },
     /// The revision decreased, which never happens in normal operation.
@@ -28,9 +28,9 @@ pub enum Lost {
     Keys,
 }
 
-impl Lost {
+impl LossKind {
     /// Whether both are the same kind of loss.
-    pub fn is_like(&self, other: &Self) -> bool {
+    pub fn is_same_kind(&self, other: &Self) -> bool {
         std::mem::discriminant(self) == std::mem::discriminant(other)
     }
 }
@@ -39,7 +39,7 @@ impl Lost {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnexplainedLoss {
     #[serde(flatten)]
-    pub lost: Lost,
+    pub lost: LossKind,
     /// When it was found, RFC 3339.
     pub found: String,
     /// The hosts that were not serving at that time. They may still have the old data.
@@ -49,17 +49,17 @@ pub struct UnexplainedLoss {
 
 impl UnexplainedLoss {
     pub fn is_revision_drop(&self) -> bool {
-        matches!(self.lost, Lost::Revision { .. })
+        matches!(self.lost, LossKind::Revision { .. })
     }
 
-    pub fn known(&self) -> KnownLoss {
+    pub fn to_known_loss(&self) -> KnownLoss {
         KnownLoss { found: self.found.parse().unwrap_or_default(), away: self.away.clone() }
     }
 }
 
 /// Whether so many keys are gone that an accident, such as `del --prefix`, is likely.
-fn are_lost(now: u64, before: u64) -> bool {
-    now == 0 && before >= FEW_KEYS || before >= MANY_KEYS && now <= before / 10
+fn is_key_loss(now: u64, before: u64) -> bool {
+    now == 0 && before >= MIN_KEYS_FOR_TOTAL_LOSS || before >= MIN_KEYS_FOR_PARTIAL_LOSS && now <= before / 10
 }
 
 /// The state of a cluster as just observed, for comparison with [`LastKnown`].
@@ -74,24 +74,24 @@ pub struct CurrentState<'a> {
 
 impl CurrentState<'_> {
     /// The new losses, and the earlier ones that have not been reverted.
-    pub fn findings(&self, before: &LastKnown) -> Vec<UnexplainedLoss> {
+    pub fn unresolved_losses(&self, before: &LastKnown) -> Vec<UnexplainedLoss> {
         let mut open: Vec<UnexplainedLoss> = before.findings.clone();
         open.retain(|finding| !self.is_undone(before, &finding.lost));
         for lost in self.new_losses(before) {
-            if !open.iter().any(|known| known.lost.is_like(&lost)) {
+            if !open.iter().any(|known| known.lost.is_same_kind(&lost)) {
                 let found = rfc3339(self.now);
-                let away = self.away(before);
+                let away = self.absent_hosts(before);
                 open.push(UnexplainedLoss { lost, found, away });
             }
         }
         // A replaced cluster implies different members and keys, so report only the replacement. Keep an earlier
         // revision drop in case the old cluster returns.
-        if open.iter().any(|finding| matches!(finding.lost, Lost::Cluster { .. })) {
-            open.retain(|finding| matches!(finding.lost, Lost::Cluster { .. } | Lost::Revision { .. }));
+        if open.iter().any(|finding| matches!(finding.lost, LossKind::Cluster { .. })) {
+            open.retain(|finding| matches!(finding.lost, LossKind::Cluster { .. } | LossKind::Revision { .. }));
         }
         // A revision drop already accounts for the missing keys.
-        if open.iter().any(|finding| matches!(finding.lost, Lost::Revision { .. })) {
-            open.retain(|finding| finding.lost != Lost::Keys);
+        if open.iter().any(|finding| matches!(finding.lost, LossKind::Revision { .. })) {
+            open.retain(|finding| finding.lost != LossKind::Keys);
         }
         open
     }
@@ -100,75 +100,76 @@ impl CurrentState<'_> {
         before.cluster_id.is_none() || self.observed.cluster_id == before.cluster_id
     }
 
-    fn new_losses(&self, before: &LastKnown) -> Vec<Lost> {
+    fn new_losses(&self, before: &LastKnown) -> Vec<LossKind> {
         if self.observed.is_forked() {
             return Vec::new();
         }
         if !self.is_same_cluster(before) {
-            let other = self.observed.cluster_id.map(|now| Lost::Cluster { now });
+            let other = self.observed.cluster_id.map(|now| LossKind::Cluster { now });
             return other.into_iter().collect();
         }
         let mut lost = Vec::new();
         // Use the revision of a linearizable read, because a lagging member reports an older one.
         let read = self.observed.read_revision;
         let reached = before.revision.min(self.observed.recorded_revision.or(before.revision));
-        lost.extend(read.filter(|now| Some(*now) < reached).map(|to| Lost::Revision { to }));
-        let names = self.missing(before);
+        lost.extend(read.filter(|now| Some(*now) < reached).map(|to| LossKind::Revision { to }));
+        let names = self.missing_voters(before);
         if !names.is_empty() {
-            lost.push(Lost::Members { names });
+            lost.push(LossKind::Members { names });
         }
-        let lasting = self.lasting_keys(before).zip(before.lasting_keys());
-        let is_empty = self.keys == Some(0) && before.keys >= Some(FEW_KEYS);
-        if lasting.is_some_and(|(now, before)| are_lost(now, before) || is_empty && before > 0) {
-            lost.push(Lost::Keys);
+        let lasting = self.permanent_key_count(before).zip(before.permanent_key_count());
+        let is_empty = self.keys == Some(0) && before.keys >= Some(MIN_KEYS_FOR_TOTAL_LOSS);
+        if lasting.is_some_and(|(now, before)| is_key_loss(now, before) || is_empty && before > 0) {
+            lost.push(LossKind::Keys);
         }
         lost
     }
 
-    fn is_undone(&self, before: &LastKnown, lost: &Lost) -> bool {
+    fn is_undone(&self, before: &LastKnown, lost: &LossKind) -> bool {
         match lost {
-            Lost::Cluster { .. } => self.is_same_cluster(before),
-            Lost::Members { .. } => self.is_same_cluster(before) && self.missing(before).is_empty(),
+            LossKind::Cluster { .. } => self.is_same_cluster(before),
+            LossKind::Members { .. } => self.is_same_cluster(before) && self.missing_voters(before).is_empty(),
             // New writes can bring the revision and the number of keys back to any value. Only a hash proves that the data is back.
-            Lost::Revision { .. } | Lost::Keys => false,
+            LossKind::Revision { .. } | LossKind::Keys => false,
         }
     }
 
     /// The number of keys, without the leased ones if the record leaves them out too.
-    fn lasting_keys(&self, before: &LastKnown) -> Option<u64> {
+    fn permanent_key_count(&self, before: &LastKnown) -> Option<u64> {
         let permanent = self.observed.permanent_keys.filter(|_| before.permanent_keys.is_some());
         self.keys.map(|keys| permanent.map_or(keys, |permanent| permanent.at_most))
     }
 
     /// Whether at least half as many keys exist as in the record.
     pub fn has_most_keys(&self, before: &LastKnown) -> bool {
-        self.lasting_keys(before).is_some_and(|keys| Some(keys) >= before.lasting_keys().map(|keys| keys.div_ceil(2)))
+        self.permanent_key_count(before)
+            .is_some_and(|keys| Some(keys) >= before.permanent_key_count().map(|keys| keys.div_ceil(2)))
     }
 
     /// Members of the record that are no longer members, if the number of voters fell.
-    fn missing(&self, before: &LastKnown) -> Vec<String> {
+    fn missing_voters(&self, before: &LastKnown) -> Vec<String> {
         let now: Vec<&Member> = self.observed.members.iter().filter_map(|state| state.member.as_ref()).collect();
         let is_voter = |member: &&Member| !member.learner;
         if now.iter().copied().filter(is_voter).count() >= before.members.iter().filter(is_voter).count() {
             return Vec::new();
         }
-        let home = |member: &Member| self.cluster.host_of_member(member).map(|host| &host.name);
-        let is_there = |old: &Member| {
-            now.iter().any(|member| member.id == old.id || home(old).is_some() && home(old) == home(member))
+        let host_of = |member: &Member| self.cluster.host_of_member(member).map(|host| &host.name);
+        let is_present = |old: &Member| {
+            now.iter().any(|member| member.id == old.id || host_of(old).is_some() && host_of(old) == host_of(member))
         };
         let gone = before.members.iter().filter(|old| old.started() && !old.learner);
-        gone.filter(|old| !is_there(old)).map(|old| old.name.clone()).collect()
+        gone.filter(|old| !is_present(old)).map(|old| old.name.clone()).collect()
     }
 
     /// The hosts that had a member but are not serving now. This includes hosts where etcd runs but has not joined the
     /// cluster.
-    fn away(&self, before: &LastKnown) -> Vec<String> {
+    fn absent_hosts(&self, before: &LastKnown) -> Vec<String> {
         let serves = |state: &&MemberState| state.standing != Standing::Unreachable && state.revision.is_some();
         let serving = self.observed.members.iter().filter(serves);
         let serving: Vec<&String> = serving.filter_map(|state| state.host.as_ref()).collect();
-        let homes = before.members.iter().filter_map(|member| self.cluster.host_of_member(member));
-        let homes = homes.map(|host| &host.name);
-        homes.filter(|host| !serving.contains(host)).cloned().collect()
+        let hosts = before.members.iter().filter_map(|member| self.cluster.host_of_member(member));
+        let hosts = hosts.map(|host| &host.name);
+        hosts.filter(|host| !serving.contains(host)).cloned().collect()
     }
 }
 

@@ -5,26 +5,26 @@
 
 pub mod alarms;
 pub mod compare;
-pub mod explained;
 pub mod hashes;
 pub mod known_runs;
+pub mod loss_causes;
 pub mod losses;
+pub(crate) mod member_lists;
+pub mod parallel;
 pub mod peer_ports;
 pub mod record;
 pub mod responses;
-mod routine;
+mod routine_comparison;
 pub mod rows;
 #[cfg(test)]
 pub(crate) mod sample;
-pub mod separate;
+pub mod separate_clusters;
 pub mod services;
 mod sides;
 pub mod stores;
 pub mod streams;
 pub mod survey;
 pub mod test_write;
-pub mod together;
-pub(crate) mod views;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -47,8 +47,8 @@ use self::alarms::Alarm;
 use self::compare::Comparison;
 use self::losses::{CurrentState, UnexplainedLoss};
 use self::record::LastKnown;
-use self::responses::Counted;
-use self::separate::SeparateCluster;
+use self::responses::KeyCount;
+use self::separate_clusters::SeparateCluster;
 
 /// How thoroughly a cluster is queried.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +76,7 @@ pub struct Evidence {
     /// Whether there are v2 keys, which a v3 snapshot does not include. `None` if unknown.
     pub v2_data: Option<bool>,
     /// Endpoints that accept connections but never respond, although their peer or metrics port does.
-    pub mute: Vec<String>,
+    pub stalled_endpoints: Vec<String>,
     /// Endpoints whose /health reports that linearizable reads fail.
     pub not_ready: Vec<String>,
     /// Endpoints that respond and have no leader, including those without a row in `observed`.
@@ -90,45 +90,45 @@ pub struct Evidence {
     /// Endpoints that have refused a write for lack of space since their start, according to their metrics.
     pub refused_writes: Vec<String>,
     /// The result of `health --try-write`.
-    pub tried_write: Option<Result<(), CallError>>,
+    pub test_write: Option<Result<(), CallError>>,
     /// Descriptions of the member lists that differ from the chosen one, with the endpoint that reported each.
-    pub other_views: Vec<String>,
+    pub other_member_lists: Vec<String>,
     /// All alarms of the cluster, of any member.
     pub alarms: Vec<Alarm>,
     /// The number of keys in each member's store, by endpoint, if counted.
-    pub counts: BTreeMap<String, Counted>,
+    pub key_counts: BTreeMap<String, KeyCount>,
     /// The metrics by endpoint. Only `health` reads them.
     pub metrics: BTreeMap<String, Metrics>,
     /// Members that serve a cluster of their own.
-    pub separate: Vec<SeparateCluster>,
+    pub separate_clusters: Vec<SeparateCluster>,
     /// The reachable hosts that have no member and can take a new one.
     pub spares: Vec<String>,
     /// The last known member list. Set only if no endpoint reports a current one.
-    pub remembered: Vec<Member>,
+    pub last_known_members: Vec<Member>,
     /// The state before an unexplained loss.
-    pub lost: Option<LastKnown>,
+    pub state_before_loss: Option<LastKnown>,
     /// The result of comparing the members' hashes, if it was requested or a difference was suspected.
-    pub compared: Option<Comparison>,
+    pub comparison: Option<Comparison>,
     /// The result of the routine hash comparison: the members that agree, or the reason why it was skipped.
-    pub routine: Option<Result<Vec<String>, &'static str>>,
+    pub routine_comparison: Option<Result<Vec<String>, &'static str>>,
 }
 
 impl Evidence {
     /// The number of keys in the cluster, from the first member that counted them.
-    pub fn keys(&self) -> Option<u64> {
+    pub fn key_count(&self) -> Option<u64> {
         let mut members = self.observed.members.iter().filter(|state| state.member.is_some());
-        members.find_map(|state| Some(self.counts.get(&state.endpoint)?.keys))
+        members.find_map(|state| Some(self.key_counts.get(&state.endpoint)?.keys))
     }
 
     /// The state to compare with the cluster's record.
     pub fn current_state<'a>(&'a self, cluster: &'a ClusterConfig, now: jiff::Timestamp) -> CurrentState<'a> {
-        CurrentState { cluster, observed: &self.observed, keys: self.keys(), now }
+        CurrentState { cluster, observed: &self.observed, keys: self.key_count(), now }
     }
 
     /// Copies suspected divergence and unexplained losses from the record.
     pub fn apply_record(&mut self, record: &LastKnown, cluster: &ClusterConfig, now: jiff::Timestamp) {
         self.observed.doubt = record.doubt(&self.current_state(cluster, now));
-        self.lost = Some(record.clone()).filter(|record| !record.findings.is_empty());
+        self.state_before_loss = Some(record.clone()).filter(|record| !record.findings.is_empty());
     }
 
     /// The unit on the host of a member, if it could be read.
@@ -137,26 +137,26 @@ impl Evidence {
     }
 
     /// The unexplained losses since an earlier look.
-    pub fn findings(&self) -> impl Iterator<Item = &UnexplainedLoss> {
-        self.lost.iter().flat_map(|record| &record.findings)
+    pub fn unexplained_losses(&self) -> impl Iterator<Item = &UnexplainedLoss> {
+        self.state_before_loss.iter().flat_map(|record| &record.findings)
     }
 
     /// Falls back to the last known member list if no endpoint reported one. Drops unreachable hosts that had no
     /// member, and returns the number of voters.
-    pub fn recall(&mut self, cluster: &ClusterConfig, members: &[Member]) -> Option<usize> {
+    pub fn apply_last_known_members(&mut self, cluster: &ClusterConfig, members: &[Member]) -> Option<usize> {
         if self.observed.member_list_known {
             return None;
         }
         if members.is_empty() {
             return self.drop_spares(cluster);
         }
-        self.remembered = members.to_vec();
-        let carried = |host: &String| {
+        self.last_known_members = members.to_vec();
+        let had_member = |host: &String| {
             let mut hosts = members.iter().filter_map(|member| cluster.host_of_member(member));
             hosts.any(|known| known.name == *host)
         };
         let is_shown =
-            |state: &MemberState| state.standing != Standing::Unreachable || state.host.as_ref().is_none_or(carried);
+            |state: &MemberState| state.standing != Standing::Unreachable || state.host.as_ref().is_none_or(had_member);
         // All are kept if the inventory does not show which host has which member.
         if self.observed.members.iter().any(is_shown) {
             self.observed.members.retain(is_shown);
@@ -184,14 +184,14 @@ impl Evidence {
 
     /// The observed state for display and monitoring. Rows without a member are filled in from the last known member
     /// list.
-    pub fn named(&self, cluster: &ClusterConfig) -> Observed {
+    pub fn with_last_known_members(&self, cluster: &ClusterConfig) -> Observed {
         let mut observed = self.observed.clone();
         for state in observed.members.iter_mut().filter(|state| state.member.is_none()) {
-            let is_it = |member: &&Member| {
+            let matches_row = |member: &&Member| {
                 let on = cluster.host_of_member(member).map(|host| &host.name);
                 member.client_urls.contains(&state.endpoint) || on.is_some() && on == state.host.as_ref()
             };
-            let mut known = self.remembered.iter().filter(is_it);
+            let mut known = self.last_known_members.iter().filter(matches_row);
             // The host name is ambiguous if several members share a machine.
             let found = known.next().filter(|_| known.next().is_none()).cloned();
             state.member = found;
@@ -228,12 +228,12 @@ pub fn observe_with_metrics<'a>(
         let record = LastKnown::load(cluster, transport);
         let mut survey = survey::Survey::new(cluster, transport, timeout, depth).with_metrics(metrics);
         survey.run().await;
-        let mut evidence = rows::evidence(cluster, survey.into_responses());
+        let mut evidence = rows::build_evidence(cluster, survey.into_responses());
         if evidence.observed.is_forked() {
             let mut again =
                 survey::Survey::new(cluster, transport, timeout.min(Span(FIRST_ATTEMPT_TIMEOUT)), Depth::Brief);
             again.run().await;
-            if rows::evidence(cluster, again.into_responses()).observed.is_forked() {
+            if rows::build_evidence(cluster, again.into_responses()).observed.is_forked() {
                 sides::mark_fork(&mut evidence);
             } else {
                 sides::dismiss_fork(&mut evidence);
@@ -248,16 +248,16 @@ pub fn observe_with_metrics<'a>(
 }
 
 /// Sends a query to several hosts in parallel, and returns each host's result.
-pub(crate) async fn ask_hosts<Q: HostQuery + Clone>(
+pub(crate) async fn query_hosts<Q: HostQuery + Clone>(
     hosts: &[&Host],
     query: Q,
     transport: &dyn Transport,
     timeout: Span,
 ) -> Vec<(String, Result<Q::Response, CallError>)> {
-    let asked = hosts
+    let requests = hosts
         .iter()
         .map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, timeout).await));
-    join_all(asked).await
+    join_all(requests).await
 }
 
 /// The timeout for reading a data directory. Every database page is read, and 8 GiB take over two minutes on a slow
@@ -269,7 +269,7 @@ pub(crate) const HASH_FILE_TIMEOUT: Span = Span(Duration::from_mins(30));
 
 /// Executes one query. An error becomes `Observation::Failed`. The future is boxed so that it is not compiled again for
 /// each caller.
-pub fn see<'a>(
+pub fn execute_query<'a>(
     query: &'a Query,
     cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,
@@ -282,7 +282,7 @@ pub fn see<'a>(
             }
             Query::Hashes { revision } => {
                 let observed = observe(cluster, transport, time_limit, Depth::Brief).await;
-                return Observation::Hashes(stores::all(&observed, *revision, transport, time_limit).await);
+                return Observation::Hashes(stores::hash_members(&observed, *revision, transport, time_limit).await);
             }
             Query::Comparison => {
                 return Observation::Comparison(

@@ -20,7 +20,7 @@ const MAX_LISTEN_ROUNDS: u32 = 12;
 const MAX_ATTEMPTS: u32 = 4;
 /// A counting listener waits 14 s, and a client tries for 11 s. If they finish further apart than this, they may have
 /// missed each other.
-const FURTHEST_APART: SignedDuration = SignedDuration::from_secs(7);
+const MAX_FINISH_GAP: SignedDuration = SignedDuration::from_secs(7);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ListenerState {
@@ -29,45 +29,46 @@ enum ListenerState {
     Ended,
 }
 
-struct Ended<'a> {
+struct FinishedQuery<'a> {
     query: &'a Query,
     response: Observation,
-    at: Timestamp,
+    finished_at: Timestamp,
 }
 
 /// Runs `execute` on all queries in parallel, and retries peer port tests whose two sides may have missed each other.
 ///
 /// Once all clients have connected, the result of an open-ended listener is inferred instead of awaited.
-pub(super) async fn in_parallel<'a, F>(
+pub(super) async fn execute_with_retries<'a, F>(
     queries: &'a [Query],
     now: impl Fn() -> Timestamp,
-    one: impl Fn(&'a Query) -> F,
+    execute: impl Fn(&'a Query) -> F,
 ) -> Vec<Observation>
 where
     F: Future<Output = Observation>,
 {
-    let (listeners, others): (Vec<&Query>, Vec<&Query>) = queries.iter().partition(|query| listens_without_end(query));
+    let (listeners, others): (Vec<&Query>, Vec<&Query>) =
+        queries.iter().partition(|query| is_open_ended_listener(query));
     let clients_done = Cell::new(false);
     let states: Vec<(&Query, Cell<ListenerState>)> =
         listeners.iter().map(|query| (*query, Cell::new(ListenerState::Rounds(0)))).collect();
     let listen = async |query: &'a Query, state: &Cell<ListenerState>| {
-        let mut response = one(query).await;
+        let mut response = execute(query).await;
         for round in 1..MAX_LISTEN_ROUNDS {
             if clients_done.get() || !has_listened(&response) {
                 break;
             }
             state.set(ListenerState::Rounds(round));
-            response = one(query).await;
+            response = execute(query).await;
         }
         state.set(ListenerState::Ended);
         response
     };
-    let ask = async |query: &'a Query| {
+    let connect = async |query: &'a Query| {
         let listener = states.iter().find(|(listener, _)| connects_to(query, listener));
         let state = || listener.map_or(ListenerState::Ended, |(_, state)| state.get());
         let mut attempts = 1;
         loop {
-            let (before, response) = (state(), one(query).await);
+            let (before, response) = (state(), execute(query).await);
             let is_late = before != ListenerState::Ended && before == state();
             if !is_late || !was_refused(&response) || attempts == MAX_ATTEMPTS {
                 return response;
@@ -76,35 +77,36 @@ where
         }
     };
     let listening = Box::pin(join_all(states.iter().map(|(query, state)| listen(query, state))));
-    let asking = Box::pin(async {
-        let timed = async |query: &'a Query| Ended { query, response: ask(query).await, at: now() };
+    let connecting = Box::pin(async {
+        let timed =
+            async |query: &'a Query| FinishedQuery { query, response: connect(query).await, finished_at: now() };
         let mut attempts = 1;
         loop {
             let ended = join_all(others.iter().map(|query| timed(query))).await;
-            if attempts == MAX_ATTEMPTS || !may_have_missed(&ended) {
+            if attempts == MAX_ATTEMPTS || !may_have_missed_listener(&ended) {
                 clients_done.set(true);
                 return ended.into_iter().map(|ended| ended.response).collect::<Vec<_>>();
             }
             attempts += 1;
         }
     });
-    let (heard, responses) = match select(listening, asking).await {
-        Either::Left((heard, responses)) => (heard, responses.await),
-        Either::Right((responses, heard)) => match infer_listener_response(&others, &responses) {
+    let (listener_results, responses) = match select(listening, connecting).await {
+        Either::Left((listener_results, responses)) => (listener_results, responses.await),
+        Either::Right((responses, listener_results)) => match infer_listener_response(&others, &responses) {
             Some(response) => (vec![response; listeners.len()], responses),
-            None => (heard.await, responses),
+            None => (listener_results.await, responses),
         },
     };
-    let (mut heard, mut responses) = (heard.into_iter(), responses.into_iter());
+    let (mut listener_results, mut responses) = (listener_results.into_iter(), responses.into_iter());
     queries
         .iter()
-        .filter_map(|query| if listens_without_end(query) { heard.next() } else { responses.next() })
+        .filter_map(|query| if is_open_ended_listener(query) { listener_results.next() } else { responses.next() })
         .collect()
 }
 
 /// The listeners in `earlier` that must be restarted for `queries`. They become open-ended, because the earlier clients
 /// will not connect again.
-pub fn listeners_again(queries: &[Query], earlier: &[Query]) -> Vec<Query> {
+pub fn listeners_to_restart(queries: &[Query], earlier: &[Query]) -> Vec<Query> {
     let mut again: Vec<Query> = Vec::new();
     for query in queries {
         if queries.iter().chain(&again).any(|listener| connects_to(query, listener)) {
@@ -120,7 +122,7 @@ pub fn listeners_again(queries: &[Query], earlier: &[Query]) -> Vec<Query> {
     again
 }
 
-fn listens_without_end(query: &Query) -> bool {
+fn is_open_ended_listener(query: &Query) -> bool {
     let Query::Host { op, .. } = query else { return false };
     matches!(op, HostOp::PeerListen(op::PeerListen { connections: None, .. }))
 }
@@ -135,11 +137,12 @@ fn connects_to(query: &Query, listener: &Query) -> bool {
 }
 
 /// Whether a client was refused, and its listener may not have been running at that time.
-fn may_have_missed(all: &[Ended<'_>]) -> bool {
+fn may_have_missed_listener(all: &[FinishedQuery<'_>]) -> bool {
     all.iter().filter(|host| was_refused(&host.response)).any(|host| {
         let mut listeners = all.iter().filter(|other| connects_to(host.query, other.query));
         listeners.any(|listener| {
-            has_listened(&listener.response) && listener.at.duration_since(host.at).abs() > FURTHEST_APART
+            has_listened(&listener.response)
+                && listener.finished_at.duration_since(host.finished_at).abs() > MAX_FINISH_GAP
         })
     })
 }
@@ -207,9 +210,9 @@ mod tests {
     }
 
     /// Host `b` responds with the error `b`. The listener responds once the `listener` future completes.
-    async fn reported(query: &Query, b: Option<&str>, listener: impl Future<Output = ()>) -> Observation {
+    async fn fake_response(query: &Query, b: Option<&str>, listener: impl Future<Output = ()>) -> Observation {
         match query {
-            query if listens_without_end(query) => {
+            query if is_open_ended_listener(query) => {
                 listener.await;
                 peer(PeerVerification::Tcp, Some("its own words"))
             }
@@ -221,7 +224,9 @@ mod tests {
     #[test]
     fn a_listener_ends_with_the_last_connection() {
         let queries = [reach("a"), listen(), reach("b")];
-        let all = in_parallel(&queries, Timestamp::default, |query| reported(query, None, std::future::pending()));
+        let all = execute_with_retries(&queries, Timestamp::default, |query| {
+            fake_response(query, None, std::future::pending())
+        });
         let expected =
             [peer(PeerVerification::Tcp, None), peer(PeerVerification::Tls, None), peer(PeerVerification::Tls, None)];
         assert_eq!(all.now_or_never().expect("the listener still waits"), expected);
@@ -231,15 +236,18 @@ mod tests {
     async fn a_listener_is_waited_for_if_a_host_did_not_connect_or_there_is_none() {
         let queries = [listen(), reach("b")];
         let reason = Some("no answer in time");
-        let observations =
-            in_parallel(&queries, Timestamp::default, |query| reported(query, reason, tokio::task::yield_now())).await;
+        let observations = execute_with_retries(&queries, Timestamp::default, |query| {
+            fake_response(query, reason, tokio::task::yield_now())
+        })
+        .await;
         assert_eq!(
             observations,
             [peer(PeerVerification::Tcp, Some("its own words")), peer(PeerVerification::Tls, reason)]
         );
-        let observations =
-            in_parallel(&queries[..1], Timestamp::default, |query| reported(query, None, tokio::task::yield_now()))
-                .await;
+        let observations = execute_with_retries(&queries[..1], Timestamp::default, |query| {
+            fake_response(query, None, tokio::task::yield_now())
+        })
+        .await;
         assert_eq!(observations, [peer(PeerVerification::Tcp, Some("its own words"))]);
     }
 
@@ -252,8 +260,8 @@ mod tests {
             }
         };
         let (is_listening, listeners) = (Cell::new(false), Cell::new(0));
-        let observations = in_parallel(&queries, Timestamp::default, async |query| {
-            if !listens_without_end(query) {
+        let observations = execute_with_retries(&queries, Timestamp::default, async |query| {
+            if !is_open_ended_listener(query) {
                 pass(17).await;
                 return peer(PeerVerification::Tcp, (!is_listening.get()).then_some("Connection refused"));
             }
@@ -269,11 +277,11 @@ mod tests {
 
     /// Returns the response and attempt count of a client that tries for 11 turns. The listener starts at turn
     /// `listens_from`.
-    async fn reached(listens_from: u32, is_blocked: bool) -> (Observation, u32) {
+    async fn connect_to_late_listener(listens_from: u32, is_blocked: bool) -> (Observation, u32) {
         let queries = [listen(), reach("a")];
         let (is_listening, attempts, delay) = (Cell::new(false), Cell::new(0), Cell::new(listens_from));
-        let mut observations = in_parallel(&queries, Timestamp::default, async |query| {
-            if listens_without_end(query) {
+        let mut observations = execute_with_retries(&queries, Timestamp::default, async |query| {
+            if is_open_ended_listener(query) {
                 let delay = delay.take();
                 for turn in 0..delay + 5 {
                     is_listening.set(turn >= delay);
@@ -300,22 +308,22 @@ mod tests {
 
     #[tokio::test]
     async fn a_host_tries_again_only_while_the_listener_is_late() {
-        assert_eq!(reached(15, false).await, (peer(PeerVerification::Tcp, None), 2));
+        assert_eq!(connect_to_late_listener(15, false).await, (peer(PeerVerification::Tcp, None), 2));
         for (listens_from, is_blocked, expected) in [(0, true, 1), (500, false, MAX_ATTEMPTS)] {
-            let (response, attempts) = reached(listens_from, is_blocked).await;
+            let (response, attempts) = connect_to_late_listener(listens_from, is_blocked).await;
             assert_eq!((was_refused(&response), attempts), (true, expected));
         }
     }
 
     /// Returns whether the client connected, and its attempt count. `delays` postpones the first attempt of the
     /// listener and the client, in seconds.
-    async fn counted(delays: [i64; 2], is_blocked: bool) -> (bool, u32) {
+    async fn connect_to_counting_listener(delays: [i64; 2], is_blocked: bool) -> (bool, u32) {
         let op = op::PeerListen { address: "new".to_owned(), port: 2380, connections: Some(1), tls: true };
         let queries = [on("new", op.into()), reach("a")];
         let (seconds, attempts, delays) = (Cell::new(0), Cell::new(0), delays.map(Cell::new));
         let is_listening = Cell::new(false);
         let now = || Timestamp::from_second(seconds.get()).unwrap();
-        let all = in_parallel(&queries, now, async |query| {
+        let all = execute_with_retries(&queries, now, async |query| {
             let is_listener = *query == queries[0];
             for _ in 0..delays[usize::from(!is_listener)].take() {
                 tokio::task::yield_now().await;
@@ -354,9 +362,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_listener_that_counts_starts_over_only_if_it_may_have_missed_a_host() {
-        assert_eq!(counted([3, 0], false).await, (true, 1));
-        assert_eq!(counted([13, 0], false).await, (true, 2), "the listener is late");
-        assert_eq!(counted([0, 16], false).await, (true, 2), "the host is late");
-        assert_eq!(counted([1, 0], true).await, (false, 1), "a firewall refuses");
+        assert_eq!(connect_to_counting_listener([3, 0], false).await, (true, 1));
+        assert_eq!(connect_to_counting_listener([13, 0], false).await, (true, 2), "the listener is late");
+        assert_eq!(connect_to_counting_listener([0, 16], false).await, (true, 2), "the host is late");
+        assert_eq!(connect_to_counting_listener([1, 0], true).await, (false, 1), "a firewall refuses");
     }
 }

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::hashes::Hashes;
-use super::losses::{CurrentState, Lost, UnexplainedLoss};
+use super::hashes::HashHistory;
+use super::losses::{CurrentState, LossKind, UnexplainedLoss};
 use crate::base::clock::rfc3339;
 use crate::base::files::{FileError, create_private_dir, sanitize_file_name, write_private};
 use crate::base::id::RunId;
@@ -22,13 +22,13 @@ use crate::transport::Transport;
 pub const SCHEMA: &str = "etcdops/record/v1";
 
 /// A record that is older than this is written again, even without a change.
-const LONG_AGO: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
+const REWRITE_INTERVAL: jiff::SignedDuration = jiff::SignedDuration::from_mins(1);
 
 /// The maximum length of `applied_runs`. Older runs are excluded by their timestamp.
 const MAX_APPLIED_RUNS: usize = 8;
 
 /// Decides whether a loss between the record and the current state has a known cause.
-pub type Explains<'a> = &'a dyn Fn(&CurrentState<'_>, &LastKnown, &Lost) -> bool;
+pub type LossPredicate<'a> = &'a dyn Fn(&CurrentState<'_>, &LastKnown, &LossKind) -> bool;
 
 /// The last known state. During an unexplained loss, the state before it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,8 +53,8 @@ pub struct LastKnown {
     /// The unexplained losses since this state was recorded.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<UnexplainedLoss>,
-    #[serde(default, skip_serializing_if = "Hashes::is_empty")]
-    pub hashes: Hashes,
+    #[serde(default, skip_serializing_if = "HashHistory::is_empty")]
+    pub hashes: HashHistory,
     #[serde(default, skip_serializing_if = "Earlier::is_empty")]
     pub earlier: Earlier,
     /// Recent runs whose result is part of this state, so that they cannot explain a later loss.
@@ -68,7 +68,7 @@ impl LastKnown {
     ///
     /// The record is unchanged if the cluster ID is unknown. A member without quorum reports only a member list, and
     /// after a data loss that list comes from its configuration.
-    pub fn after(before: Option<&Self>, current: &CurrentState<'_>, is_explained: Explains<'_>) -> Option<Self> {
+    pub fn updated(before: Option<&Self>, current: &CurrentState<'_>, is_explained: LossPredicate<'_>) -> Option<Self> {
         if !current.observed.member_list_known {
             return None;
         }
@@ -77,18 +77,18 @@ impl LastKnown {
             return before.cloned();
         }
         let Some(before) = before else {
-            return Some(Self::of(current));
+            return Some(Self::from_current(current));
         };
         if before.cluster_id.is_some() && current.observed.cluster_id.is_none() {
             return Some(before.clone());
         }
-        let mut findings = current.findings(before);
+        let mut findings = current.unresolved_losses(before);
         let closed =
             findings.extract_if(.., |finding| is_explained(current, before, &finding.lost)).collect::<Vec<_>>();
-        let now = before.continued(current, &closed);
+        let now = before.carry_forward(current, &closed);
         if !findings.is_empty() {
             // If only members are missing, the others still have the data, and its revision continues to rise.
-            let has_data = findings.iter().all(|finding| matches!(finding.lost, Lost::Members { .. }));
+            let has_data = findings.iter().all(|finding| matches!(finding.lost, LossKind::Members { .. }));
             let revision = if closed.iter().any(UnexplainedLoss::is_revision_drop) {
                 now.revision
             } else if has_data {
@@ -101,9 +101,9 @@ impl LastKnown {
         }
         let same = before.cluster_id == now.cluster_id;
         // A lower revision without a loss is that of a lagging member, unless a run has restored older data.
-        let fell = !before.findings.is_empty() || closed.iter().any(UnexplainedLoss::is_revision_drop);
+        let revision_dropped = !before.findings.is_empty() || closed.iter().any(UnexplainedLoss::is_revision_drop);
         Some(Self {
-            revision: if same && !fell { now.revision.max(before.revision) } else { now.revision },
+            revision: if same && !revision_dropped { now.revision.max(before.revision) } else { now.revision },
             keys: now.keys.or(before.keys.filter(|_| same)),
             permanent_keys: now.permanent_keys.or(before.permanent_keys.filter(|_| same)),
             authentication: now.authentication.or(before.authentication.filter(|_| same)),
@@ -113,8 +113,8 @@ impl LastKnown {
 
     /// The record after the operator has accepted the observed state as correct.
     pub fn accepted(before: Option<&Self>, current: &CurrentState<'_>) -> Self {
-        let Some(before) = before else { return Self::of(current) };
-        let mut now = before.continued(current, &current.findings(before));
+        let Some(before) = before else { return Self::from_current(current) };
+        let mut now = before.carry_forward(current, &current.unresolved_losses(before));
         if let Some(difference) = &mut now.hashes.difference {
             difference.accepted = true;
             // The operator has chosen the majority over the members that are back, but knows nothing about the others.
@@ -125,9 +125,9 @@ impl LastKnown {
     }
 
     /// Builds a record of the current state, keeping the history that still matters after the `closed` losses.
-    fn continued(&self, current: &CurrentState<'_>, closed: &[UnexplainedLoss]) -> Self {
+    fn carry_forward(&self, current: &CurrentState<'_>, closed: &[UnexplainedLoss]) -> Self {
         let (hashes, earlier, applied_runs) = (self.hashes.clone(), self.earlier.clone(), self.applied_runs.clone());
-        let mut now = Self { hashes, earlier, applied_runs, ..Self::of(current) };
+        let mut now = Self { hashes, earlier, applied_runs, ..Self::from_current(current) };
         // A diverged minority may be ahead. Its revision would make that of the majority look like a loss.
         if self.hashes.difference.is_some() {
             now.revision = find_majority_revision(current.observed).or(now.revision);
@@ -135,9 +135,9 @@ impl LastKnown {
         if self.cluster_id.is_some() && self.cluster_id != now.cluster_id {
             now.earlier.add(self.cluster_id, &self.members);
             // Members with the old ID cannot return to this cluster.
-            now.hashes = Hashes { difference: now.hashes.difference.take(), ..Hashes::default() };
+            now.hashes = HashHistory { difference: now.hashes.difference.take(), ..HashHistory::default() };
         } else if let Some(loss) = closed.iter().find(|finding| finding.is_revision_drop()) {
-            now.hashes.closed_loss = Some(loss.known());
+            now.hashes.closed_loss = Some(loss.to_known_loss());
             now.hashes.agreed = None;
         }
         now
@@ -153,7 +153,7 @@ impl LastKnown {
 
     /// The record after a recovery whose result cannot be observed. It keeps only the former cluster and member IDs.
     #[must_use]
-    pub fn superseded(&self, by: &RunSummary) -> Self {
+    pub fn superseded_by(&self, by: &RunSummary) -> Self {
         let mut earlier = self.earlier.clone();
         earlier.add(self.cluster_id, &self.members);
         let (at, applied_runs) = (rfc3339(by.last), vec![by.run.clone()]);
@@ -161,20 +161,20 @@ impl LastKnown {
     }
 
     /// The number of keys without a lease, or of all keys if leases were never counted.
-    pub fn lasting_keys(&self) -> Option<u64> {
+    pub fn permanent_key_count(&self) -> Option<u64> {
         self.keys.map(|keys| self.permanent_keys.unwrap_or(keys).min(keys))
     }
 
     /// The unresolved loss of the same kind as `lost`.
-    pub fn finding(&self, lost: &Lost) -> Option<&UnexplainedLoss> {
-        self.findings.iter().find(|finding| finding.lost.is_like(lost))
+    pub fn find_loss(&self, lost: &LossKind) -> Option<&UnexplainedLoss> {
+        self.findings.iter().find(|finding| finding.lost.is_same_kind(lost))
     }
 
     /// The reasons to doubt that the observed voters hold the same data. A drop of the revision counts even before it is recorded.
     pub fn doubt(&self, current: &CurrentState<'_>) -> Doubt {
         let findings =
-            if current.observed.cluster_id.is_some() { current.findings(self) } else { self.findings.clone() };
-        let open = findings.iter().find(|finding| finding.is_revision_drop()).map(UnexplainedLoss::known);
+            if current.observed.cluster_id.is_some() { current.unresolved_losses(self) } else { self.findings.clone() };
+        let open = findings.iter().find(|finding| finding.is_revision_drop()).map(UnexplainedLoss::to_known_loss);
         let mut doubt = Doubt { loss: open, difference: self.hashes.difference.clone() };
         if doubt.loss.is_none() {
             let matters = |_: &KnownLoss| doubt.open_difference().is_some() || all_voters_respond(current.observed);
@@ -184,7 +184,7 @@ impl LastKnown {
     }
 
     /// Creates a record without any history.
-    pub fn of(current: &CurrentState<'_>) -> Self {
+    pub fn from_current(current: &CurrentState<'_>) -> Self {
         let rows = &current.observed.members;
         Self {
             schema: SCHEMA.to_owned(),
@@ -202,7 +202,7 @@ impl LastKnown {
     }
 
     /// The fields that planning needs.
-    pub fn remembered(&self) -> Remembered {
+    pub fn to_remembered(&self) -> Remembered {
         Remembered {
             cluster_id: self.cluster_id,
             revision: self.revision.unwrap_or_default(),
@@ -217,7 +217,7 @@ impl LastKnown {
     pub fn is_equivalent_to(&self, before: &Self) -> bool {
         let time = |record: &Self| record.at.parse::<jiff::Timestamp>().ok();
         let recent = match (time(before), time(self)) {
-            (Some(before), Some(now)) => now.duration_since(before).abs() < LONG_AGO,
+            (Some(before), Some(now)) => now.duration_since(before).abs() < REWRITE_INTERVAL,
             _ => false,
         };
         let timeless = Self { at: before.at.clone(), ..self.clone() };
@@ -232,7 +232,7 @@ impl LastKnown {
     pub fn parse(text: &[u8]) -> Option<Self> {
         let mut record: Self = serde_json::from_slice(text).ok()?;
         // Earlier versions took a grpc-proxy for a cluster with ID 0.
-        record.findings.retain(|finding| finding.lost != Lost::Cluster { now: Id(0) });
+        record.findings.retain(|finding| finding.lost != LossKind::Cluster { now: Id(0) });
         (record.schema == SCHEMA && record.cluster_id != Some(Id(0))).then_some(record)
     }
 
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn only_news_and_old_records_are_worth_writing() {
+    fn record_is_rewritten_only_if_changed_or_old() {
         let before = record("2026-11-20T12:00:00Z", 7);
         assert!(record("2026-11-20T12:00:59Z", 7).is_equivalent_to(&before));
         assert!(!record("2026-11-20T12:01:00Z", 7).is_equivalent_to(&before));

@@ -12,7 +12,7 @@ use crate::op::{CallError, EtcdResponse, HttpResponse};
 
 /// A query to an endpoint or to its host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum EndpointQuestion {
+pub enum EndpointQuery {
     Status,
     Members,
     /// A linearizable read.
@@ -34,7 +34,7 @@ pub enum EndpointQuestion {
     /// GET /metrics on the client port: up to 3.5 the only source of the quota, and in all versions the only source of the start time.
     Quota,
     /// GET /v2/keys, a plain read.
-    OldKeys,
+    V2Keys,
     /// The number of keys in the member's own store.
     Keys,
     /// The number of keys that have a lease.
@@ -52,7 +52,7 @@ pub struct EndpointResponses {
     /// The operator named it; otherwise it comes from the member list or a host's `client_url`.
     pub configured: bool,
     /// The member that has this URL, according to the member list.
-    pub expected: Option<Id>,
+    pub expected_member: Option<Id>,
     /// With the response time in milliseconds.
     pub status: Option<Result<(EndpointStatus, f64), CallError>>,
     pub members: Option<Result<(Id, MemberList), CallError>>,
@@ -70,22 +70,22 @@ pub struct EndpointResponses {
     pub started: Option<f64>,
     /// All metrics, if the survey reads them.
     pub all_metrics: Option<Metrics>,
-    pub old_keys: Option<Result<HttpResponse, CallError>>,
-    pub keys: Option<Counted>,
+    pub v2_keys: Option<Result<HttpResponse, CallError>>,
+    pub keys: Option<KeyCount>,
     pub leased: Option<LeasedCount>,
 }
 
 /// The number of keys in one member's store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Counted {
+pub struct KeyCount {
     pub keys: u64,
     /// The revision at which they were counted.
     pub revision: u64,
 }
 
 impl EndpointResponses {
-    pub fn new(url: &str, configured: bool, expected: Option<Id>) -> Self {
-        Self { url: url.to_owned(), configured, expected, ..Self::default() }
+    pub fn new(url: &str, configured: bool, expected_member: Option<Id>) -> Self {
+        Self { url: url.to_owned(), configured, expected_member, ..Self::default() }
     }
 
     pub fn status_ok(&self) -> Option<&EndpointStatus> {
@@ -107,7 +107,7 @@ impl EndpointResponses {
     }
 
     /// Whether a linearizable read reached quorum.
-    pub fn proves_quorum(&self) -> bool {
+    pub fn confirms_quorum(&self) -> bool {
         matches!(self.read, Some(Ok(EtcdResponse::Read { .. } | EtcdResponse::ReadDenied)))
             || matches!(&self.ready, Some(Ok(response)) if response.status == 200)
     }

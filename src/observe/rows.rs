@@ -1,14 +1,14 @@
 //! Turns the endpoints' responses into one row per member.
 
-mod fill;
-mod gathered;
+mod endpoint_row;
+mod evidence;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::alarms::Alarm;
+use super::member_lists::{compare_lists, most_reported_list};
 use super::responses::EndpointResponses;
-use super::separate::SeparateCluster;
-use super::views::{compare_lists, most_reported_list};
+use super::separate_clusters::SeparateCluster;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{Cause, MemberState, OwnList, Role, Standing};
@@ -16,12 +16,12 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Fault;
 use crate::op::etcd::EndpointStatus;
 
-use self::fill::{etcd_cause, fill, kinds};
-pub use self::gathered::evidence;
+use self::endpoint_row::{distinct_alarm_kinds, etcd_cause, row_from_endpoint};
+pub use self::evidence::build_evidence;
 
 /// Whether the client port accepts connections but never responds, although the peer or metrics port does. A TLS error
 /// from the peer port counts as a response.
-pub fn is_mute(endpoint: &EndpointResponses) -> bool {
+pub fn is_stalled(endpoint: &EndpointResponses) -> bool {
     let silent = matches!(endpoint.status_error(), Some(error) if error.fault == Fault::NoResponse);
     let metrics_live = matches!(&endpoint.metrics, Some(Ok(response)) if response.status == 200);
     silent && (peer_port_responds(endpoint) || metrics_live)
@@ -42,7 +42,7 @@ pub fn is_not_ready(endpoint: &EndpointResponses) -> bool {
 }
 
 /// Builds the member rows from the responses of all endpoints.
-struct Reports<'a> {
+struct RowBuilder<'a> {
     cluster: &'a ClusterConfig,
     cluster_id: Option<Id>,
     member_list_known: bool,
@@ -51,7 +51,7 @@ struct Reports<'a> {
     separate: &'a BTreeMap<usize, SeparateCluster>,
 }
 
-impl Reports<'_> {
+impl RowBuilder<'_> {
     /// A row for each member, then one for each endpoint that belongs to none.
     fn rows(&self, members: &[Member]) -> Vec<MemberState> {
         let common = most_reported_list(self.endpoints, self.cluster_id).unwrap_or(members);
@@ -59,21 +59,21 @@ impl Reports<'_> {
         let mut used = vec![false; self.endpoints.len()];
         for member in members {
             let mut row = self.member_row(member, common, &mut used);
-            if let Some((place, found)) = self.separate.iter().find(|(_, found)| found.member == Some(member.id)) {
-                used[*place] = true;
+            if let Some((index, found)) = self.separate.iter().find(|(_, found)| found.member == Some(member.id)) {
+                used[*index] = true;
                 mark_as_separate(&mut row, found);
             }
             rows.push(row);
         }
         self.assign_hosts_by_endpoint(&mut rows);
         for (index, endpoint) in self.endpoints.iter().enumerate().filter(|(index, _)| !used[*index]) {
-            let twin = self.separate.get(&index).filter(|found| found.twin);
+            let twin = self.separate.get(&index).filter(|found| found.has_same_ids);
             rows.extend(match twin {
-                Some(twin) => Some(twin_row(endpoint, twin)),
-                None => self.stray_row(endpoint),
+                Some(twin) => Some(duplicate_id_row(endpoint, twin)),
+                None => self.non_member_row(endpoint),
             });
         }
-        let leader = leader(&rows);
+        let leader = most_reported_leader(&rows);
         for row in &mut rows {
             set_role(row, leader);
         }
@@ -88,7 +88,7 @@ impl Reports<'_> {
         let others = self.endpoints.iter().enumerate();
         for (index, endpoint) in others.filter(|(index, _)| !self.separate.contains_key(index)) {
             let status = endpoint.status_ok();
-            let by_url = endpoint.expected == Some(member.id) || has_url(member, host, &endpoint.url);
+            let by_url = endpoint.expected_member == Some(member.id) || has_url(member, host, &endpoint.url);
             let by_id = status.is_some_and(|status| self.is_from(status, member));
             if !(by_id || by_url && status.is_none()) {
                 if by_url && !endpoint.configured {
@@ -103,7 +103,9 @@ impl Reports<'_> {
                 continue;
             }
             used[index] = true;
-            if best.is_none_or(|best| rank(endpoint, by_url) > rank(best, has_url(member, host, &best.url))) {
+            if best.is_none_or(|best| {
+                rank_endpoint(endpoint, by_url) > rank_endpoint(best, has_url(member, host, &best.url))
+            }) {
                 best = Some(endpoint);
             }
         }
@@ -112,7 +114,7 @@ impl Reports<'_> {
             .or_else(|| Some((*UrlPolicy::of(self.cluster).to_contact(&member.client_urls).first()?).to_owned()))
             .or_else(|| host.and_then(|host| host.client_url.clone()))
             .unwrap_or_default();
-        let mut row = best.map_or_else(|| MemberState::unreachable(&url), fill);
+        let mut row = best.map_or_else(|| MemberState::unreachable(&url), row_from_endpoint);
         if row.cause.is_none() && best.is_none() {
             row.cause = Some(cause_of_missing_response(member, impostor));
         }
@@ -124,7 +126,7 @@ impl Reports<'_> {
             row.own_list = compare_lists(list, common);
         }
         if row.alarms.is_none() {
-            row.alarms = self.alarms_elsewhere(member);
+            row.alarms = self.alarms_reported_by_peers(member);
         }
         if !member.started() {
             row.standing = Standing::Unhealthy;
@@ -137,21 +139,21 @@ impl Reports<'_> {
 
     /// Whether this member of the cluster reported the status.
     fn is_from(&self, status: &EndpointStatus, member: &Member) -> bool {
-        status.member_id == member.id.0 && belongs(status, self.cluster_id)
+        status.member_id == member.id.0 && belongs_to_cluster(status, self.cluster_id)
     }
 
     /// The member's alarms according to its peers. Alarms stay active while a member is down.
-    fn alarms_elsewhere(&self, member: &Member) -> Option<Vec<String>> {
-        let raised = kinds(self.alarms().iter().filter(|alarm| alarm.by == Some(member.id)));
+    fn alarms_reported_by_peers(&self, member: &Member) -> Option<Vec<String>> {
+        let raised = distinct_alarm_kinds(self.alarms().iter().filter(|alarm| alarm.raised_by == Some(member.id)));
         (!raised.is_empty()).then_some(raised)
     }
 
     /// All alarms that members of this cluster report.
     fn alarms(&self) -> Vec<Alarm> {
-        let answering = self.endpoints.iter().filter_map(EndpointResponses::status_ok);
-        let ours = answering.filter(|status| belongs(status, self.cluster_id));
+        let responding = self.endpoints.iter().filter_map(EndpointResponses::status_ok);
+        let ours = responding.filter(|status| belongs_to_cluster(status, self.cluster_id));
         let errors = ours.filter_map(|status| status.errors.as_ref()).flatten();
-        let all: BTreeSet<Alarm> = errors.filter_map(|error| Alarm::read(error)).collect();
+        let all: BTreeSet<Alarm> = errors.filter_map(|error| Alarm::parse(error)).collect();
         all.into_iter().collect()
     }
 
@@ -168,8 +170,8 @@ impl Reports<'_> {
                 let status = endpoint.status_ok();
                 status.is_some_and(|status| self.is_from(status, member))
             };
-            let answering = self.endpoints.iter().filter(own);
-            let hosts = answering.filter_map(|endpoint| self.cluster.host_of_url(&endpoint.url));
+            let responding = self.endpoints.iter().filter(own);
+            let hosts = responding.filter_map(|endpoint| self.cluster.host_of_url(&endpoint.url));
             let hosts: BTreeSet<&String> = hosts.map(|host| &host.name).collect();
             if let [host] = Vec::from_iter(hosts).as_slice()
                 && !taken.contains(*host)
@@ -180,21 +182,21 @@ impl Reports<'_> {
     }
 
     /// A row for an endpoint that is not a member, or has no known member.
-    fn stray_row(&self, endpoint: &EndpointResponses) -> Option<MemberState> {
+    fn non_member_row(&self, endpoint: &EndpointResponses) -> Option<MemberState> {
         // Endpoints from the inventory or a member list that belong to no member only matter if nothing else is known.
-        if !endpoint.configured && (self.member_list_known || endpoint.expected.is_some()) {
+        if !endpoint.configured && (self.member_list_known || endpoint.expected_member.is_some()) {
             return None;
         }
-        let mut row = fill(endpoint);
+        let mut row = row_from_endpoint(endpoint);
         row.host = self.cluster.host_of_url(&endpoint.url).map(|host| host.name.clone());
         if let Some(status) = endpoint.status_ok().filter(|_| self.member_list_known) {
             let id = Id(status.member_id);
-            row.cause = Some(etcd_cause(&if belongs(status, self.cluster_id) {
+            row.cause = Some(etcd_cause(&if belongs_to_cluster(status, self.cluster_id) {
                 format!("member {id} responds there. It may be a load balancer, a second address or a removed member")
             } else {
                 format!("another cluster ({:x}) responds there", status.cluster_id)
             }));
-            if !belongs(status, self.cluster_id) {
+            if !belongs_to_cluster(status, self.cluster_id) {
                 row.standing = Standing::Unhealthy;
             }
         }
@@ -202,12 +204,12 @@ impl Reports<'_> {
     }
 }
 
-fn belongs(status: &EndpointStatus, cluster_id: Option<Id>) -> bool {
+fn belongs_to_cluster(status: &EndpointStatus, cluster_id: Option<Id>) -> bool {
     cluster_id.is_none_or(|id| id.0 == status.cluster_id)
 }
 
 /// The leader that most members report. The highest term breaks ties.
-pub(super) fn leader(rows: &[MemberState]) -> Option<Id> {
+pub(super) fn most_reported_leader(rows: &[MemberState]) -> Option<Id> {
     let mut named: BTreeMap<Id, (usize, u64)> = BTreeMap::new();
     for row in rows.iter().filter(|row| row.member.is_some()) {
         if let Some(leader) = row.leader {
@@ -243,12 +245,12 @@ fn mark_as_separate(row: &mut MemberState, found: &SeparateCluster) {
 }
 
 /// The row of a separate etcd process that has the same IDs as a member.
-fn twin_row(endpoint: &EndpointResponses, found: &SeparateCluster) -> MemberState {
+fn duplicate_id_row(endpoint: &EndpointResponses, found: &SeparateCluster) -> MemberState {
     MemberState {
         host: found.host.clone(),
         standing: Standing::Unhealthy,
         cause: Some(etcd_cause("etcd serves a separate cluster with the same IDs")),
-        ..fill(endpoint)
+        ..row_from_endpoint(endpoint)
     }
 }
 
@@ -259,7 +261,7 @@ fn has_url(member: &Member, host: Option<&Host>, url: &str) -> bool {
 }
 
 /// Ranks the endpoints of one member; the highest is shown. First comes one with a status, then its own URL, then a configured one.
-fn rank(endpoint: &EndpointResponses, own_url: bool) -> (bool, bool, bool) {
+fn rank_endpoint(endpoint: &EndpointResponses, own_url: bool) -> (bool, bool, bool) {
     (endpoint.status_ok().is_some(), own_url, endpoint.configured)
 }
 

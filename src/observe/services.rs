@@ -27,17 +27,17 @@ fn path(directory: &Path, cluster: &str) -> PathBuf {
 }
 
 /// A record that cannot be read counts as empty, and the next running member replaces it.
-fn read(path: &Path) -> BTreeMap<String, ServiceName> {
+fn read_services(path: &Path) -> BTreeMap<String, ServiceName> {
     let record = std::fs::read(path).ok().and_then(|text| serde_json::from_slice::<Record>(&text).ok());
     record.filter(|record| record.schema == SCHEMA).map(|record| record.hosts).unwrap_or_default()
 }
 
 /// Saves the service of the host's member if it is running, and adds the record to the inspection.
-pub fn remember(directory: &Path, cluster: &ClusterConfig, host: &str, service_state: &mut ServiceState) {
+pub fn record_service(directory: &Path, cluster: &ClusterConfig, host: &str, service_state: &mut ServiceState) {
     let was_searched = !service_state.identity.servers.is_empty() || service_state.identity.units.is_some();
     let Some(host) = cluster.host(host).filter(|_| was_searched) else { return };
     let path = path(directory, &cluster.name);
-    let mut record = Record { schema: SCHEMA.to_owned(), hosts: read(&path) };
+    let mut record = Record { schema: SCHEMA.to_owned(), hosts: read_services(&path) };
     let members = LastKnown::read(directory, &cluster.name).map(|known| known.members).unwrap_or_default();
     let is_here = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == host.name);
     let members: Vec<&Member> = members.iter().filter(is_here).collect();
@@ -75,7 +75,7 @@ mod tests {
             let mut service_state = ServiceState::default();
             service_state.identity.servers = running.iter().map(server).collect();
             service_state.identity.units = Some(BTreeSet::new());
-            remember(directory.path(), &cluster, "etcd-1", &mut service_state);
+            record_service(directory.path(), &cluster, "etcd-1", &mut service_state);
             service_state.identity.last_seen.get("etcd-1").map(|service| service.key().1.to_owned())
         };
         assert_eq!(inspect(&[]), None);

@@ -9,17 +9,17 @@ use crate::cluster::side::ServingSide;
 use crate::op::comparison::host_or_endpoint;
 
 /// Groups the serving members by leader. Members that report different leaders during an election count as one side.
-pub(super) fn find(cluster: &ClusterConfig, endpoints: &[EndpointResponses]) -> Vec<ServingSide> {
+pub(super) fn find_serving_sides(cluster: &ClusterConfig, endpoints: &[EndpointResponses]) -> Vec<ServingSide> {
     let mut by_leader: Vec<(ServingSide, bool)> = Vec::new();
     for endpoint in endpoints {
-        let Some(own) = of_endpoint(cluster, endpoint) else { continue };
+        let Some(own) = side_from_endpoint(cluster, endpoint) else { continue };
         let is_same = |side: &ServingSide| (side.cluster_id, side.leader) == (own.cluster_id, own.leader);
         match by_leader.iter_mut().find(|(side, _)| is_same(side)) {
             Some((side, serves)) => {
-                *serves |= endpoint.proves_quorum();
+                *serves |= endpoint.confirms_quorum();
                 merge(side, own);
             }
-            None => by_leader.push((own, endpoint.proves_quorum())),
+            None => by_leader.push((own, endpoint.confirms_quorum())),
         }
     }
     let mut sides: Vec<ServingSide> = Vec::new();
@@ -32,7 +32,7 @@ pub(super) fn find(cluster: &ClusterConfig, endpoints: &[EndpointResponses]) -> 
     sides
 }
 
-fn of_endpoint(cluster: &ClusterConfig, endpoint: &EndpointResponses) -> Option<ServingSide> {
+fn side_from_endpoint(cluster: &ClusterConfig, endpoint: &EndpointResponses) -> Option<ServingSide> {
     let (status, members) = (endpoint.status_ok()?, endpoint.member_list().unwrap_or_default());
     // The endpoint may be a load balancer.
     let own = members.iter().find(|member| member.id.0 == status.member_id);
@@ -77,7 +77,7 @@ pub(super) fn mark_fork(evidence: &mut Evidence) {
         |side: &&ServingSide| side.members.len() == listed.len() && listed.iter().all(|id| side.members.contains(id));
     let Some(shown) = forks.iter().find(has_the_list).or(forks.first()) else { return };
     (observed.leader, observed.read_revision) = (Some(shown.leader), Some(shown.revision));
-    join_rows(&mut observed.members);
+    merge_duplicate_rows(&mut observed.members);
     for state in &mut observed.members {
         let Some(side) = forks.iter().find(|side| side.places.contains(&host_or_endpoint(state))) else { continue };
         if let Some(member) = state.member.as_ref().filter(|member| !member.learner) {
@@ -91,11 +91,11 @@ pub(super) fn mark_fork(evidence: &mut Evidence) {
             state.own_list = OwnList::Other("a cluster of its own".to_owned());
         }
     }
-    evidence.other_views.clear();
+    evidence.other_member_lists.clear();
 }
 
 /// A host that the other side has added again responds with a new ID, so it has a second row without a member.
-fn join_rows(rows: &mut Vec<MemberState>) {
+fn merge_duplicate_rows(rows: &mut Vec<MemberState>) {
     let listed: Vec<String> =
         rows.iter().filter(|row| row.member.is_some()).filter_map(|row| row.host.clone()).collect();
     let is_second =
@@ -129,11 +129,11 @@ mod tests {
             }
         };
         let endpoints: Vec<_> = (1..).zip(responses).map(endpoint).collect();
-        find(&cluster(), &endpoints).iter().map(|side| side.places.join(" ")).collect()
+        find_serving_sides(&cluster(), &endpoints).iter().map(|side| side.places.join(" ")).collect()
     }
 
     #[test]
-    fn only_a_leader_that_serves_and_that_the_others_do_not_list_is_a_second_side() {
+    fn second_side_needs_a_serving_unlisted_leader() {
         let all = &[1, 2, 3][..];
         assert_eq!(sides([(1, all, true), (1, all, false), (3, &[3], true)]), ["etcd-1 etcd-2", "etcd-3"]);
         assert_eq!(sides([(1, all, true), (1, all, true), (3, all, true)]), ["etcd-1 etcd-2 etcd-3"], "an election");

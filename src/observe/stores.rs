@@ -12,27 +12,27 @@ use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, NoProg
 use crate::transport::Transport;
 
 /// The lowest rate at which etcd hashes a database, in bytes per second. A fast host takes 5 s for 8 GB.
-const HASHED_A_SECOND: u64 = 50 << 20;
+const MIN_HASH_BYTES_PER_SECOND: u64 = 50 << 20;
 
 /// Hashing is retried until all members have the same compact revision.
-const TRIES: usize = 4;
-const PAUSE: Duration = Duration::from_millis(200);
+const MAX_ATTEMPTS: usize = 4;
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Each member's store state or error, by host name. The endpoint is used if the inventory has no host for it.
 pub type Stores = Vec<(String, Result<StoreState, String>)>;
 
 /// Hashes all members at `revision`, where 0 means the highest observed one. A fixed revision keeps the hashes
 /// comparable while clients write.
-pub async fn all(observed: &Observed, revision: u64, transport: &dyn Transport, timeout: Span) -> Stores {
+pub async fn hash_members(observed: &Observed, revision: u64, transport: &dyn Transport, timeout: Span) -> Stores {
     let revision = match revision {
         0 => observed.highest_revision().unwrap_or(0),
         given => given,
     };
     let members: Vec<&MemberState> = observed.members.iter().filter(|state| state.member.is_some()).collect();
     let mut stores = Stores::new();
-    for attempt in 0..TRIES {
-        stores = join_all(members.iter().map(|state| of_member(state, revision, transport, timeout))).await;
-        if attempt + 1 == TRIES || are_comparable(&stores) {
+    for attempt in 0..MAX_ATTEMPTS {
+        stores = join_all(members.iter().map(|state| hash_member(state, revision, transport, timeout))).await;
+        if attempt + 1 == MAX_ATTEMPTS || are_comparable(&stores) {
             break;
         }
         let read =
@@ -42,7 +42,7 @@ pub async fn all(observed: &Observed, revision: u64, transport: &dyn Transport, 
         if are_comparable(&stores) {
             break;
         }
-        transport.pause(PAUSE).await;
+        transport.pause(RETRY_DELAY).await;
     }
     stores
 }
@@ -55,22 +55,22 @@ fn are_comparable(stores: &Stores) -> bool {
     known.all(|store| Some(store.compacted) == first.map(|first| first.compacted))
 }
 
-async fn of_member(
+async fn hash_member(
     state: &MemberState,
     revision: u64,
     transport: &dyn Transport,
     timeout: Span,
 ) -> (String, Result<StoreState, String>) {
-    let place = host_or_endpoint(state);
+    let name = host_or_endpoint(state);
     if let (Standing::Unreachable, Some(cause)) = (state.standing, &state.cause) {
-        return (place, Err(cause.message.clone()));
+        return (name, Err(cause.message.clone()));
     }
-    (place, StoreReader::new(state, transport, timeout).read(revision).await.map_err(|error| error.to_string()))
+    (name, StoreReader::new(state, transport, timeout).read(revision).await.map_err(|error| error.to_string()))
 }
 
 /// The time limit of a query that may read the member's whole database.
-pub fn time_limit(state: &MemberState, usual: Span) -> Span {
-    Span(usual.0 + Duration::from_secs(state.db_size.unwrap_or(0) / HASHED_A_SECOND))
+pub fn scaled_timeout(state: &MemberState, usual: Span) -> Span {
+    Span(usual.0 + Duration::from_secs(state.db_size.unwrap_or(0) / MIN_HASH_BYTES_PER_SECOND))
 }
 
 /// etcd's hash of a store.
@@ -93,7 +93,7 @@ pub struct StoreReader<'a> {
 impl<'a> StoreReader<'a> {
     /// The timeout is extended for the size of the member's database.
     pub fn new(member: &'a MemberState, transport: &'a dyn Transport, timeout: Span) -> Self {
-        Self { endpoint: &member.endpoint, transport, timeout: time_limit(member, timeout) }
+        Self { endpoint: &member.endpoint, transport, timeout: scaled_timeout(member, timeout) }
     }
 
     pub async fn count_keys(&self, revision: u64) -> Result<u64, CallError> {

@@ -17,7 +17,7 @@ use crate::op::host::search_log::{FAILED_PROBE, STREAM_READER};
 use crate::transport::{Transport, ask_host};
 
 /// etcd logs a failing probe every 5 seconds.
-const LAST_PROBE_SECONDS: u64 = 12;
+const MAX_PROBE_AGE_SECONDS: u64 = 12;
 
 /// The Raft stream that one member opens to another. Members are named by host, or else by endpoint.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl StreamState {
         matches!(self, Self::Inactive | Self::Failing)
     }
 
-    fn of(is_active: Option<bool>, is_logged_open: Option<bool>) -> Self {
+    fn from_metric_and_log(is_active: Option<bool>, is_logged_open: Option<bool>) -> Self {
         match (is_active, is_logged_open) {
             (_, Some(true)) => Self::Established,
             (Some(true), Some(false)) => Self::Dialing,
@@ -62,14 +62,19 @@ impl StreamState {
 
 /// The hosts whose log may be read.
 #[derive(Clone, Copy)]
-pub struct Logs<'a> {
+pub struct LogAccess<'a> {
     pub hosts: &'a [String],
     /// Read the logs even if the metrics show that all peers are active.
     pub always: bool,
 }
 
 /// The streams between all healthy members. `evidence` must include the metrics.
-pub async fn all(evidence: &Evidence, logs: Logs<'_>, transport: &dyn Transport, limit: Span) -> Vec<Stream> {
+pub async fn check_streams(
+    evidence: &Evidence,
+    logs: LogAccess<'_>,
+    transport: &dyn Transport,
+    timeout: Span,
+) -> Vec<Stream> {
     let healthy = evidence.observed.members.iter().filter(|state| state.standing == Standing::Healthy);
     let members: Vec<(&MemberState, Id)> =
         healthy.filter_map(|state| Some((state, state.member.as_ref()?.id))).collect();
@@ -78,13 +83,13 @@ pub async fn all(evidence: &Evidence, logs: Logs<'_>, transport: &dyn Transport,
         let metric = |peer: Id| is_active(evidence.metrics.get(&source.endpoint)?, source, own, peer);
         let needs_log = peers().any(|(_, peer)| logs.always || metric(*peer) != Some(true));
         let log = match source.host.as_ref().filter(|host| needs_log && logs.hosts.contains(host)) {
-            Some(host) => ask_host(host, SearchLog::PEER_STREAMS, transport, limit).await.unwrap_or_default(),
+            Some(host) => ask_host(host, SearchLog::PEER_STREAMS, transport, timeout).await.unwrap_or_default(),
             None => RecentLog::default(),
         };
         let streams = peers().map(|(target, peer)| Stream {
             from: host_or_endpoint(source),
             to: host_or_endpoint(target),
-            state: StreamState::of(metric(*peer), is_logged_open(&log, *peer)),
+            state: StreamState::from_metric_and_log(metric(*peer), is_logged_open(&log, *peer)),
         });
         streams.collect::<Vec<_>>()
     });
@@ -106,7 +111,7 @@ fn is_logged_open(log: &RecentLog, peer: Id) -> Option<bool> {
     if let Some(event) = newest_first().find(|line| STREAM_READER.iter().all(|word| line.text.contains(word))) {
         return Some(event.text.contains("established"));
     }
-    let mut recent = newest_first().filter(|line| line.age <= LAST_PROBE_SECONDS);
+    let mut recent = newest_first().filter(|line| line.age <= MAX_PROBE_AGE_SECONDS);
     recent.any(|line| FAILED_PROBE.iter().any(|pattern| line.text.contains(pattern))).then_some(false)
 }
 

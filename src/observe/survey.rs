@@ -1,9 +1,9 @@
 //! Queries all endpoints of a cluster in parallel, and sends follow-up queries as responses arrive. One timeout covers
 //! the whole survey.
 
+mod completion;
 mod destination;
-mod enough;
-mod follow;
+mod follow_up;
 mod logs;
 
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ use futures_util::future::{Either, select};
 use futures_util::stream::FuturesUnordered;
 use jiff::Timestamp;
 
-use super::responses::{Counted, EndpointQuestion, EndpointResponses, Responses};
+use super::responses::{EndpointQuery, EndpointResponses, KeyCount, Responses};
 use super::{Depth, FIRST_ATTEMPT_TIMEOUT};
 use crate::base::duration::{Span, format_elapsed};
 use crate::cluster::host::ClusterConfig;
@@ -36,14 +36,14 @@ const STILL_SILENT_WAIT: Duration = Duration::from_millis(20);
 const SPARE_WAIT: Duration = Duration::from_millis(10);
 
 /// A brief survey gives up on a member after this multiple of the highest latency so far.
-const SLOWER: u32 = 8;
+const LATENCY_FACTOR: u32 = 8;
 
 /// The delay before a member without a leader is queried again.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 struct Response {
     endpoint: usize,
-    question: EndpointQuestion,
+    query: EndpointQuery,
     took_ms: f64,
     reply: Result<Reply, CallError>,
 }
@@ -56,28 +56,28 @@ pub struct Survey<'a> {
     transport: &'a dyn Transport,
     started: Timestamp,
     /// When the current round of queries started. It is reset if all endpoints are retried.
-    asked: Timestamp,
+    round_started: Timestamp,
     timeout: Duration,
     depth: Depth,
     /// Whether to fetch each endpoint's metrics along with its status.
     reads_metrics: bool,
     responses: Responses,
     /// The members of all lists that were reported.
-    known: Vec<Member>,
-    outstanding: BTreeSet<(usize, EndpointQuestion)>,
-    asked_twice: BTreeSet<(usize, EndpointQuestion)>,
-    services_asked: BTreeSet<String>,
-    logs_asked: BTreeSet<String>,
+    known_members: Vec<Member>,
+    outstanding: BTreeSet<(usize, EndpointQuery)>,
+    retried: BTreeSet<(usize, EndpointQuery)>,
+    inspected_hosts: BTreeSet<String>,
+    searched_hosts: BTreeSet<String>,
     /// The query for v2 keys has not been sent yet, or has failed.
-    asks_old_keys: bool,
+    needs_v2_query: bool,
     /// The IDs of the clusters whose leased keys have been queried.
     lease_queried_clusters: BTreeSet<u64>,
     /// Failed endpoints that may have no member. Their hosts are inspected only if a member is unhealthy.
-    strays: Vec<usize>,
+    possible_spares: Vec<usize>,
     pending: Pending<'a>,
-    slowest: Duration,
+    max_latency: Duration,
     /// Each pending query through a proxy holds a clone. It gets its whole timeout, however fast direct members respond.
-    delayed: Arc<()>,
+    proxied_queries: Arc<()>,
 }
 
 impl<'a> Survey<'a> {
@@ -87,22 +87,22 @@ impl<'a> Survey<'a> {
             cluster,
             transport,
             started,
-            asked: started,
+            round_started: started,
             timeout: timeout.0,
             depth,
             reads_metrics: false,
             responses: Responses::default(),
-            known: Vec::new(),
+            known_members: Vec::new(),
             outstanding: BTreeSet::new(),
-            asked_twice: BTreeSet::new(),
-            services_asked: BTreeSet::new(),
-            logs_asked: BTreeSet::new(),
-            asks_old_keys: true,
+            retried: BTreeSet::new(),
+            inspected_hosts: BTreeSet::new(),
+            searched_hosts: BTreeSet::new(),
+            needs_v2_query: true,
             lease_queried_clusters: BTreeSet::new(),
-            strays: Vec::new(),
+            possible_spares: Vec::new(),
             pending: FuturesUnordered::new(),
-            slowest: Duration::ZERO,
-            delayed: Arc::default(),
+            max_latency: Duration::ZERO,
+            proxied_queries: Arc::default(),
         }
     }
 
@@ -126,37 +126,37 @@ impl<'a> Survey<'a> {
             }
         }
         if self.depth == Depth::Thorough && !self.responses.endpoints.is_empty() {
-            self.ask_old_keys(0);
+            self.query_v2_keys(0);
         }
-        while let Some(response) = self.next().await {
+        while let Some(response) = self.next_response().await {
             if response.reply.is_ok() {
                 let took = Duration::from_secs_f64(response.took_ms.max(0.0) / 1000.0);
-                self.slowest = self.slowest.max(took);
+                self.max_latency = self.max_latency.max(took);
             }
-            self.take(response);
-            if self.settled() && !self.explain_strays() && !self.repeat_if_all_are_silent() {
+            self.handle_response(response);
+            if self.is_complete() && !self.inspect_possible_spares() && !self.retry_if_all_timed_out() {
                 break;
             }
         }
         self.wait_for_spare_hosts().await;
-        while self.awaits_other_side()
+        while self.has_pending_split_brain_read()
             && let Some(response) = self.pending.next().await
         {
-            self.take(response);
+            self.handle_response(response);
         }
     }
 
     /// Waits for hosts without a member, because a separate cluster may run there. The wait is about as long as the
     /// slowest response so far.
     async fn wait_for_spare_hosts(&mut self) {
-        if !self.spares_are_open() {
+        if !self.has_pending_spares() {
             return;
         }
-        let mut end = self.transport.pause(self.slowest.clamp(SPARE_WAIT, SILENT_WAIT));
-        while self.spares_are_open() {
+        let mut end = self.transport.pause(self.max_latency.clamp(SPARE_WAIT, SILENT_WAIT));
+        while self.has_pending_spares() {
             match select(self.pending.next(), end).await {
                 Either::Left((Some(response), rest)) => {
-                    self.take(response);
+                    self.handle_response(response);
                     end = rest;
                 }
                 _ => return,
@@ -164,47 +164,47 @@ impl<'a> Survey<'a> {
         }
     }
 
-    fn spares_are_open(&self) -> bool {
+    fn has_pending_spares(&self) -> bool {
         self.outstanding.iter().any(|(endpoint, _)| {
-            let place = &self.responses.endpoints[*endpoint];
+            let entry = &self.responses.endpoints[*endpoint];
             let is_spare = match self.depth {
-                Depth::Thorough => !place.configured && place.expected.is_none(),
-                Depth::Brief => self.member(*endpoint).is_none() && self.transport.silent_for(&place.url) < SUSPICIOUS,
+                Depth::Thorough => !entry.configured && entry.expected_member.is_none(),
+                Depth::Brief => self.member(*endpoint).is_none() && self.transport.silent_for(&entry.url) < SUSPICIOUS,
             };
-            is_spare && place.status_error().is_none()
+            is_spare && entry.status_error().is_none()
         })
     }
 
     /// Returns `None` if no query is pending, or if a brief survey has given up on the unresponsive members.
-    async fn next(&mut self) -> Option<Response> {
-        if self.depth == Depth::Thorough || !self.only_the_silent_remain() {
+    async fn next_response(&mut self) -> Option<Response> {
+        if self.depth == Depth::Thorough || !self.only_unresponsive_remain() {
             return self.pending.next().await;
         }
-        let elapsed = self.transport.now().duration_since(self.asked).unsigned_abs();
-        let silent_for = |(endpoint, _): &(usize, EndpointQuestion)| {
+        let elapsed = self.transport.now().duration_since(self.round_started).unsigned_abs();
+        let silent_for = |(endpoint, _): &(usize, EndpointQuery)| {
             self.transport.silent_for(&self.responses.endpoints[*endpoint].url)
         };
         let shortest = self.outstanding.iter().map(silent_for).min().unwrap_or_default();
         let were_silent = shortest >= SUSPICIOUS + elapsed;
         let min_wait = if were_silent { STILL_SILENT_WAIT } else { SILENT_WAIT };
-        let enough = min_wait.max(self.slowest * SLOWER);
-        let left = enough.saturating_sub(elapsed);
+        let wait = min_wait.max(self.max_latency * LATENCY_FACTOR);
+        let left = wait.saturating_sub(elapsed);
         if !left.is_zero()
             && let Either::Left((response, _)) = select(self.pending.next(), self.transport.pause(left)).await
         {
             return response;
         }
-        if Arc::strong_count(&self.delayed) > 1 {
+        if Arc::strong_count(&self.proxied_queries) > 1 {
             return self.pending.next().await;
         }
-        for (endpoint, question) in std::mem::take(&mut self.outstanding) {
-            let place = &mut self.responses.endpoints[endpoint];
-            if question == EndpointQuestion::Status && place.status.is_none() {
+        for (endpoint, query) in std::mem::take(&mut self.outstanding) {
+            let entry = &mut self.responses.endpoints[endpoint];
+            if query == EndpointQuery::Status && entry.status.is_none() {
                 let text = format!(
                     "no answer within {}, although other members responded",
-                    format_elapsed(shortest.max(enough))
+                    format_elapsed(shortest.max(wait))
                 );
-                place.status = Some(Err(CallError::new(Fault::Timeout, "query the status", &place.url, text)));
+                entry.status = Some(Err(CallError::new(Fault::Timeout, "query the status", &entry.url, text)));
             }
         }
         None
@@ -223,41 +223,41 @@ impl<'a> Survey<'a> {
     fn add_endpoint(&mut self, url: &str, configured: bool, expected: Option<Id>) {
         let same = |known: &EndpointResponses| known.url.trim_end_matches('/') == url.trim_end_matches('/');
         if let Some(known) = self.responses.endpoints.iter_mut().find(|known| same(known)) {
-            known.expected = known.expected.or(expected);
+            known.expected_member = known.expected_member.or(expected);
             return;
         }
         self.responses.endpoints.push(EndpointResponses::new(url, configured, expected));
         let index = self.responses.endpoints.len() - 1;
-        for question in [EndpointQuestion::Status, EndpointQuestion::Members, EndpointQuestion::Read] {
-            self.ask(index, question, self.short_timeout());
+        for query in [EndpointQuery::Status, EndpointQuery::Members, EndpointQuery::Read] {
+            self.send(index, query, self.short_timeout());
         }
         if self.reads_metrics {
-            self.ask(index, EndpointQuestion::Quota, self.short_timeout());
+            self.send(index, EndpointQuery::Quota, self.short_timeout());
         }
     }
 
-    fn ask(&mut self, endpoint: usize, question: EndpointQuestion, timeout: Duration) {
-        self.ask_after(Duration::ZERO, endpoint, question, timeout);
+    fn send(&mut self, endpoint: usize, query: EndpointQuery, timeout: Duration) {
+        self.send_after(Duration::ZERO, endpoint, query, timeout);
     }
 
     /// Retries a query after a delay, unless most of the time is used up.
-    fn ask_later(&mut self, endpoint: usize, question: EndpointQuestion) {
+    fn retry_later(&mut self, endpoint: usize, query: EndpointQuery) {
         if self.remaining() >= self.timeout * 2 / 5 {
-            self.ask_after(PAUSE, endpoint, question, self.short_timeout());
+            self.send_after(RETRY_DELAY, endpoint, query, self.short_timeout());
         }
     }
 
-    fn ask_after(&mut self, pause: Duration, endpoint: usize, question: EndpointQuestion, timeout: Duration) {
-        let Some(to) = self.destination(endpoint, question) else {
+    fn send_after(&mut self, pause: Duration, endpoint: usize, query: EndpointQuery, timeout: Duration) {
+        let Some(to) = self.destination(endpoint, query) else {
             return;
         };
         let timeout = timeout.min(self.remaining());
-        if timeout.is_zero() || !self.outstanding.insert((endpoint, question)) {
+        if timeout.is_zero() || !self.outstanding.insert((endpoint, query)) {
             return;
         }
         let transport = self.transport;
         let login = transport.await_login(&to, self.remaining().saturating_sub(timeout + pause));
-        let mut delayed = login.is_some().then(|| self.delayed.clone());
+        let mut delayed = login.is_some().then(|| self.proxied_queries.clone());
         self.pending.push(Box::pin(async move {
             if let Some(login) = login
                 && !login.await
@@ -272,108 +272,108 @@ impl<'a> Survey<'a> {
             let reply = transport.perform(&call, &NoProgress).await;
             let took_ms = transport.now().duration_since(before).as_secs_f64() * 1000.0;
             drop(delayed);
-            Response { endpoint, question, took_ms, reply }
+            Response { endpoint, query, took_ms, reply }
         }));
     }
 
     /// Stores a response and sends any follow-up queries.
-    fn take(&mut self, response: Response) {
-        let Response { endpoint, question, took_ms, reply } = response;
-        self.outstanding.remove(&(endpoint, question));
-        let place = &mut self.responses.endpoints[endpoint];
-        match question {
-            EndpointQuestion::Status => {
+    fn handle_response(&mut self, response: Response) {
+        let Response { endpoint, query, took_ms, reply } = response;
+        self.outstanding.remove(&(endpoint, query));
+        let entry = &mut self.responses.endpoints[endpoint];
+        match query {
+            EndpointQuery::Status => {
                 let status = reply.and_then(|reply| match reply {
                     Reply::Etcd(EtcdResponse::Status(status)) => Ok((status, took_ms)),
-                    _ => Err(unexpected_response(&place.url)),
+                    _ => Err(unexpected_response(&entry.url)),
                 });
                 // If a retry fails, keep the earlier response.
-                if status.is_ok() || place.status_ok().is_none() {
-                    place.status = Some(status);
+                if status.is_ok() || entry.status_ok().is_none() {
+                    entry.status = Some(status);
                     self.after_status(endpoint);
                 }
             }
-            EndpointQuestion::Members => {
+            EndpointQuery::Members => {
                 let members = reply.and_then(|reply| match reply {
                     Reply::Etcd(EtcdResponse::Members { cluster_id, members }) => Ok((cluster_id, members)),
-                    _ => Err(unexpected_response(&place.url)),
+                    _ => Err(unexpected_response(&entry.url)),
                 });
-                place.members = Some(members);
+                entry.members = Some(members);
                 self.after_members(endpoint);
             }
-            EndpointQuestion::Read => {
+            EndpointQuery::Read => {
                 let read = reply.and_then(|reply| match reply {
                     Reply::Etcd(response @ (EtcdResponse::Read { .. } | EtcdResponse::ReadDenied)) => Ok(response),
-                    _ => Err(unexpected_response(&place.url)),
+                    _ => Err(unexpected_response(&entry.url)),
                 });
-                place.read = Some(read);
+                entry.read = Some(read);
                 self.after_read(endpoint);
             }
-            EndpointQuestion::Keys => {
+            EndpointQuery::Keys => {
                 if let Ok(Reply::Etcd(EtcdResponse::Counted { keys, revision })) = reply {
-                    place.keys = Some(Counted { keys, revision });
+                    entry.keys = Some(KeyCount { keys, revision });
                 }
             }
-            EndpointQuestion::Leases => {
+            EndpointQuery::Leases => {
                 if let Ok(Reply::Etcd(EtcdResponse::Leased(leased))) = reply {
-                    place.leased = Some(leased);
+                    entry.leased = Some(leased);
                 }
             }
-            EndpointQuestion::Service => self.take_service(endpoint, reply),
-            EndpointQuestion::Log => self.take_log(endpoint, reply),
-            _ => self.take_http(endpoint, question, reply),
+            EndpointQuery::Service => self.handle_service(endpoint, reply),
+            EndpointQuery::Log => self.handle_log(endpoint, reply),
+            _ => self.handle_http(endpoint, query, reply),
         }
     }
 
-    fn take_http(&mut self, endpoint: usize, question: EndpointQuestion, reply: Result<Reply, CallError>) {
-        let place = &mut self.responses.endpoints[endpoint];
+    fn handle_http(&mut self, endpoint: usize, query: EndpointQuery, reply: Result<Reply, CallError>) {
+        let entry = &mut self.responses.endpoints[endpoint];
         let response = reply.and_then(|reply| match reply {
             Reply::Http(response) => Ok(response),
-            _ => Err(unexpected_response(&place.url)),
+            _ => Err(unexpected_response(&entry.url)),
         });
-        match question {
-            EndpointQuestion::Version => place.version = Some(response),
-            EndpointQuestion::Live => {
+        match query {
+            EndpointQuery::Version => entry.version = Some(response),
+            EndpointQuery::Live => {
                 if response.is_ok_and(|response| response.status != 404) {
-                    self.ask(endpoint, EndpointQuestion::Ready, self.timeout);
+                    self.send(endpoint, EndpointQuery::Ready, self.timeout);
                 }
             }
-            EndpointQuestion::Ready => place.ready = Some(response),
-            EndpointQuestion::PeerVersion => place.peer_version = Some(response),
-            EndpointQuestion::Metrics => place.metrics = Some(response),
-            EndpointQuestion::Quota => {
+            EndpointQuery::Ready => entry.ready = Some(response),
+            EndpointQuery::PeerVersion => entry.peer_version = Some(response),
+            EndpointQuery::Metrics => entry.metrics = Some(response),
+            EndpointQuery::Quota => {
                 if let Ok(response) = response {
-                    place.quota = follow::quota(&response.body);
-                    place.refused_writes = follow::refused_writes(&response.body);
-                    place.started = follow::metric(&response.body, "process_start_time_seconds");
-                    place.all_metrics = self.reads_metrics.then(|| Metrics::parse(&response.body));
+                    entry.quota = follow_up::parse_quota(&response.body);
+                    entry.refused_writes = follow_up::has_refused_writes(&response.body);
+                    entry.started = follow_up::parse_metric(&response.body, "process_start_time_seconds");
+                    entry.all_metrics = self.reads_metrics.then(|| Metrics::parse(&response.body));
                 }
             }
-            EndpointQuestion::PeerMembers => {
-                let members = response.as_ref().ok().and_then(super::views::peer_members);
-                place.peer_members = Some(response);
-                self.learn(members.unwrap_or_default());
+            EndpointQuery::PeerMembers => {
+                let members = response.as_ref().ok().and_then(super::member_lists::parse_peer_members);
+                entry.peer_members = Some(response);
+                self.add_members(members.unwrap_or_default());
             }
             _ => {
-                place.old_keys = Some(response);
-                self.after_old_keys(endpoint);
+                entry.v2_keys = Some(response);
+                self.after_v2_keys(endpoint);
             }
         }
     }
 
-    fn take_service(&mut self, endpoint: usize, reply: Result<Reply, CallError>) {
+    fn handle_service(&mut self, endpoint: usize, reply: Result<Reply, CallError>) {
         let Some(host) = self.host(endpoint).map(|host| host.name.clone()) else {
             return;
         };
         self.responses.services.insert(host, extract_response(reply));
         self.search_logs();
         let error = self.responses.endpoints[endpoint].status_error();
-        if error.is_some_and(follow::is_timeout) {
-            self.ask(endpoint, EndpointQuestion::Metrics, self.short_timeout());
+        if error.is_some_and(follow_up::is_timeout) {
+            self.send(endpoint, EndpointQuery::Metrics, self.short_timeout());
         }
     }
 }
 
-fn unexpected_response(place: &str) -> CallError {
-    CallError::new(Fault::InvalidResponse, "query etcd", place, "unexpected response type")
+fn unexpected_response(entry: &str) -> CallError {
+    CallError::new(Fault::InvalidResponse, "query etcd", entry, "unexpected response type")
 }

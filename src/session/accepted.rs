@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::Context;
 use super::settings::Settings;
 use crate::cluster::host::ClusterConfig;
-use crate::observe::explained::is_accepted;
-use crate::observe::losses::{CurrentState, Lost};
+use crate::observe::loss_causes::is_accepted;
+use crate::observe::losses::{CurrentState, LossKind};
 use crate::observe::record::LastKnown;
 use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT};
 
@@ -25,7 +25,7 @@ impl<'a> Intended<'a> {
         Self { settings, accepted: OnceCell::new() }
     }
 
-    pub(crate) fn covers(&self, current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+    pub(crate) fn covers(&self, current: &CurrentState<'_>, before: &LastKnown, lost: &LossKind) -> bool {
         // Without an inventory a cluster is named after its address, which may belong to another cluster the next time.
         if !self.settings.knows_hosts {
             return true;

@@ -9,7 +9,7 @@ use crate::base::hint::etcdops;
 use crate::cluster::member_lookup::spare_hosts_serving;
 use crate::cluster::runs::placement::Placement;
 use crate::engine::plan::types::{Plan, PlannedCall};
-use crate::observe::compare::{LargeDatabase, finds_new_difference};
+use crate::observe::compare::{LargeDatabasePolicy, finds_new_difference};
 use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::procedures::recovery::assess::Footprint;
 use crate::transport::Transport;
@@ -33,7 +33,7 @@ pub(super) async fn record(
     let mut evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Brief).await;
     let (observed, current) = (&evidence.observed, evidence.current_state(cluster, context.now()));
     let is_outdated = last_record(&cluster.name)
-        .is_some_and(|before| !observed.is_identified() || !current.findings(&before).is_empty());
+        .is_some_and(|before| !observed.is_identified() || !current.unresolved_losses(&before).is_empty());
     let (mut is_changed, mut placement) = (false, Placement::default());
     let is_unclear = !observed.quorum_verified || !spare_hosts_serving(cluster, observed).is_empty();
     if (is_outdated || is_unclear) && settings.knows_hosts {
@@ -48,7 +48,7 @@ pub(super) async fn record(
     if is_changed && let Some(record) = last_record(&cluster.name) {
         evidence.apply_record(&record, cluster, context.now());
     }
-    let limits = (cluster.call_timeout, LargeDatabase::AfterRestart);
+    let limits = (cluster.call_timeout, LargeDatabasePolicy::AfterRestart);
     is_changed |= finds_new_difference(&mut evidence, cluster, transport, limits).await;
     CaughtUp { is_changed, evidence, placement }
 }
@@ -66,13 +66,13 @@ impl CaughtUp {
     /// Compares a database of any size if the plan removes a running voter, which may be the only one with some data.
     /// Returns whether that has found a difference.
     pub(super) async fn finds_difference(mut self, context: &Context, plan: &Plan, transport: &dyn Transport) -> bool {
-        let is_left_out = matches!(self.evidence.routine.take(), Some(Err(_)));
+        let is_left_out = matches!(self.evidence.routine_comparison.take(), Some(Err(_)));
         if !is_left_out || !plan.calls().any(|(_, call)| removes_running_voter(plan, call)) {
             return false;
         }
-        let limits = (plan.cluster.call_timeout, LargeDatabase::Always);
+        let limits = (plan.cluster.call_timeout, LargeDatabasePolicy::Always);
         let differs = finds_new_difference(&mut self.evidence, &plan.cluster, transport, limits).await;
-        if matches!(self.evidence.routine, Some(Err(_))) {
+        if matches!(self.evidence.routine_comparison, Some(Err(_))) {
             context.ui.warn("failed to compare the members' data, so this plan assumes that it is the same");
             context.ui.hint(&etcdops("health").arg("--deep").to_string());
         }

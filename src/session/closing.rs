@@ -136,8 +136,8 @@ async fn hidden_risk(
     transport: &dyn Transport,
 ) -> Option<String> {
     let current = CurrentState { cluster: &plan.cluster, observed, keys: None, now: context.now() };
-    let before =
-        super::remembered::last_record(&plan.cluster.name).filter(|before| !current.findings(before).is_empty());
+    let before = super::remembered::last_record(&plan.cluster.name)
+        .filter(|before| !current.unresolved_losses(before).is_empty());
     let runs = before.as_ref().map(|_| OwnRuns::read(context).of(&plan.cluster));
     let intended = Intended::new(settings);
     let request = Request {

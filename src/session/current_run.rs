@@ -90,7 +90,8 @@ async fn is_left(stored: &Stored, left: &Left<'_>, cluster: &ClusterConfig, tran
     };
     let context = stored.plan.context(left.step, left.probe_call);
     let queries = Observations::required_queries(|observations| action.probe(&context, None, observations));
-    let observations = join_all(queries.iter().map(|query| observe::see(query, cluster, transport, BRIEF))).await;
+    let observations =
+        join_all(queries.iter().map(|query| observe::execute_query(query, cluster, transport, BRIEF))).await;
     match action.probe(&context, None, &queries.into_iter().zip(observations).collect()) {
         Ok(_) => !left.is_hold,
         Err(Undone::NotYet(_) | Undone::Conflict(_)) => left.is_hold,

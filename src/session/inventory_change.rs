@@ -17,7 +17,7 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::engine::plan::summary::NextStep;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::left;
-use crate::observe::{Depth, observe, see};
+use crate::observe::{Depth, execute_query, observe};
 use crate::op::{Observation, Query};
 use crate::procedures::health::unfenced;
 use crate::transport::Transport;
@@ -242,7 +242,7 @@ fn edited(text: &str, cluster: &str, change: &InventoryChange) -> Result<String,
 async fn lost_hosts(plan: &Plan, after: &Model, unfenced: &[String], transport: &dyn Transport) -> Vec<String> {
     let idle = plan.dead.iter().filter(|host| after.on_host(host).is_none() && !unfenced.contains(host));
     let asked = idle.map(async |host| {
-        let observation = see(&Query::service(host), &plan.cluster, transport, BRIEF).await;
+        let observation = execute_query(&Query::service(host), &plan.cluster, transport, BRIEF).await;
         matches!(observation, Observation::Failed(_)).then(|| host.clone())
     });
     join_all(asked).await.into_iter().flatten().collect()

@@ -13,7 +13,7 @@ use crate::findings::{Check, CheckResult, Outcome};
 use crate::observe::Evidence;
 use crate::observe::known_runs::KnownRuns;
 use crate::op::host::Marker;
-use crate::procedures::health::leftovers::{self, LeftOnHost};
+use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::problems::and_list;
 use crate::procedures::health::verdict::Health;
 use crate::transport::Transport;
@@ -65,7 +65,7 @@ pub(crate) struct MarkedRun {
 /// The runs that have a marker on one of these hosts.
 pub(crate) async fn find(
     context: &Context,
-    left: &[LeftOnHost],
+    left: &[HostLeftovers],
     runs: &KnownRuns,
     transport: &dyn Transport,
 ) -> Vec<MarkedRun> {
@@ -73,7 +73,7 @@ pub(crate) async fn find(
     for (marker, hosts) in leftovers::markers(left) {
         let known = runs.find(&marker.run);
         let other = if let Some(run) = known.filter(|run| run.summary.operator.attempt() == marker.attempt()) {
-            OtherRun::summarized(&run.summary, run.from.clone())
+            OtherRun::summarized(&run.summary, run.source_host.clone())
         } else {
             // An earlier version writes no summary, and a resumed run sets its marker first.
             let responses = left.iter().filter(|(_, left)| left.is_ok()).map(|(host, _)| host.as_str());

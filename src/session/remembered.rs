@@ -24,7 +24,8 @@ pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observ
         return;
     }
     let current = CurrentState { cluster: &settings.cluster, observed, keys: None, now: context.now() };
-    let has_losses = last_record(&settings.cluster.name).is_some_and(|before| !current.findings(&before).is_empty());
+    let has_losses =
+        last_record(&settings.cluster.name).is_some_and(|before| !current.unresolved_losses(&before).is_empty());
     let runs = if has_losses { OwnRuns::read(context).of(&settings.cluster) } else { KnownRuns::default() };
     let _ = compare(context, settings, &current, &runs);
 }
@@ -51,20 +52,21 @@ fn after(
     runs: &KnownRuns,
 ) -> Option<LastKnown> {
     let intended = Intended::new(settings);
-    runs.record_after(before, current, &|current, before, lost| intended.covers(current, before, lost))
+    runs.updated_record(before, current, &|current, before, lost| intended.covers(current, before, lost))
 }
 
 /// Replaces a last known state that runs have made obsolete, and returns whether it did. It records no new loss.
 pub(crate) fn catch_up(context: &Context, settings: &Settings, current: &CurrentState<'_>, runs: &KnownRuns) -> bool {
     let Some(before) = last_record(&settings.cluster.name) else { return false };
     let record = if current.observed.is_identified() {
-        let is_explained = |record: &LastKnown| record.findings.is_empty() && !current.findings(&before).is_empty();
+        let is_explained =
+            |record: &LastKnown| record.findings.is_empty() && !current.unresolved_losses(&before).is_empty();
         after(settings, Some(&before), current, runs).filter(is_explained)
     } else {
-        let is_of_others = |run: &RunSummary| runs.find(&run.run).is_some_and(|known| known.from.is_some());
-        let mut unseen = runs.unseen(&before, current.now);
+        let is_of_others = |run: &RunSummary| runs.find(&run.run).is_some_and(|known| known.source_host.is_some());
+        let mut unseen = runs.runs_since(&before, current.now);
         let recovery = unseen.find(|run| run.is_done() && run.rewrites_history() && is_of_others(run));
-        recovery.map(|run| before.superseded(run))
+        recovery.map(|run| before.superseded_by(run))
     };
     record.inspect(|record| write(context, record)).is_some()
 }
@@ -94,7 +96,7 @@ pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observe
     let restored = if rewrites { note_restore(context, plan, observed) } else { None };
     let (current, before) =
         (CurrentState { cluster, observed, keys: None, now: context.now() }, last_record(&cluster.name));
-    let record = OwnRuns::read(context).of(cluster).record_after(before.as_ref(), &current, &|_, _, _| false);
+    let record = OwnRuns::read(context).of(cluster).updated_record(before.as_ref(), &current, &|_, _, _| false);
     let Some(mut record) = record else { return };
     if rewrites && record.findings.is_empty() && observed.read_revision.is_some() {
         accepted::share(context, cluster, &record);
@@ -132,7 +134,7 @@ pub(crate) fn last_record(cluster: &str) -> Option<LastKnown> {
 
 /// The last known state of the cluster, as plans use it.
 pub(crate) fn last_known(cluster: &str) -> Remembered {
-    last_record(cluster).map(|record| record.remembered()).unwrap_or_default()
+    last_record(cluster).map(|record| record.to_remembered()).unwrap_or_default()
 }
 
 /// The IDs under which the backups of this cluster were taken.

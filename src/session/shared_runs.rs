@@ -18,7 +18,7 @@ use crate::connect::RealTransport;
 use crate::engine::plan::types::{CALL_TIMEOUT, Plan};
 use crate::engine::run::other::{OtherRun, RunProgress};
 use crate::findings::Gap;
-use crate::observe::known_runs::{KnownRun, KnownRuns, LeftOnHost};
+use crate::observe::known_runs::{HostLeftovers, KnownRun, KnownRuns};
 use crate::op::{self, NoProgress};
 use crate::transport::{Transport, ask_host};
 
@@ -50,17 +50,17 @@ impl OwnRuns {
     }
 
     pub(crate) fn of(&self, cluster: &ClusterConfig) -> KnownRuns {
-        KnownRuns::own(cluster, self.summaries.iter().filter(|run| run.cluster == cluster.name).cloned())
+        KnownRuns::from_local(cluster, self.summaries.iter().filter(|run| run.cluster == cluster.name).cloned())
     }
 }
 
 /// Asks all hosts but those in `dead` for their markers and runs. Hosts that are much slower than the first are left out.
-pub(crate) async fn ask(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport) -> Vec<LeftOnHost> {
+pub(crate) async fn ask(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport) -> Vec<HostLeftovers> {
     let hosts = cluster.hosts.iter().filter(|host| transport.reaches_hosts() && !dead.contains(&host.name));
     let query = op::Leftovers { any_freeze: false };
     let asked =
         hosts.map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, LIMIT).await));
-    let (mut pending, mut responses): (FuturesUnordered<_>, Vec<LeftOnHost>) = (asked.collect(), Vec::new());
+    let (mut pending, mut responses): (FuturesUnordered<_>, Vec<HostLeftovers>) = (asked.collect(), Vec::new());
     let began = transport.now();
     while responses.iter().all(|(_, left)| left.is_err()) {
         let Some(response) = pending.next().await else { return responses };
@@ -115,7 +115,7 @@ fn connect(context: &Context, settings: &Settings) -> Option<RealTransport> {
 
 /// Finds another account's run by its ID, or by a prefix or suffix of the ID.
 pub(crate) fn named<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r KnownRun> {
-    let others = runs.all().iter().filter(|run| run.from.is_some());
+    let others = runs.all().iter().filter(|run| run.source_host.is_some());
     let ids: Vec<RunId> = others.map(|run| run.summary.run.clone()).collect();
     runs.find(id::resolve(name, &ids).ok()?)
 }
@@ -123,7 +123,7 @@ pub(crate) fn named<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r KnownRun>
 /// Fails if the run may still be active. Otherwise returns its ID and a host with its journal, so that `--from` is not
 /// needed.
 pub(crate) fn to_take_over(run: &KnownRun) -> Result<(String, Option<String>), Failure> {
-    let other = OtherRun::summarized(&run.summary, run.from.clone());
+    let other = OtherRun::summarized(&run.summary, run.source_host.clone());
     if !matches!(other.progress, RunProgress::Elsewhere | RunProgress::Running) {
         return Ok((other.run.to_string(), other.from));
     }

@@ -20,8 +20,8 @@ pub(crate) fn note(runs: &KnownRuns) -> Option<Note> {
 }
 
 fn newest(runs: &KnownRuns, locks_hosts: bool) -> Option<(OtherRun, String)> {
-    runs.open().filter(|run| run.summary.locks_hosts == locks_hosts).find_map(|run| {
-        let other = OtherRun::summarized(&run.summary, run.from.clone());
+    runs.unfinished().filter(|run| run.summary.locks_hosts == locks_hosts).find_map(|run| {
+        let other = OtherRun::summarized(&run.summary, run.source_host.clone());
         let text = format!("Run {} ({}) {}.", other.run, run.summary.title, other.state());
         matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_)).then_some((other, text))
     })

@@ -41,7 +41,7 @@ pub(crate) fn is_possible(run: &KnownRun) -> bool {
 
 /// The recoveries that have changed something, and are neither done nor abandoned.
 pub(crate) fn list_unfinished(runs: &KnownRuns) -> impl Iterator<Item = &KnownRun> {
-    runs.open().filter(|run| run.summary.is_recovery() && run.summary.progress.changes_began && is_possible(run))
+    runs.unfinished().filter(|run| run.summary.is_recovery() && run.summary.progress.changes_began && is_possible(run))
 }
 
 async fn load(
@@ -51,7 +51,7 @@ async fn load(
     transport: &dyn Transport,
 ) -> Result<Option<AdoptedRun>, Failure> {
     let id = &run.summary.run;
-    match &run.from {
+    match &run.source_host {
         Some(host) => adopt::find_run(context, (id, host), cluster, transport).await,
         None => Ok(Some(AdoptedRun::own(context.runs().load(id).map_err(|error| Failure::of(Exit::Refused, &error))?))),
     }

@@ -157,7 +157,7 @@ async fn a_frozen_member_costs_the_bound_and_is_a_row() {
     let state = row(&evidence, "e2");
     assert_eq!(state.standing, Standing::Unreachable);
     assert_eq!(cause(state).0, CauseKind::Timeout);
-    assert!(evidence.mute.is_empty(), "a frozen process does not wait for quorum");
+    assert!(evidence.stalled_endpoints.is_empty(), "a frozen process does not wait for quorum");
     etcds.thaw(1);
 }
 

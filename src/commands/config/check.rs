@@ -117,7 +117,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
         if !transport.reaches_hosts() {
             return Err(finding(&host.name, "shell", CheckVerdict::Warning, "not checked because of --no-ssh"));
         }
-        let observation = observe::see(&Query::service(&host.name), cluster, transport, timeout).await;
+        let observation = observe::execute_query(&Query::service(&host.name), cluster, transport, timeout).await;
         observation.read::<ServiceState>().cloned().map(Box::new).map_err(|error| no_shell(host, error))
     }));
     let (hosts, examined) = tokio::join!(hosts, examine(cluster, transport, Request::new(timeout, Depth::Brief)));

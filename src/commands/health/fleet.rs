@@ -113,7 +113,7 @@ async fn check_cluster(
     let timeout = time_limit(context.ui.manner.format, settings.timeout, settings.query_timeout());
     let (evidence, health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::InFleet).await;
     let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&settings.cluster.name));
-    Ok((evidence.named(&settings.cluster), health))
+    Ok((evidence.with_last_known_members(&settings.cluster), health))
 }
 
 /// The health of a cluster that could not be asked.

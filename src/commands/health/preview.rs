@@ -36,7 +36,7 @@ impl<'a> Preview<'a> {
     fn draw(&self, evidence: &Evidence, health: &Health, awaited: &[String]) {
         let (ui, cluster) = (&self.context.ui, &self.settings.cluster);
         let health = with_flags(health, ui.cluster_flags());
-        ui.preview(&preview_text(ui, cluster, &evidence.named(cluster), &health, awaited));
+        ui.preview(&preview_text(ui, cluster, &evidence.with_last_known_members(cluster), &health, awaited));
     }
 
     /// Runs the examination. It waits its whole time limit for a silent member, so a brief query shows the others first.

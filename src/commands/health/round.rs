@@ -10,8 +10,8 @@ use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
-use crate::observe::compare::Hashing;
-use crate::observe::known_runs::{KnownRuns, LeftOnHost};
+use crate::observe::compare::HashPolicy;
+use crate::observe::known_runs::{HostLeftovers, KnownRuns};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence};
 use crate::procedures::health::examine::{self, Examined, HostResponse, Request, host_gap};
@@ -140,24 +140,24 @@ pub(super) async fn examine(
 }
 
 /// `is_recent`: an earlier round of `--watch` has just made the routine checks.
-fn hashing(mode: Mode, is_recent: bool) -> Hashing {
+fn hashing(mode: Mode, is_recent: bool) -> HashPolicy {
     match mode {
-        Mode::Deep => Hashing::Always,
-        Mode::Again if is_recent => Hashing::InDoubt,
-        Mode::Once | Mode::Accepting | Mode::Again | Mode::InFleet => Hashing::Routine,
+        Mode::Deep => HashPolicy::Always,
+        Mode::Again if is_recent => HashPolicy::InDoubt,
+        Mode::Once | Mode::Accepting | Mode::Again | Mode::InFleet => HashPolicy::Routine,
     }
 }
 
 /// Whether no run is at work on the host, so that its response can be used again.
-fn is_idle(left: &[LeftOnHost], host: &str) -> bool {
+fn is_idle(left: &[HostLeftovers], host: &str) -> bool {
     leftovers::markers(left).iter().all(|(_, hosts)| !hosts.contains(&host))
 }
 
 /// The hosts that were inspected, but whose runs could not all be read.
-fn unread_runs(hosts: &[HostResponse], left: &[LeftOnHost]) -> Vec<(String, Gap)> {
+fn unread_runs(hosts: &[HostResponse], left: &[HostLeftovers]) -> Vec<(String, Gap)> {
     let inspected =
         left.iter().filter(|(host, _)| hosts.iter().any(|(name, response)| name == host && response.is_ok()));
-    let gap = |(host, left): &LeftOnHost| match left {
+    let gap = |(host, left): &HostLeftovers| match left {
         Ok(left) if left.unreadable_runs == 0 => None,
         Ok(_) => Some((host.clone(), Gap::Unavailable("a record is damaged, or is from a newer etcdops".to_owned()))),
         Err(error) => Some((host.clone(), Gap::Failed(error.message.clone()))),
@@ -235,7 +235,7 @@ async fn add_runs(
     settings: &Settings,
     transport: &dyn Transport,
     (evidence, health): (&Evidence, &mut Health),
-    mut left: Vec<LeftOnHost>,
+    mut left: Vec<HostLeftovers>,
     runs: &KnownRuns,
 ) {
     begin(health, Check::Runs);

@@ -83,7 +83,7 @@ impl Screen<'_> {
             found = examine(context, settings, self.transport, settings.query_timeout(), rounds, Mode::Again) => found,
             never = self.show_overdue() => match never {},
         };
-        let (at, observed) = (context.now(), evidence.named(&settings.cluster));
+        let (at, observed) = (context.now(), evidence.with_last_known_members(&settings.cluster));
         self.events.record(&settings.cluster.name, &observed, &health, at);
         let health = with_flags(&health, context.ui.cluster_flags());
         let code = exit(Format::Table, &health);

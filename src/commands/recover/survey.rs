@@ -12,7 +12,7 @@ use crate::etcd_files::BackupList;
 use crate::host::misplaced::{IDENTITY, SERVICE_MOVED, Wrong};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
-use crate::procedures::health::leftovers::{self, LeftOnHost};
+use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
 use crate::procedures::recovery::planner::{self, BackupFound, Findings, Goal, Planner};
@@ -34,7 +34,7 @@ pub(super) struct Survey {
     /// The backup store with the off-site copies.
     pub(super) store: BackupList,
     pub(super) attempts: Attempts,
-    left: Vec<LeftOnHost>,
+    left: Vec<HostLeftovers>,
     runs: KnownRuns,
 }
 
@@ -77,9 +77,9 @@ impl Survey {
         remembered::catch_up(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         identify_hosts(restorer, &mut found, &runs)?;
         let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
-        let voters = found.evidence.recall(cluster, &members);
+        let voters = found.evidence.apply_last_known_members(cluster, &members);
         let around = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
-        found.evidence.lost =
+        found.evidence.state_before_loss =
             remembered::compare(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         let health = verdict(&found.evidence, cluster, around);
         // An unreadable backup store does not rule out the other methods.

@@ -25,8 +25,8 @@ pub(super) async fn find(
         };
         let runs = shared_runs::of_selected(context).await;
         let is_resumable =
-            |run: &&KnownRun| run.from.is_some() && run.summary.progress.ended != Some(RunOutcome::Refused);
-        let found = name.map_or_else(|| runs.open().find(is_resumable), |name| shared_runs::named(&runs, name));
+            |run: &&KnownRun| run.source_host.is_some() && run.summary.progress.ended != Some(RunOutcome::Refused);
+        let found = name.map_or_else(|| runs.unfinished().find(is_resumable), |name| shared_runs::named(&runs, name));
         let (name, from) = shared_runs::to_take_over(found.ok_or(missing)?)?;
         (Some(name), from)
     };

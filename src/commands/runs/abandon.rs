@@ -232,7 +232,7 @@ fn unfinished_member(member: &Member, cluster: &ClusterConfig) -> Option<(String
 }
 
 /// Reports the hosts that the run has fenced: etcd stays stopped there, also at the next boot.
-fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::LeftOnHost]) {
+fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::HostLeftovers]) {
     let ui = &context.ui;
     let own = left::fenced_hosts(&stored.plan, &stored.state);
     let fenced =

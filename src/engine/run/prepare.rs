@@ -14,8 +14,8 @@ use crate::engine::plan::build::{Built, build, list_prefetch_queries};
 use crate::engine::plan::drift;
 use crate::engine::plan::request::{Refusal, Request};
 use crate::engine::plan::types::{Baseline, Plan};
-use crate::observe::peer_ports::listeners_again;
-use crate::observe::together::together;
+use crate::observe::parallel::query_in_parallel;
+use crate::observe::peer_ports::listeners_to_restart;
 use crate::observe::{self, Depth};
 use crate::op::host::HostOp;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -143,10 +143,10 @@ impl<'a> Gathering<'a> {
             return;
         }
         self.is_proving = true;
-        let with_listeners = [peer_tests.clone(), listeners_again(&peer_tests, &self.asked)].concat();
+        let with_listeners = [peer_tests.clone(), listeners_to_restart(&peer_tests, &self.asked)].concat();
         self.asked.extend(peer_tests.iter().cloned());
         self.pending.push(Box::pin(async move {
-            let observations = together(&with_listeners, cluster, transport, time_limit).await;
+            let observations = query_in_parallel(&with_listeners, cluster, transport, time_limit).await;
             Gathered::For(peer_tests.into_iter().zip(observations).collect())
         }));
     }

@@ -4,7 +4,7 @@ use futures_util::future::{LocalBoxFuture, join_all};
 
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::observe::losses::{CurrentState, Lost};
+use crate::observe::losses::{CurrentState, LossKind};
 use crate::observe::record::LastKnown;
 use crate::observe::{self, Depth};
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -15,7 +15,7 @@ use crate::transport::Transport;
 pub(super) async fn see(query: &Query, cluster: &ClusterConfig, transport: &dyn Transport, limit: Span) -> Observation {
     match query {
         Query::Health { hosts } => health(hosts, cluster, transport, limit).await,
-        _ => observe::see(query, cluster, transport, limit).await,
+        _ => observe::execute_query(query, cluster, transport, limit).await,
     }
 }
 
@@ -27,12 +27,12 @@ pub(super) async fn together(
 ) -> Vec<Observation> {
     let is_health = |query: &Query| matches!(query, Query::Health { .. });
     if !queries.iter().any(is_health) {
-        return observe::together::together(queries, cluster, transport, limit).await;
+        return observe::parallel::query_in_parallel(queries, cluster, transport, limit).await;
     }
     let (health, others): (Vec<Query>, Vec<Query>) = queries.iter().cloned().partition(is_health);
     let (health, others) = tokio::join!(
         join_all(health.iter().map(|query| see(query, cluster, transport, limit))),
-        Box::pin(observe::together::together(&others, cluster, transport, limit))
+        Box::pin(observe::parallel::query_in_parallel(&others, cluster, transport, limit))
     );
     let (mut health, mut others) = (health.into_iter(), others.into_iter());
     queries.iter().filter_map(|query| if is_health(query) { health.next() } else { others.next() }).collect()
@@ -62,6 +62,6 @@ fn health<'a>(
 
 /// Missing keys and members may be intentional, as before a compaction or after a removal. They count as lost only if
 /// `health` has already reported them.
-fn may_be_intended(_result: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
-    matches!(lost, Lost::Keys | Lost::Members { .. }) && before.finding(lost).is_none()
+fn may_be_intended(_result: &CurrentState<'_>, before: &LastKnown, lost: &LossKind) -> bool {
+    matches!(lost, LossKind::Keys | LossKind::Members { .. }) && before.find_loss(lost).is_none()
 }

@@ -32,7 +32,7 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
         };
         while transport.now() < until && !interrupt.stop_after_this() {
             let observation =
-                observe::see(&Query::stat(host, BOOT_ID), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
+                observe::execute_query(&Query::stat(host, BOOT_ID), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
             let Observation::Failed(error) = observation else { break };
             recorder.show(EventKind::Waiting {
                 step: step.path.clone(),

@@ -12,7 +12,7 @@ fn standing(read: Option<Result<EtcdResponse, CallError>>) -> (Standing, Option<
         read,
         ..EndpointResponses::new("http://etcd-1:2379", true, None)
     };
-    let row = fill(&endpoint);
+    let row = row_from_endpoint(&endpoint);
     (row.standing, row.cause.map(|cause| cause.message))
 }
 
@@ -41,7 +41,7 @@ fn stalled_member_reports_expired_certificate() {
         peer_version: Some(Err(peer)),
         ..EndpointResponses::new("https://etcd-1:2379", true, None)
     };
-    let cause = |peer| fill(&waiting(peer)).cause.unwrap().message;
+    let cause = |peer| row_from_endpoint(&waiting(peer)).cause.unwrap().message;
     let expired = cause(
         failed(Fault::Tls, "its certificate has expired (2026-01-01T00:00:00Z)")
             .with_symptom(Symptom::CertificateExpired),
@@ -51,7 +51,7 @@ fn stalled_member_reports_expired_certificate() {
 }
 
 /// An endpoint that lists members 1 to 3 with URLs that match no inventory host.
-fn answering(url: &str, member_id: u64) -> EndpointResponses {
+fn responding_endpoint(url: &str, member_id: u64) -> EndpointResponses {
     let member = |number: u64| Member {
         id: Id(number),
         name: format!("etcd{number}"),
@@ -79,9 +79,9 @@ fn rows(responses: &[(u64, u64)], hosts: u64) -> Vec<MemberState> {
     let url = |host: u64| format!("http://10.0.0.{host}:2379");
     cluster.hosts =
         (1..=hosts).map(|host| Host { client_url: Some(url(host)), ..Host::named(&format!("node-{host}")) }).collect();
-    let endpoints = responses.iter().map(|(host, member)| answering(&url(*host), *member));
+    let endpoints = responses.iter().map(|(host, member)| responding_endpoint(&url(*host), *member));
     let responses = Responses { endpoints: endpoints.collect(), ..Responses::default() };
-    let mut states = evidence(&cluster, responses).observed.members;
+    let mut states = build_evidence(&cluster, responses).observed.members;
     states.retain(|state| state.member.is_some());
     states
 }

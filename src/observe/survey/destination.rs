@@ -3,38 +3,38 @@
 use super::Survey;
 use crate::cluster::host::Host;
 use crate::cluster::member::Member;
-use crate::observe::responses::EndpointQuestion;
+use crate::observe::responses::EndpointQuery;
 use crate::op::{self, CallTarget, EtcdOp, HttpRequest};
 
 impl<'a> Survey<'a> {
-    pub(super) fn destination(&self, endpoint: usize, question: EndpointQuestion) -> Option<CallTarget> {
+    pub(super) fn destination(&self, endpoint: usize, query: EndpointQuery) -> Option<CallTarget> {
         let url = &self.responses.endpoints[endpoint].url;
         let etcd = |op| Some(CallTarget::Etcd { endpoint: url.clone(), op });
         let client = |path: &str| Some(CallTarget::Http(HttpRequest::get(url, path)));
         let peer = |path: &str| Some(CallTarget::Http(HttpRequest::get(&self.peer_url(endpoint)?, path)));
-        match question {
-            EndpointQuestion::Status => etcd(EtcdOp::Status),
-            EndpointQuestion::Members => etcd(EtcdOp::MemberList),
-            EndpointQuestion::Read => etcd(EtcdOp::LinearizableRead),
-            EndpointQuestion::Version => client("/version"),
-            EndpointQuestion::Live => client("/livez"),
-            EndpointQuestion::Ready => client("/health?exclude=NOSPACE&exclude=CORRUPT"),
-            EndpointQuestion::Keys => etcd(EtcdOp::CountKeys { revision: 0 }),
-            EndpointQuestion::Leases => etcd(EtcdOp::CountLeasedKeys),
-            EndpointQuestion::OldKeys => client("/v2/keys/"),
-            EndpointQuestion::Quota => client("/metrics"),
-            EndpointQuestion::PeerVersion => peer("/version"),
-            EndpointQuestion::PeerMembers => peer("/members"),
-            EndpointQuestion::Metrics => {
+        match query {
+            EndpointQuery::Status => etcd(EtcdOp::Status),
+            EndpointQuery::Members => etcd(EtcdOp::MemberList),
+            EndpointQuery::Read => etcd(EtcdOp::LinearizableRead),
+            EndpointQuery::Version => client("/version"),
+            EndpointQuery::Live => client("/livez"),
+            EndpointQuery::Ready => client("/health?exclude=NOSPACE&exclude=CORRUPT"),
+            EndpointQuery::Keys => etcd(EtcdOp::CountKeys { revision: 0 }),
+            EndpointQuery::Leases => etcd(EtcdOp::CountLeasedKeys),
+            EndpointQuery::V2Keys => client("/v2/keys/"),
+            EndpointQuery::Quota => client("/metrics"),
+            EndpointQuery::PeerVersion => peer("/version"),
+            EndpointQuery::PeerMembers => peer("/members"),
+            EndpointQuery::Metrics => {
                 let request = HttpRequest::get(&self.metrics_url(endpoint)?, "/metrics");
                 Some(CallTarget::Http(HttpRequest { method: "HEAD".to_owned(), ..request }))
             }
-            EndpointQuestion::Log => Some(CallTarget::Host {
+            EndpointQuery::Log => Some(CallTarget::Host {
                 host: self.host(endpoint)?.name.clone(),
                 op: self.log_search()?.into(),
                 tag: None,
             }),
-            EndpointQuestion::Service => Some(CallTarget::Host {
+            EndpointQuery::Service => Some(CallTarget::Host {
                 host: self.host(endpoint)?.name.clone(),
                 op: op::InspectService.into(),
                 tag: None,
@@ -46,9 +46,9 @@ impl<'a> Survey<'a> {
     pub(super) fn member(&self, endpoint: usize) -> Option<&Member> {
         let endpoint = &self.responses.endpoints[endpoint];
         let id = endpoint.status_ok().map(|status| status.member_id);
-        self.known.iter().find(|member| {
+        self.known_members.iter().find(|member| {
             Some(member.id.0) == id
-                || Some(member.id) == endpoint.expected
+                || Some(member.id) == endpoint.expected_member
                 || member.client_urls.iter().any(|url| url.trim_end_matches('/') == endpoint.url.trim_end_matches('/'))
         })
     }
@@ -74,45 +74,45 @@ impl<'a> Survey<'a> {
         let service = self.responses.services.get(&self.host(endpoint)?.name)?.as_ref().ok()?;
         let listed = service.setting("listen-metrics-urls")?;
         let own = url::Url::parse(&self.responses.endpoints[endpoint].url).ok()?;
-        listed.split(',').find_map(|text| reachable(text.trim(), own.host_str()?))
+        listed.split(',').find_map(|text| external_url(text.trim(), own.host_str()?))
     }
 }
 
 /// The URL of a listener for use from another machine. `None`: it listens on a loopback address.
-fn reachable(listener: &str, machine: &str) -> Option<String> {
+fn external_url(listener: &str, machine: &str) -> Option<String> {
     let mut url = url::Url::parse(listener).ok()?;
-    let (open, closed) = match url.host()? {
+    let (is_wildcard, is_loopback) = match url.host()? {
         url::Host::Ipv4(address) => (address.is_unspecified(), address.is_loopback()),
         url::Host::Ipv6(address) => (address.is_unspecified(), address.is_loopback()),
         url::Host::Domain(name) => (false, name == "localhost"),
     };
-    if open {
+    if is_wildcard {
         url.set_host(Some(machine)).ok()?;
     }
-    (!closed).then(|| url.as_str().trim_end_matches('/').to_owned())
+    (!is_loopback).then(|| url.as_str().trim_end_matches('/').to_owned())
 }
 
 /// Guesses a member's direct client URLs from its peer URLs, if it advertises only shared URLs such as a load
 /// balancer's.
-pub(super) fn own_urls(member: &Member, all: &[Member]) -> Vec<String> {
+pub(super) fn guess_direct_urls(member: &Member, all: &[Member]) -> Vec<String> {
     let others = all.iter().filter(|other| other.id != member.id);
     let others: Vec<&String> = others.flat_map(|other| &other.client_urls).collect();
     let is_shared = |url: &String| others.contains(&url);
     if !member.client_urls.iter().all(is_shared) {
         return Vec::new();
     }
-    let beside = |peer: &String, shared: &String| {
+    let with_peer_host = |peer: &String, shared: &String| {
         let (peer, mut url) = (url::Url::parse(peer).ok()?, url::Url::parse(shared).ok()?);
         url.set_host(peer.host_str()).ok()?;
         Some(url.as_str().trim_end_matches('/').to_owned())
     };
-    let on_peer_host = |peer| member.client_urls.iter().filter_map(move |shared| beside(peer, shared));
+    let on_peer_host = |peer| member.client_urls.iter().filter_map(move |shared| with_peer_host(peer, shared));
     member.peer_urls.iter().flat_map(on_peer_host).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{own_urls, reachable};
+    use super::{external_url, guess_direct_urls};
     use crate::cluster::member::{Id, Member};
 
     #[test]
@@ -125,14 +125,14 @@ mod tests {
             learner: false,
         };
         let balanced = [1, 2, 3].map(|number| member(number, "https://etcd.example:2379"));
-        assert_eq!(own_urls(&balanced[1], &balanced), ["https://etcd-2:2379"]);
+        assert_eq!(guess_direct_urls(&balanced[1], &balanced), ["https://etcd-2:2379"]);
         let apart = [member(1, "https://10.0.0.1:2379"), member(2, "https://10.0.0.2:2379")];
-        assert_eq!(own_urls(&apart[0], &apart), Vec::<String>::new());
+        assert_eq!(guess_direct_urls(&apart[0], &apart), Vec::<String>::new());
     }
 
     #[test]
-    fn a_listener_is_asked_at_an_address_that_another_machine_reaches() {
-        let resolve = |listener| reachable(listener, "etcd-1");
+    fn listener_url_is_converted_for_remote_access() {
+        let resolve = |listener| external_url(listener, "etcd-1");
         assert_eq!(resolve("http://0.0.0.0:2381").as_deref(), Some("http://etcd-1:2381"));
         assert_eq!(resolve("https://[::]:2381").as_deref(), Some("https://etcd-1:2381"));
         assert_eq!(resolve("http://10.0.0.1:2381/").as_deref(), Some("http://10.0.0.1:2381"));

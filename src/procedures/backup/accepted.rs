@@ -10,12 +10,12 @@ pub fn has_accepted_data(manifest: &Manifest, evidence: &Evidence) -> bool {
     let (observed, source) = (&evidence.observed, &manifest.source);
     let Some(member) = source.member_id.and_then(|id| observed.by_id(id)) else { return false };
     let is_kept =
-        evidence.compared.as_ref().filter(|found| found.differs()).is_none_or(|found| {
+        evidence.comparison.as_ref().filter(|found| found.differs()).is_none_or(|found| {
             found.majority().is_some_and(|(most, _)| most.names.contains(&host_or_endpoint(member)))
         });
     let listed = observed.members.iter().filter_map(|state| state.member.as_ref());
     // A backup from the time when the keys were missing does not have the keys that were put back since.
-    let keys = observed.permanent_keys.map(|keys| keys.at_least).or(evidence.keys());
+    let keys = observed.permanent_keys.map(|keys| keys.at_least).or(evidence.key_count());
     source.agreement == Some(Agreement::Disputed)
         && source.cluster_id == observed.cluster_id
         && is_kept

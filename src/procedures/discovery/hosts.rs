@@ -17,7 +17,7 @@ use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceState;
 use crate::host::service::identity::ServiceName;
-use crate::observe::see;
+use crate::observe::execute_query;
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{CallError, Fault, Query};
 use crate::transport::host::SshAliases;
@@ -268,7 +268,7 @@ async fn inspect(
 ) -> Result<Vec<ServiceResponse>, DiscoveryError> {
     let transport = connector.connect(cluster)?;
     let asked = names.iter().map(async |name| {
-        let observation = see(&Query::service(name), cluster, &*transport, HOST_QUERY_TIMEOUT).await;
+        let observation = execute_query(&Query::service(name), cluster, &*transport, HOST_QUERY_TIMEOUT).await;
         observation.read::<ServiceState>().cloned().map(Box::new).map_err(Clone::clone)
     });
     Ok(join_all(asked).await)

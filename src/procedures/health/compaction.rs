@@ -60,7 +60,7 @@ pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceState)]) -> Op
         Some(History {
             revision: state.revision?,
             compacted: whole(evidence.metrics.get(&state.endpoint)?.value(COMPACT_REVISION)?),
-            keys: evidence.keys().unwrap_or(0),
+            keys: evidence.key_count().unwrap_or(0),
             in_use: state.db_size_in_use.or(state.db_size)?,
             quota: state.db_quota.unwrap_or(quota::DEFAULT),
         })

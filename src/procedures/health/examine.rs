@@ -28,11 +28,11 @@ use crate::cluster::observed::Standing;
 use crate::findings::Gap;
 use crate::host::service::ServiceState;
 use crate::host::settings::quota;
-use crate::observe::compare::{Hashing, compare};
+use crate::observe::compare::{HashPolicy, compare_members};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::losses::CurrentState;
-use crate::observe::record::{Explains, LastKnown};
-use crate::observe::streams::{self, Logs, Stream};
+use crate::observe::record::{LastKnown, LossPredicate};
+use crate::observe::streams::{self, LogAccess, Stream};
 use crate::observe::{Depth, Evidence, observe_with_metrics};
 use crate::step::peer_links::live;
 use crate::transport::Transport;
@@ -58,7 +58,7 @@ pub struct Request<'a> {
     pub dead: &'a [String],
     /// Recent responses of hosts, which are used instead of a new inspection.
     pub inspected: &'a [HostResponse],
-    pub hashing: Hashing,
+    pub hashing: HashPolicy,
     /// The operator accepts the current state as correct.
     pub accept: bool,
     /// Send one Raft proposal that changes no data.
@@ -70,7 +70,7 @@ pub struct Request<'a> {
     /// The runs of this account. With them, the hosts are also asked for their runs and for what those have left.
     pub runs: Option<&'a KnownRuns>,
     /// Whether a loss since that state is intended, although no run explains it.
-    pub is_explained: Explains<'a>,
+    pub is_explained: LossPredicate<'a>,
     /// Called once etcd has been queried, and again whenever a host responds.
     pub progress: Option<Progress<'a>>,
 }
@@ -85,7 +85,7 @@ impl Request<'_> {
             no_hosts: None,
             dead: &[],
             inspected: &[],
-            hashing: Hashing::InDoubt,
+            hashing: HashPolicy::InDoubt,
             try_write: false,
             metrics: false,
             accept: false,
@@ -125,10 +125,10 @@ impl EtcdState {
         let (evidence, now) = (&mut self.evidence, self.around.now);
         let runs = own.with_leftovers(cluster, &evidence.observed, &leftovers::from_responses(responses));
         let Some(first) = self.record.as_mut().filter(|record| !record.findings.is_empty()) else { return runs };
-        let again = runs.record_after(request.before, &evidence.current_state(cluster, now), request.is_explained);
+        let again = runs.updated_record(request.before, &evidence.current_state(cluster, now), request.is_explained);
         if let Some(mut record) = again.filter(|record| record.findings.len() < first.findings.len()) {
             record.hashes.difference.clone_from(&first.hashes.difference);
-            if let Some(found) = &evidence.compared {
+            if let Some(found) = &evidence.comparison {
                 record.hashes.update(found, &evidence.observed, now);
             }
             evidence.apply_record(&record, cluster, now);
@@ -189,7 +189,13 @@ pub fn examine<'a>(
             |response: &&HostResponse| response.1.as_ref().is_ok_and(|service| !service.peer_links.is_empty());
         let readable: Vec<String> = hosts.iter().filter(has_links).map(|(host, _)| host.clone()).collect();
         let streams = if request.metrics && !left.is_zero() {
-            streams::all(&state.evidence, Logs { hosts: &readable, always: false }, transport, Span(left)).await
+            streams::check_streams(
+                &state.evidence,
+                LogAccess { hosts: &readable, always: false },
+                transport,
+                Span(left),
+            )
+            .await
         } else {
             Vec::new()
         };
@@ -208,14 +214,15 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
     if request.try_write {
         trial_write::run(&mut evidence, transport, remaining()).await;
     }
-    let voters = evidence.recall(cluster, request.before.map_or(&[][..], |record| &record.members));
-    let current = CurrentState { cluster, observed: &evidence.observed, keys: evidence.keys(), now: transport.now() };
+    let voters = evidence.apply_last_known_members(cluster, request.before.map_or(&[][..], |record| &record.members));
+    let current =
+        CurrentState { cluster, observed: &evidence.observed, keys: evidence.key_count(), now: transport.now() };
     let mut record = if request.accept && current.observed.is_identified() && !current.observed.is_forked() {
         Some(LastKnown::accepted(request.before, &current))
     } else {
-        request.runs.unwrap_or(&KnownRuns::default()).record_after(request.before, &current, request.is_explained)
+        request.runs.unwrap_or(&KnownRuns::default()).updated_record(request.before, &current, request.is_explained)
     };
-    compare(&mut evidence, &mut record, cluster, transport, (remaining(), request.hashing)).await;
+    compare_members(&mut evidence, &mut record, cluster, transport, (remaining(), request.hashing)).await;
     let around = Circumstances { now: transport.now(), inventory: request.inventory, voters };
     EtcdState { evidence, record, around }
 }
@@ -258,7 +265,7 @@ fn judge(
 /// Adds what only the hosts know: the services that explain unhealthy members, and quotas that etcd did not report.
 fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceState)]) -> Evidence {
     // The remedy for a split cluster needs the settings of the member that is kept.
-    let is_split = evidence.separate.iter().any(|separate| separate.twin);
+    let is_split = evidence.separate_clusters.iter().any(|separate| separate.has_same_ids);
     for (host, service) in hosts {
         let configured = service.setting(quota::SETTING).map(|value| quota::in_force(Some(value)));
         for state in evidence.observed.members.iter_mut().filter(|state| state.host.as_ref() == Some(host)) {

@@ -9,22 +9,22 @@ use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Standing};
 use crate::findings::Gap;
 use crate::findings::problem::{Code, Problem, warning};
-use crate::observe::ask_hosts;
+use crate::observe::query_hosts;
 use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use crate::op::host::{LeftoversState, Marker};
 use crate::op::{self, CallError, Fault};
 use crate::transport::Transport;
 
-pub use crate::observe::known_runs::LeftOnHost;
+pub use crate::observe::known_runs::HostLeftovers;
 
 /// Asks these hosts in parallel, each within `timeout`. Asks none if the transport does not reach hosts.
-pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span) -> Vec<LeftOnHost> {
+pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span) -> Vec<HostLeftovers> {
     let hosts = if transport.reaches_hosts() { hosts } else { &[] };
-    ask_hosts(hosts, op::Leftovers { any_freeze: true }, transport, timeout).await
+    query_hosts(hosts, op::Leftovers { any_freeze: true }, transport, timeout).await
 }
 
 /// The leftovers that an examination has read. A host that was not asked is left out.
-pub fn from_responses(responses: &[HostResponse]) -> Vec<LeftOnHost> {
+pub fn from_responses(responses: &[HostResponse]) -> Vec<HostLeftovers> {
     let left = |(host, response): &HostResponse| {
         let failed =
             |reason: &String| CallError::new(Fault::Refused, "look for what was left behind", host, reason.clone());
@@ -39,7 +39,7 @@ pub fn from_responses(responses: &[HostResponse]) -> Vec<LeftOnHost> {
 }
 
 /// The markers of runs, each with the hosts that have it.
-pub fn markers(found: &[LeftOnHost]) -> Vec<(&Marker, Vec<&str>)> {
+pub fn markers(found: &[HostLeftovers]) -> Vec<(&Marker, Vec<&str>)> {
     let mut all: Vec<(&Marker, Vec<&str>)> = Vec::new();
     for (host, left) in found {
         let Some(marker) = left.as_ref().ok().and_then(|left| left.marker.as_ref()) else { continue };
@@ -53,7 +53,7 @@ pub fn markers(found: &[LeftOnHost]) -> Vec<(&Marker, Vec<&str>)> {
 
 /// Notes for the operator about everything but markers: the same leftover on several hosts is shown once. `commands`: what brings a run with
 /// a marker to its end.
-pub fn problems(found: &[LeftOnHost], commands: &dyn Fn(&RunId) -> Hint) -> Vec<Problem> {
+pub fn problems(found: &[HostLeftovers], commands: &dyn Fn(&RunId) -> Hint) -> Vec<Problem> {
     let mut all: Vec<(Leftover, Vec<&str>)> = Vec::new();
     for (host, left) in found {
         for leftover in left.iter().flat_map(|left| on_host(left, commands)) {
@@ -88,7 +88,7 @@ impl Leftover {
 
 /// Reports the hosts that did not respond: their leftovers are unknown. A host whose member is unreachable has a
 /// problem already.
-pub fn unanswered_host(found: &[LeftOnHost], observed: &Observed) -> Vec<Problem> {
+pub fn unanswered_host(found: &[HostLeftovers], observed: &Observed) -> Vec<Problem> {
     let is_reported = |host: &str| observed.on_host(host).is_some_and(|state| state.standing == Standing::Unreachable);
     let silent: Vec<String> = found
         .iter()

@@ -16,7 +16,7 @@ use crate::host::misplaced::{Homes, Misplaced};
 use crate::host::service::ServiceState;
 use crate::host::settings::Doubt;
 use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
-use crate::observe::ask_hosts;
+use crate::observe::query_hosts;
 use crate::op::{self, CallError};
 use crate::step::checks::next_start::around;
 use crate::transport::Transport;
@@ -26,7 +26,7 @@ pub type UnitOnHost = (String, ServiceState);
 
 /// Inspects the etcd units on these hosts, skipping hosts that fail or time out.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Duration) -> Vec<UnitOnHost> {
-    collect_units(ask_hosts(hosts, op::InspectService, transport, Span(timeout)).await)
+    collect_units(query_hosts(hosts, op::InspectService, transport, Span(timeout)).await)
 }
 
 fn collect_units(responses: Vec<(String, Result<ServiceState, CallError>)>) -> Vec<UnitOnHost> {

@@ -34,7 +34,7 @@ pub fn no_backup(cluster: &ClusterConfig, health: &Health, backups: &BackupList,
 
 /// Where the last backup is that a run of another account has recorded on the hosts.
 pub fn backup_elsewhere(runs: &KnownRuns) -> Option<String> {
-    let mut others = runs.all().iter().filter(|run| run.from.is_some()).map(|run| &run.summary);
+    let mut others = runs.all().iter().filter(|run| run.source_host.is_some()).map(|run| &run.summary);
     let (run, backup) = others.find_map(|run| Some((run, run.changes.backup.as_ref()?)))?;
     Some(escape_line(&format!("{} saved one at {} as {}.", run.operator.who, rfc3339(run.began), backup.path)))
 }
@@ -47,7 +47,7 @@ pub fn recovery_elsewhere(runs: &KnownRuns, now: Timestamp) -> Option<Note> {
         Some(backup) => format!("restored backup {backup}"),
         None => "recovered the cluster".to_owned(),
     };
-    (last.from.is_some() && run.is_done() && now.duration_since(run.last) < RECENT).then(|| Note {
+    (last.source_host.is_some() && run.is_done() && now.duration_since(run.last) < RECENT).then(|| Note {
         text: format!("{} {what} at {}.", run.operator.who, rfc3339(run.last)),
         hint: Hint::when("For details", etcdops("runs show").arg(run.run.to_string())),
     })

@@ -13,7 +13,7 @@ use crate::step::peer_links::{configured_url, is_loopback, peer_urls};
 /// The problems of these hosts. The checks that they belong to report their own passes.
 pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceState)]) -> Vec<CheckResult> {
     // The hint for a split cluster has these steps already, in the right order.
-    if evidence.separate.iter().any(|separate| separate.twin) {
+    if evidence.separate_clusters.iter().any(|separate| separate.has_same_ids) {
         return Vec::new();
     }
     let result = |(host, service): &(String, ServiceState)| {
@@ -37,7 +37,7 @@ fn loopback_member(evidence: &Evidence, host: &str, service: &ServiceState) -> O
 }
 
 fn unconfigured_spare(evidence: &Evidence, host: &str, service: &ServiceState) -> Option<Problem> {
-    let is_reported = evidence.separate.iter().any(|separate| separate.host.as_deref() == Some(host));
+    let is_reported = evidence.separate_clusters.iter().any(|separate| separate.host.as_deref() == Some(host));
     let is_spare = evidence.observed.on_host(host).is_none() && evidence.observed.is_new_on(host);
     let runs_etcd = service.kind == ServiceKind::Systemd && service.main_pid.is_some() && service.wrapper().is_none();
     let has_defaults = service.process_unread.is_none() && service.setting(FOR_PEERS).is_none();

@@ -118,7 +118,8 @@ pub(super) fn all(
     last.extend(stale_store(evidence));
     let has_quorum = verdict != ClusterVerdict::NoQuorum;
     // An estimated number of voters is not a reason to change it.
-    let is_settled = evidence.observed.member_list_known && evidence.lost.is_none() && !evidence.observed.is_forked();
+    let is_settled =
+        evidence.observed.member_list_known && evidence.state_before_loss.is_none() && !evidence.observed.is_forked();
     last.extend(even(quorum).filter(|_| has_quorum && is_settled));
     last.extend(learners(members).into_iter().filter(|_| has_quorum));
     last.extend(old_data(evidence));

@@ -14,7 +14,7 @@ use crate::cluster::runs::summary::{RunSummary, UnfencedHost};
 use crate::cluster::side::ServingSide;
 use crate::findings::Outcome;
 use crate::findings::problem::{Code, Problem, critical, warning};
-use crate::observe::known_runs::{KnownRuns, LeftOnHost};
+use crate::observe::known_runs::{HostLeftovers, KnownRuns};
 
 /// A host that no later run has fenced or used again.
 pub struct Unfenced<'a> {
@@ -64,7 +64,7 @@ impl Unfenced<'_> {
     }
 
     /// Whether the state of the host shows that it was dealt with by hand.
-    fn is_settled(&self, observed: &Observed, left: &[LeftOnHost]) -> bool {
+    fn is_settled(&self, observed: &Observed, left: &[HostLeftovers]) -> bool {
         let is_fenced =
             left.iter().any(|(host, left)| host == self.host() && left.as_ref().is_ok_and(|left| left.fenced));
         let old = &self.entry.members;
@@ -74,7 +74,7 @@ impl Unfenced<'_> {
         is_fenced || observed.quorum_verified && is_new || has_rejoined || serves && is_whole(observed)
     }
 
-    fn warning(&self, observed: &Observed, left: &[LeftOnHost]) -> Option<Problem> {
+    fn warning(&self, observed: &Observed, left: &[HostLeftovers]) -> Option<Problem> {
         let (host, run) = (self.host(), &self.run.run);
         let remove = || etcdops("remove-member").arg(host);
         let gone = Hint::when("If it is gone for good", remove().args(["--dead", host]));
@@ -108,7 +108,7 @@ pub fn add(
     health: &mut Health,
     runs: &KnownRuns,
     (cluster, observed): (&ClusterConfig, &Observed),
-    left: &[LeftOnHost],
+    left: &[HostLeftovers],
 ) {
     let mut open = recorded(runs);
     open.retain(|open| cluster.host(open.host()).is_some() && !open.is_settled(observed, left));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     /// The hints, if the rows have these members and these sides serve.
-    fn hints(runs: Vec<RunSummary>, rows: &[u64], sides: &[&[u64]], left: &[LeftOnHost]) -> Vec<String> {
+    fn hints(runs: Vec<RunSummary>, rows: &[u64], sides: &[&[u64]], left: &[HostLeftovers]) -> Vec<String> {
         let host = |number: &u64| format!("etcd-{number}");
         let row = |number: &u64| MemberState {
             member: Some(member(*number)),
@@ -183,7 +183,7 @@ mod tests {
         let (members, sides) = (rows.iter().map(row).collect(), sides.iter().map(side).collect());
         let observed = Observed { members, sides, quorum_verified: true, ..Observed::default() };
         let mut health = Health::default();
-        add(&mut health, &KnownRuns::own(&cluster(), runs), (&cluster(), &observed), left);
+        add(&mut health, &KnownRuns::from_local(&cluster(), runs), (&cluster(), &observed), left);
         health.problems().iter().map(|problem| problem.hint.lines().next().unwrap().to_string()).collect()
     }
 

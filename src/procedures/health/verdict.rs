@@ -199,7 +199,7 @@ fn alert(evidence: &Evidence, verdict: ClusterVerdict, writes: &Writes) -> Optio
         return Some(split);
     }
     let lost = problems::losses::alert(evidence);
-    let differs = evidence.compared.as_ref().is_some_and(Comparison::differs);
+    let differs = evidence.comparison.as_ref().is_some_and(Comparison::differs);
     lost.or(differs.then_some(Alert::DataDiffers))
 }
 
@@ -252,7 +252,7 @@ fn reads_were_denied(evidence: &Evidence) -> bool {
 pub(super) fn answers_without_leader(evidence: &Evidence, state: &MemberState) -> bool {
     let knows_no_leader = state.raft_term.is_some() && state.leader.is_none();
     knows_no_leader
-        || evidence.mute.contains(&state.endpoint)
+        || evidence.stalled_endpoints.contains(&state.endpoint)
         || evidence.not_ready.contains(&state.endpoint)
         || is_starting(evidence, state)
 }
@@ -294,12 +294,12 @@ fn impaired(evidence: &Evidence, quorum: Quorum) -> bool {
     });
     let unstarted = voters(evidence).any(|state| state.role == Some(Role::Unstarted));
     let serves_twice = problems::separate::alert(evidence).is_some();
-    let differs = evidence.compared.as_ref().is_some_and(Comparison::differs);
+    let differs = evidence.comparison.as_ref().is_some_and(Comparison::differs);
     refuses
         || serves_twice
         || differs
         || observed.doubt.open_difference().is_some()
-        || evidence.lost.is_some()
+        || evidence.state_before_loss.is_some()
         || behind
         || unhealthy
         || unstarted

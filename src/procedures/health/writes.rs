@@ -51,7 +51,7 @@ pub(super) fn writes(evidence: &Evidence, verdict: ClusterVerdict) -> Writes {
     if let Some(alarm) = evidence.alarms.first() {
         return Writes::refused(format!("alarm {}", alarm.kind));
     }
-    match &evidence.tried_write {
+    match &evidence.test_write {
         None => Writes::unknown("not tried"),
         Some(Ok(())) => Writes { accepted: Some(true), reason: None },
         Some(Err(error)) if is_conclusive(error) => Writes::refused(TEST_WRITE_FAILED),
@@ -60,12 +60,12 @@ pub(super) fn writes(evidence: &Evidence, verdict: ClusterVerdict) -> Writes {
 }
 
 pub(super) fn has_failed(evidence: &Evidence) -> bool {
-    matches!(&evidence.tried_write, Some(Err(error)) if is_conclusive(error))
+    matches!(&evidence.test_write, Some(Err(error)) if is_conclusive(error))
 }
 
 /// The result of `Check::Writes`. An alarm that blocks writes is the result of another check.
 pub(super) fn outcome(evidence: &Evidence, writes: &Writes) -> Outcome {
-    match (&evidence.tried_write, writes.refusal()) {
+    match (&evidence.test_write, writes.refusal()) {
         (Some(Err(error)), _) if exceeds_limit(error) => Outcome::Failed(critical(
             Code::WriteFailed,
             format!("A test write of 4 KiB through {} failed: {}.", error.target, error.message),

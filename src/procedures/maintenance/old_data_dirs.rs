@@ -17,7 +17,7 @@ use crate::cluster::host::Host;
 use crate::cluster::observed::{Observed, Standing};
 use crate::etcd_files::{BackupList, Manifest};
 use crate::findings::problem::{Code, Problem, notice};
-use crate::observe::ask_hosts;
+use crate::observe::query_hosts;
 use crate::op::data_dir::{DataDirState, Relation};
 use crate::op::host::{OldDataDir, OldDataDirList};
 use crate::op::{self, CallError};
@@ -28,7 +28,7 @@ pub type OldDataOnHost = (String, Result<OldDataDirList, CallError>);
 
 /// Queries the hosts in parallel. `with_last_entry` also reads the last entry of each data directory, which is slower.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span, whole: bool) -> Vec<OldDataOnHost> {
-    ask_hosts(hosts, op::ListOldDataDirs { read_contents: whole }, transport, timeout).await
+    query_hosts(hosts, op::ListOldDataDirs { read_contents: whole }, transport, timeout).await
 }
 
 /// Reports old data directories and their size. Hosts that do not respond are reported elsewhere.

@@ -1,7 +1,7 @@
 //! The members' content is compared at one revision, also while clients write.
 
 use etcdops::base::duration::Span;
-use etcdops::observe::see;
+use etcdops::observe::execute_query;
 use etcdops::op::{Observation, Query, StoreState};
 
 use super::{all_healthy, cluster_of, transport, until};
@@ -21,7 +21,7 @@ async fn members_that_are_written_to_are_not_taken_to_differ() {
     let transport = transport(&cluster, None);
     let mut whole = 0;
     for _ in 0..50 {
-        let observation = see(&Query::Hashes { revision: 0 }, &cluster, &transport, Span::seconds(5)).await;
+        let observation = execute_query(&Query::Hashes { revision: 0 }, &cluster, &transport, Span::seconds(5)).await;
         let Observation::Hashes(hashes) = &observation else {
             panic!("{observation:?}");
         };

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
-use etcdops::observe::{Depth, observe_with_evidence, see};
+use etcdops::observe::{Depth, execute_query, observe_with_evidence};
 use etcdops::op::{Call, CallTarget, EtcdOp, EtcdResponse, HttpRequest, NoProgress, Observation, Query, Reply};
 use etcdops::transport::Transport;
 
@@ -63,7 +63,7 @@ async fn query_everywhere(cluster: &ClusterConfig) {
         }
     }
     for _ in 0..3 {
-        let hashes = see(&Query::Hashes { revision: 0 }, cluster, &transport, TIMEOUT).await;
+        let hashes = execute_query(&Query::Hashes { revision: 0 }, cluster, &transport, TIMEOUT).await;
         assert!(
             matches!(&hashes, Observation::Hashes(all) if all.iter().all(|(_, store)| store.is_ok())),
             "{hashes:?}"

@@ -44,7 +44,7 @@ impl Case<'_> {
     }
 
     fn remembered(&self) -> Remembered {
-        self.record.as_ref().map(LastKnown::remembered).unwrap_or_default()
+        self.record.as_ref().map(LastKnown::to_remembered).unwrap_or_default()
     }
 
     fn menu(&self, found: &Findings) -> Vec<Choice> {

@@ -70,7 +70,8 @@ fn collect_warnings(scenario: &Scenario, world: &World, departed: &[String]) -> 
                 }
             }
             found.extend(leftovers::problems(&left, &|_| Hint::text("resume")));
-            let listed = observe::see(&Query::BackupStore(BackupStoreOp::List), cluster, world, TIMEOUT).await;
+            let listed =
+                observe::execute_query(&Query::BackupStore(BackupStoreOp::List), cluster, world, TIMEOUT).await;
             let store = listed.read::<BackupList>().unwrap();
             // Unlike the real store, the simulation does not verify the safety copy of a survivor while it fetches it.
             if store.regular().any(|kept| kept.manifest.verified.is_some()) {

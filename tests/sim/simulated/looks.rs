@@ -176,7 +176,7 @@ impl Transport for Large<'_> {
 fn a_large_database_is_given_the_time_that_its_hash_takes() {
     let (world, cluster) = World::of(V3535, 3).build();
     let (large, wanted) = (Large(&world), Query::Hashes { revision: 0 });
-    let query = observe::see(&wanted, &cluster, &large, Span::seconds(5));
+    let query = observe::execute_query(&wanted, &cluster, &large, Span::seconds(5));
     let Some(Observation::Hashes(stores)) = world.drive(query) else {
         panic!("no member was asked");
     };

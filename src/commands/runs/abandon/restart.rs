@@ -59,7 +59,8 @@ impl Restarts {
             if failure.is_none() && !state.abandoned {
                 return Some((host, Restart::First));
             }
-            let observation = observe::see(&Query::service(&host), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
+            let observation =
+                observe::execute_query(&Query::service(&host), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
             Some((host, Restart::after(failure, observation.read().ok())?))
         });
         Self(join_all(decisions).await.into_iter().flatten().collect())

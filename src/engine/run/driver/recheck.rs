@@ -7,7 +7,7 @@ use crate::engine::event::EventKind;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::executor;
 use crate::engine::run::state::{State, doubtful_holds, doubtful_services};
-use crate::observe::together::together;
+use crate::observe::parallel::query_in_parallel;
 use crate::op::host::HostResponse;
 use crate::op::{Observation, Query};
 use crate::step::Undone;
@@ -28,7 +28,7 @@ pub async fn undone_services<'p>(
     let doubtful = doubtful_services(plan, state);
     let queries: Vec<Query> =
         doubtful.iter().filter_map(|(_, call)| call.host.as_deref().map(Query::service)).collect();
-    let observations = together(&queries, &plan.cluster, transport, plan.cluster.call_timeout).await;
+    let observations = query_in_parallel(&queries, &plan.cluster, transport, plan.cluster.call_timeout).await;
     let mut undone = Vec::new();
     for ((step, call), observation) in doubtful.into_iter().zip(observations) {
         let Observation::Host(HostResponse::Service(service)) = observation else { continue };

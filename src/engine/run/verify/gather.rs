@@ -10,7 +10,7 @@ use crate::engine::plan::promises::{Before, Data, OnDisk};
 use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::driver::Driver;
 use crate::observe::alarms::Alarm;
-use crate::observe::streams::{self, Logs, Stream};
+use crate::observe::streams::{self, LogAccess, Stream};
 use crate::observe::{Depth, Evidence, compare, observe_with_metrics, stores};
 use crate::op::comparison::Comparison;
 use crate::op::host::inspect_control_plane::Readiness;
@@ -111,7 +111,7 @@ impl Driver<'_, '_> {
             // etcd 3.3 has no alarms in its status.
             && let Ok(EtcdResponse::Alarms(listed)) = self.ask_member(member, EtcdOp::AlarmList).await
         {
-            Some(listed.into_iter().map(|(by, kind)| Alarm { kind, by: Some(by) }).collect())
+            Some(listed.into_iter().map(|(by, kind)| Alarm { kind, raised_by: Some(by) }).collect())
         } else {
             None
         };
@@ -157,12 +157,12 @@ impl Driver<'_, '_> {
     }
 
     async fn streams(&self, evidence: &Evidence, always_read_logs: bool) -> Vec<Stream> {
-        let logs = Logs { hosts: &self.locked.hosts, always: always_read_logs };
-        streams::all(evidence, logs, self.transport, self.plan.cluster.call_timeout).await
+        let logs = LogAccess { hosts: &self.locked.hosts, always: always_read_logs };
+        streams::check_streams(evidence, logs, self.transport, self.plan.cluster.call_timeout).await
     }
 
     pub(super) async fn ask_member(&self, member: &MemberState, op: EtcdOp) -> Result<EtcdResponse, CallError> {
-        let timeout = stores::time_limit(member, self.plan.cluster.call_timeout);
+        let timeout = stores::scaled_timeout(member, self.plan.cluster.call_timeout);
         let (what, endpoint) = (op.description(), member.endpoint.clone());
         match self.perform(&Call { to: CallTarget::Etcd { endpoint, op }, timeout }, &NoProgress).await? {
             Reply::Etcd(response) => Ok(response),

@@ -306,10 +306,11 @@ impl<'p> Expected<'p> {
         let name = |id: Option<Id>| {
             id.and_then(|id| evidence.observed.by_id(id)).map_or_else(|| "etcd".to_owned(), host_or_endpoint)
         };
-        let raised =
-            alarms.iter().filter(|alarm| is_new(&alarm.kind) || self.disarms(&alarm.kind)).map(|Alarm { kind, by }| {
+        let raised = alarms.iter().filter(|alarm| is_new(&alarm.kind) || self.disarms(&alarm.kind)).map(
+            |Alarm { kind, raised_by: by }| {
                 issue(&name(*by), kind, format!("{} raised the alarm {kind}, which stops all writes.", name(*by)))
-            });
+            },
+        );
         let full = over_quota(evidence).filter(|_| is_new(NOSPACE)).map(|(member, size, quota)| {
             issue(
                 &member,

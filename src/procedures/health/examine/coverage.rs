@@ -121,8 +121,8 @@ fn alarms(evidence: &Evidence) -> Outcome {
 }
 
 fn hashes(evidence: &Evidence) -> Vec<CheckResult> {
-    let Some(compared) = &evidence.compared else {
-        let gap = match &evidence.routine {
+    let Some(compared) = &evidence.comparison else {
+        let gap = match &evidence.routine_comparison {
             Some(Ok(equal)) => {
                 return equal.iter().map(|place| CheckResult::of_host(Check::Hashes, place, Outcome::Passed)).collect();
             }

@@ -20,7 +20,7 @@ pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, time
     let best = candidates.max_by_key(|state| (state.standing == Standing::Healthy, state.role == Some(Role::Leader)));
     let Some(endpoint) = best.map(|state| state.endpoint.clone()) else { return };
     let call = Call { to: CallTarget::Etcd { endpoint: endpoint.clone(), op: EtcdOp::AlarmList }, timeout };
-    evidence.tried_write = Some(match transport.perform(&call, &NoProgress).await {
+    evidence.test_write = Some(match transport.perform(&call, &NoProgress).await {
         Ok(Reply::Etcd(EtcdResponse::Alarms(alarms))) => {
             replace_alarms(evidence, alarms);
             let elapsed = transport.now().duration_since(started).unsigned_abs();
@@ -50,12 +50,12 @@ async fn write_through_voters(evidence: &Evidence, transport: &dyn Transport, ti
 }
 
 fn replace_alarms(evidence: &mut Evidence, alarms: Vec<(Id, String)>) {
-    let alarms = alarms.into_iter().map(|(by, kind)| Alarm { kind, by: (by != Id(0)).then_some(by) });
+    let alarms = alarms.into_iter().map(|(by, kind)| Alarm { kind, raised_by: (by != Id(0)).then_some(by) });
     evidence.alarms = alarms.collect();
     evidence.alarms.sort();
     for state in evidence.observed.members.iter_mut().filter(|state| state.raft_term.is_some()) {
         let id = state.member.as_ref().map(|member| member.id);
-        let own = evidence.alarms.iter().filter(|alarm| alarm.by.is_none() || alarm.by == id);
+        let own = evidence.alarms.iter().filter(|alarm| alarm.raised_by.is_none() || alarm.raised_by == id);
         state.alarms = Some(own.map(|alarm| alarm.kind.clone()).collect());
     }
 }

@@ -13,7 +13,7 @@ fn raised_by(evidence: &Evidence, kind: &str) -> Option<String> {
         return None;
     }
     let members = raised.iter().filter_map(|alarm| {
-        let id = alarm.by?;
+        let id = alarm.raised_by?;
         let member = evidence.observed.by_id(id).map(name);
         Some(member.unwrap_or_else(|| format!("former member {id}")))
     });

@@ -14,7 +14,7 @@ pub(crate) fn complete(health: &mut Health, evidence: &Evidence, backup_list: &B
             problem.hint = hint.clone();
         }
     }
-    let Some(record) = &evidence.lost else { return };
+    let Some(record) = &evidence.state_before_loss else { return };
     // A backup that was taken after the loss has only the present state.
     let lost_at = record.findings.iter().filter_map(|finding| finding.found.parse().ok());
     let kept = lost_at.min().and_then(|at| backup_list.furthest(record.cluster_id, at));

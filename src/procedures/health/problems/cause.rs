@@ -17,7 +17,7 @@ pub(super) fn case<'a>(evidence: &'a Evidence, cluster: &'a ClusterConfig, state
         let party = Party::on(host, &evidence.observed);
         let is_there = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == host);
         Party {
-            member: party.member.or_else(|| evidence.remembered.iter().find(is_there)),
+            member: party.member.or_else(|| evidence.last_known_members.iter().find(is_there)),
             service: evidence.services.get(host).and_then(|service| service.as_ref().ok()),
             log: evidence.logs.get(host),
             ..party

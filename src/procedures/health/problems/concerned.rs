@@ -15,11 +15,11 @@ pub(super) fn hosts(evidence: &Evidence, code: Code) -> Vec<String> {
     };
     match code {
         Code::DataDiffers => {
-            let majority = evidence.compared.as_ref().and_then(Comparison::majority);
+            let majority = evidence.comparison.as_ref().and_then(Comparison::majority);
             majority.iter().flat_map(|(_, others)| *others).flat_map(|group| group.names.clone()).collect()
         }
         Code::SplitBrain | Code::ForeignCluster | Code::UnconfiguredEtcd => {
-            let separate = evidence.separate.iter();
+            let separate = evidence.separate_clusters.iter();
             let forked = evidence.observed.forks().into_iter().flat_map(|side| side.places.clone());
             separate.map(|found| found.host.clone().unwrap_or_else(|| found.endpoint.clone())).chain(forked).collect()
         }

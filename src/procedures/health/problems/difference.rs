@@ -8,14 +8,14 @@ use crate::base::humanize::format_count;
 use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, critical, notice, warning};
 use crate::observe::compare::{Comparison, EqualMembers};
-use crate::observe::hashes::voters;
+use crate::observe::hashes::voter_names;
 use crate::observe::losses::UnexplainedLoss;
 
 /// `raised_by`: the members that raised the alarm CORRUPT, if there is one.
 pub(super) fn problem(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
-    let differs = evidence.compared.as_ref().is_some_and(Comparison::differs);
+    let differs = evidence.comparison.as_ref().is_some_and(Comparison::differs);
     // A lost revision is a problem of its own, which describes the difference.
-    if raised_by.is_none() && evidence.findings().any(UnexplainedLoss::is_revision_drop) {
+    if raised_by.is_none() && evidence.unexplained_losses().any(UnexplainedLoss::is_revision_drop) {
         return None;
     }
     if raised_by.is_none() && !differs {
@@ -45,7 +45,7 @@ fn earlier(evidence: &Evidence) -> Option<Problem> {
             Hint::when("To compare them again", deep),
         ));
     }
-    let found = evidence.compared.clone().unwrap_or_default().verified_among(&voters(&evidence.observed));
+    let found = evidence.comparison.clone().unwrap_or_default().verified_among(&voter_names(&evidence.observed));
     let found = with_names(evidence, &found);
     let missing: Vec<&str> = found.unknown.iter().map(|(place, _)| place.as_str()).collect();
     let reason = match found.unknown.first() {
@@ -59,7 +59,7 @@ fn earlier(evidence: &Evidence) -> Option<Problem> {
 
 /// The sentence that describes the current difference, without calling any side correct.
 pub(super) fn described(evidence: &Evidence) -> Option<String> {
-    let found = with_names(evidence, evidence.compared.as_ref().filter(|found| found.differs())?);
+    let found = with_names(evidence, evidence.comparison.as_ref().filter(|found| found.differs())?);
     let all: Vec<String> = found.groups.iter().map(|group| held(&found, group)).collect();
     Some(format!("The members have different data {}: {}.", point(&found), all.join("; ")))
 }
@@ -83,7 +83,7 @@ fn held(found: &Comparison, group: &EqualMembers) -> String {
 
 fn current(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
     let alarm = raised_by.map(|by| format!("The cluster refuses all writes because of a CORRUPT alarm ({by})"));
-    let found = evidence.compared.as_ref().filter(|found| !found.groups.is_empty());
+    let found = evidence.comparison.as_ref().filter(|found| !found.groups.is_empty());
     let Some(found) = found else {
         return alarm.map(|alarm| {
             critical(
@@ -130,7 +130,7 @@ fn current(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
 }
 
 fn why_not(evidence: &Evidence) -> String {
-    let unknown = evidence.compared.iter().flat_map(|found| &found.unknown).next();
+    let unknown = evidence.comparison.iter().flat_map(|found| &found.unknown).next();
     unknown.map_or_else(String::new, |(place, reason)| format!(" ({place}: {reason})"))
 }
 

@@ -7,7 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberState;
 use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, critical, warning};
-use crate::observe::losses::{Lost, UnexplainedLoss};
+use crate::observe::losses::{LossKind, UnexplainedLoss};
 use crate::observe::record::LastKnown;
 use crate::procedures::health::verdict::Alert;
 
@@ -21,23 +21,23 @@ fn accept() -> Hint {
 
 /// The most severe loss, for the headline.
 pub(crate) fn alert(evidence: &Evidence) -> Option<Alert> {
-    let record = evidence.lost.as_ref()?;
+    let record = evidence.state_before_loss.as_ref()?;
     record.findings.iter().find_map(|finding| match finding.lost {
-        Lost::Cluster { .. } => Some(Alert::ClusterChanged),
-        Lost::Revision { .. } => (!may_be_back(evidence, record)).then_some(Alert::DataLost),
-        Lost::Keys => (!keys_may_be_back(evidence, record)).then_some(Alert::DataLost),
-        Lost::Members { .. } => is_alone(evidence).then_some(Alert::MembersLost),
+        LossKind::Cluster { .. } => Some(Alert::ClusterChanged),
+        LossKind::Revision { .. } => (!may_be_back(evidence, record)).then_some(Alert::DataLost),
+        LossKind::Keys => (!keys_may_be_back(evidence, record)).then_some(Alert::DataLost),
+        LossKind::Members { .. } => is_alone(evidence).then_some(Alert::MembersLost),
     })
 }
 
 /// Whether the member's host was away when data was lost: the problem of that loss names it.
 pub(super) fn is_reported(evidence: &Evidence, state: &MemberState) -> bool {
-    let mut away = evidence.findings().flat_map(|finding| &finding.away);
+    let mut away = evidence.unexplained_losses().flat_map(|finding| &finding.away);
     state.host.as_ref().is_some_and(|host| away.any(|away| away == host))
 }
 
 pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> {
-    let Some(record) = &evidence.lost else {
+    let Some(record) = &evidence.state_before_loss else {
         return Vec::new();
     };
     let one = |finding| problem(evidence, cluster, record, finding);
@@ -46,8 +46,9 @@ pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> 
 
 /// The cluster has at least as many revisions and keys as before the loss: its data was put back, or as much was written again.
 fn may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
-    let has_counters =
-        record.keys.is_some() && evidence.keys() >= record.keys && evidence.observed.read_revision >= record.revision;
+    let has_counters = record.keys.is_some()
+        && evidence.key_count() >= record.keys
+        && evidence.observed.read_revision >= record.revision;
     has_counters && sides::of(evidence).is_none() && evidence.observed.doubt.difference.is_none()
 }
 
@@ -60,18 +61,18 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
     let keys = record.keys.map(|keys| format!(" with {}", format_count(keys, "key", "keys")));
     let keys = keys.unwrap_or_default();
     match &finding.lost {
-        Lost::Revision { to } if may_be_back(evidence, record) => warning(
+        LossKind::Revision { to } if may_be_back(evidence, record) => warning(
             Code::RevisionRecovered,
             format!(
                 "Lost data may have been restored. The cluster was at revision {revision}{keys} on {at} and fell to revision {to} on {}. It is now at revision {} with {}.",
                 finding.found,
                 evidence.observed.read_revision.unwrap_or_default(),
-                format_count(evidence.keys().unwrap_or_default(), "key", "keys")
+                format_count(evidence.key_count().unwrap_or_default(), "key", "keys")
             ),
             Hint::when("If the data is complete", accept_state())
                 .line(Hint::when("If data is still missing", etcdops("recover"))),
         ),
-        Lost::Revision { to } => critical(
+        LossKind::Revision { to } => critical(
             Code::RevisionDecreased,
             format!(
                 "The cluster has lost data. It was at revision {revision}{keys} on {at}, but at revision {to} on {}. It was wiped or rolled back, and no known etcdops run did that.{}",
@@ -80,7 +81,7 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
             ),
             bring_back(evidence, Hint::from(etcdops("recover")).line(from_backup(None))),
         ),
-        Lost::Cluster { now } => {
+        LossKind::Cluster { now } => {
             let before = record.cluster_id.map_or_else(String::new, |id| id.to_string());
             let names: Vec<&str> = record.members.iter().map(|member| member.name.as_str()).collect();
             critical(
@@ -93,17 +94,17 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
                 bring_back(evidence, from_backup(None)),
             )
         }
-        Lost::Members { names } => members_lost(evidence, cluster, record, names),
-        Lost::Keys if keys_may_be_back(evidence, record) => warning(
+        LossKind::Members { names } => members_lost(evidence, cluster, record, names),
+        LossKind::Keys if keys_may_be_back(evidence, record) => warning(
             Code::KeysLost,
             format!(
                 "Deleted keys may have been restored. The cluster was at revision {revision}{keys} on {at}, and nearly empty on {}. It now has {}.",
                 finding.found,
-                format_count(evidence.keys().unwrap_or_default(), "key", "keys")
+                format_count(evidence.key_count().unwrap_or_default(), "key", "keys")
             ),
             Hint::when("If the data is complete", accept_state()).line(from_backup(None)),
         ),
-        Lost::Keys => critical(
+        LossKind::Keys => critical(
             Code::KeysLost,
             format!(
                 "{}. The cluster had {} keys at revision {revision} on {at}.",
@@ -118,7 +119,7 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
 }
 
 fn deleted_keys(evidence: &Evidence) -> String {
-    match (evidence.keys(), evidence.observed.permanent_keys) {
+    match (evidence.key_count(), evidence.observed.permanent_keys) {
         (None, _) => "Most keys were deleted".to_owned(),
         (Some(0), _) => "All keys were deleted".to_owned(),
         (Some(all), Some(permanent)) if permanent.at_most < all => {

@@ -270,7 +270,7 @@ fn restart_if_it_hangs(state: &MemberState) -> Hint {
 
 /// Whether the member responds only on its peer port, although the cluster has quorum.
 fn is_mute_in_quorum(evidence: &Evidence, state: &MemberState) -> bool {
-    evidence.observed.quorum_verified && evidence.mute.contains(&state.endpoint)
+    evidence.observed.quorum_verified && evidence.stalled_endpoints.contains(&state.endpoint)
 }
 
 /// Whether the unit waits for etcd to report that it is ready.

@@ -7,7 +7,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberState, Role, Standing};
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::observe::Evidence;
-use crate::observe::views::label;
+use crate::observe::member_lists::member_label;
 use crate::procedures::health::verdict::Quorum;
 
 /// Members on hosts that are not in the inventory. A member that has never started runs nowhere, and has its own problem.
@@ -18,7 +18,7 @@ pub(super) fn unknown_to_inventory(cluster: &ClusterConfig, members: &[MemberSta
     if unknown.is_empty() || cluster.hosts.is_empty() {
         return None;
     }
-    let names: Vec<String> = unknown.iter().map(|member| label(member)).collect();
+    let names: Vec<String> = unknown.iter().map(|member| member_label(member)).collect();
     let urls: Vec<String> = unknown.iter().map(|member| member.peer_urls.join(", ")).collect();
     let run = subject(&names, "runs on a host that is", "run on hosts that are");
     let hosts = if names.len() == 1 { "host" } else { "hosts" };
@@ -64,10 +64,10 @@ pub(super) fn learners(members: &[MemberState]) -> Option<Problem> {
 }
 
 pub(super) fn views(evidence: &Evidence) -> Option<Problem> {
-    (!evidence.other_views.is_empty()).then(|| {
+    (!evidence.other_member_lists.is_empty()).then(|| {
         warning(
             Code::MemberListsDiffer,
-            format!("The members report different member lists: {}.", evidence.other_views.join("; ")),
+            format!("The members report different member lists: {}.", evidence.other_member_lists.join("; ")),
             Hint::when("Check again in a moment", etcdops("members"))
                 .line("A member whose list stays different is partitioned or belongs to another cluster."),
         )

@@ -2,7 +2,7 @@
 
 use crate::cluster::observed::MemberState;
 use crate::observe::Evidence;
-use crate::observe::views::label;
+use crate::observe::member_lists::member_label;
 
 /// `a`, `a and b`, `a, b and c`.
 pub fn and_list(names: &[impl AsRef<str>]) -> String {
@@ -23,7 +23,7 @@ pub fn name(state: &MemberState) -> String {
     match (&state.member, &state.host) {
         // etcd's default name identifies nothing.
         (Some(member), Some(host)) if member.name == "default" => format!("default on {host}"),
-        (Some(member), _) => label(member),
+        (Some(member), _) => member_label(member),
         (None, Some(host)) => host.clone(),
         (None, None) => state.endpoint.clone(),
     }

@@ -7,14 +7,14 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberState;
 use crate::cluster::side::ServingSide;
 use crate::findings::problem::{Code, Problem, critical, warning};
-use crate::observe::separate::SeparateCluster;
+use crate::observe::separate_clusters::SeparateCluster;
 use crate::op::comparison::host_or_endpoint;
 use crate::procedures::health::verdict::Alert;
 use crate::step::peer_links::configured_url;
 
 /// Whether a problem of this module is about this row.
 pub(super) fn is_reported(evidence: &Evidence, state: &MemberState) -> bool {
-    evidence.separate.iter().any(|separate| separate.endpoint == state.endpoint)
+    evidence.separate_clusters.iter().any(|separate| separate.endpoint == state.endpoint)
         || evidence.observed.forks().iter().any(|side| side.places.contains(&host_or_endpoint(state)))
 }
 
@@ -23,12 +23,12 @@ pub(crate) fn alert(evidence: &Evidence) -> Option<Alert> {
     if evidence.observed.is_forked() {
         return Some(Alert::Forked);
     }
-    let twins = evidence.separate.iter().filter(|separate| separate.twin).count();
+    let twins = evidence.separate_clusters.iter().filter(|separate| separate.has_same_ids).count();
     if twins > 0 {
         return Some(Alert::SplitInto(twins + 1));
     }
     let serves_others = |separate: &&SeparateCluster| !is_harmless(separate);
-    let separate: Vec<String> = evidence.separate.iter().filter(serves_others).map(place).collect();
+    let separate: Vec<String> = evidence.separate_clusters.iter().filter(serves_others).map(place).collect();
     (!separate.is_empty()).then_some(Alert::SplitOff(separate))
 }
 
@@ -38,8 +38,9 @@ fn is_harmless(separate: &SeparateCluster) -> bool {
 }
 
 pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> {
-    let twins: Vec<&SeparateCluster> = evidence.separate.iter().filter(|separate| separate.twin).collect();
-    let others = evidence.separate.iter().filter(|separate| !separate.twin);
+    let twins: Vec<&SeparateCluster> =
+        evidence.separate_clusters.iter().filter(|separate| separate.has_same_ids).collect();
+    let others = evidence.separate_clusters.iter().filter(|separate| !separate.has_same_ids);
     let twins = (!twins.is_empty()).then(|| split(evidence, cluster, &twins));
     fork(&evidence.observed.forks()).into_iter().chain(twins).chain(others.map(alone)).collect()
 }
@@ -81,7 +82,7 @@ fn holds(keys: Option<u64>, revision: u64) -> String {
 fn alone(separate: &SeparateCluster) -> Problem {
     let place = place(separate);
     let holds = holds(separate.keys, separate.revision);
-    if let Some(members) = separate.members.filter(|members| *members > 1) {
+    if let Some(members) = separate.member_count.filter(|members| *members > 1) {
         return critical(
             Code::ForeignCluster,
             format!(
@@ -121,7 +122,7 @@ fn split(evidence: &Evidence, cluster: &ClusterConfig, twins: &[&SeparateCluster
     let kept = evidence.observed.members.iter().find(|state| state.member.is_some());
     let kept_host = kept.and_then(|state| state.host.as_deref());
     let first = kept.map(|state| {
-        let keys = evidence.counts.get(&state.endpoint).map(|counted| counted.keys);
+        let keys = evidence.key_counts.get(&state.endpoint).map(|counted| counted.keys);
         let place = kept_host.unwrap_or(&state.endpoint);
         format!("{place} ({})", holds(keys, state.revision.unwrap_or_default()))
     });

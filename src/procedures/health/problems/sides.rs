@@ -6,21 +6,22 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::observed::Standing;
 use crate::etcd_files::BackupList;
-use crate::observe::losses::{Lost, UnexplainedLoss};
+use crate::observe::losses::{LossKind, UnexplainedLoss};
 use crate::op::comparison::is_started_voter;
 use crate::step::sides::Side;
 
 /// The loss that makes the majority doubtful.
 fn loss(evidence: &Evidence) -> Option<KnownLoss> {
-    let mut open =
-        evidence.findings().filter(|finding| matches!(finding.lost, Lost::Revision { .. } | Lost::Cluster { .. }));
-    open.next().map(UnexplainedLoss::known).or_else(|| evidence.observed.doubt.loss.clone())
+    let mut open = evidence
+        .unexplained_losses()
+        .filter(|finding| matches!(finding.lost, LossKind::Revision { .. } | LossKind::Cluster { .. }));
+    open.next().map(UnexplainedLoss::to_known_loss).or_else(|| evidence.observed.doubt.loss.clone())
 }
 
 /// The loss and the sides, if there is more than one side.
 pub(super) fn of(evidence: &Evidence) -> Option<(KnownLoss, Vec<Side>)> {
     let loss = loss(evidence)?;
-    let sides = Side::all(&evidence.observed, &evidence.compared.clone().unwrap_or_default(), &loss);
+    let sides = Side::all(&evidence.observed, &evidence.comparison.clone().unwrap_or_default(), &loss);
     (sides.len() > 1).then_some((loss, sides))
 }
 
@@ -72,7 +73,7 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
     let keep =
         keep.map_or_else(|| "the current data".to_owned(), |side| format!("the data of {}", and_list(&side.places)));
     lines.push(Hint::when(format!("To keep {keep}"), etcdops("health").arg("--accept-state")));
-    if evidence.compared.as_ref().is_some_and(|found| found.differs() && found.majority().is_some()) {
+    if evidence.comparison.as_ref().is_some_and(|found| found.differs() && found.majority().is_some()) {
         lines.push(Hint::when("Then, for the members to replace", etcdops("health").arg("--deep")));
     }
     lines.into_iter().reduce(Hint::line)

@@ -179,7 +179,7 @@ fn quorum_counts_voters_only() {
 #[test]
 fn a_mute_member_means_no_quorum_and_not_unknown() {
     let mut evidence = evidence(false, vec![silent(1), refused(2), refused(3)]);
-    evidence.mute = vec!["http://10.0.0.1:2379".to_owned()];
+    evidence.stalled_endpoints = vec!["http://10.0.0.1:2379".to_owned()];
     assert_eq!(judge(&evidence).verdict, ClusterVerdict::NoQuorum);
 }
 

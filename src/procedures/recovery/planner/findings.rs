@@ -140,8 +140,10 @@ impl Findings {
 
     /// The cluster's state according to the reachable members, or else the last recorded state.
     pub fn known(&self, record: Option<&LastKnown>) -> Remembered {
-        let before =
-            Remembered { placement: self.placement.clone(), ..record.map(LastKnown::remembered).unwrap_or_default() };
+        let before = Remembered {
+            placement: self.placement.clone(),
+            ..record.map(LastKnown::to_remembered).unwrap_or_default()
+        };
         self.evidence.observed.or_remembered(&before)
     }
 

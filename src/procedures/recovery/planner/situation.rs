@@ -8,7 +8,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberState, Standing, Symptom};
 use crate::host::service::{Absence, ServiceState};
-use crate::observe::losses::Lost;
+use crate::observe::losses::LossKind;
 use crate::observe::record::LastKnown;
 use crate::op::data_dir::{DataDirState, MemberRole};
 use crate::procedures::recovery::assess::{Assessment, DataDirs};
@@ -96,10 +96,12 @@ impl Planner<'_> {
     /// Refuses if it is unclear whether the cluster serves, or whether it is the right one that does.
     pub(super) fn check_service(self) -> Result<(), Impasse> {
         let (evidence, observed) = (&self.found.evidence, &self.found.evidence.observed);
-        let is_replaced = evidence.findings().any(|finding| matches!(finding.lost, Lost::Cluster { .. }));
+        let is_replaced = evidence.unexplained_losses().any(|finding| matches!(finding.lost, LossKind::Cluster { .. }));
         match observed.quorum_verified {
             false if observed.leader.is_some() || evidence.login_failure.is_some() => Err(Impasse::Unsettled),
-            true if is_replaced || evidence.separate.iter().any(|separate| separate.twin) => Err(Impasse::Disputed),
+            true if is_replaced || evidence.separate_clusters.iter().any(|separate| separate.has_same_ids) => {
+                Err(Impasse::Disputed)
+            }
             _ => Ok(()),
         }
     }

@@ -43,7 +43,7 @@ fn members_that_run_and_do_not_find_each_other_are_not_given_up() {
     let all = judge(&evidence(false, vec![expired(1), expired(2), expired(3)]));
     assert!(all.problems()[0].text.contains("have expired"), "{}", hints(&all));
     let mut restarted = evidence(false, vec![expired(1), expired(2), expired(3)]);
-    restarted.mute = vec!["http://10.0.0.1:2379".to_owned()];
+    restarted.stalled_endpoints = vec!["http://10.0.0.1:2379".to_owned()];
     let cut = evidence(false, vec![leaderless(1), leaderless(2), refused(3)]);
     for (evidence, part) in [(restarted, "etcdops certs renew h1 h2 h3"), (cut, "etcdops logs h1 h2")] {
         let health = judge(&evidence);
@@ -84,7 +84,7 @@ fn without_a_member_list_a_host_that_had_no_member_is_not_a_voter() {
     let guessed = verdict(&evidence, &cluster, around(None));
     assert_eq!((guessed.quorum.voters, guessed.quorum.needed), (4, 3));
     assert!(!hints(&guessed).contains("has 4 voters"), "{}", hints(&guessed));
-    let voters = evidence.recall(&cluster, &members);
+    let voters = evidence.apply_last_known_members(&cluster, &members);
     let recalled = verdict(&evidence, &cluster, around(voters));
     assert_eq!((recalled.quorum.voters, recalled.quorum.needed), (3, 2));
     assert!(!hints(&recalled).contains("h4"), "{}", hints(&recalled));

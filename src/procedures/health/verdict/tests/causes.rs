@@ -3,7 +3,7 @@
 use super::*;
 use crate::etcd_files::manifest::tests::sample;
 use crate::etcd_files::{BackupList, StoredBackup};
-use crate::observe::losses::{Lost, UnexplainedLoss};
+use crate::observe::losses::{LossKind, UnexplainedLoss};
 use crate::observe::record::LastKnown;
 
 #[test]
@@ -73,7 +73,7 @@ fn endpoints_whose_names_are_unknown_are_there_all_the_same() {
     let mut evidence = evidence(false, vec![nameless(1), nameless(2)]);
     evidence.observed.member_list_known = false;
     let elsewhere: Vec<Member> = (7..=8).filter_map(|number| row(number).member).collect();
-    let _ = evidence.recall(&cluster(), &elsewhere);
+    let _ = evidence.apply_last_known_members(&cluster(), &elsewhere);
     let health = judge(&evidence);
     assert_eq!(health.problems().len(), 1, "{}", hints(&health));
     assert_contains(&health.problems()[0].text, "Cannot resolve the host name of any endpoint");
@@ -300,11 +300,11 @@ fn a_learner_that_was_not_promoted_is_a_notice() {
 fn of_lost_data_the_backup_from_before_is_named() {
     let at = |text: &str| text.parse::<Timestamp>().unwrap();
     let mut emptied = evidence(true, vec![row(1), row(2), row(3)]);
-    emptied.lost = Some(LastKnown {
+    emptied.state_before_loss = Some(LastKnown {
         revision: Some(900),
         keys: Some(800),
         findings: vec![UnexplainedLoss {
-            lost: Lost::Keys,
+            lost: LossKind::Keys,
             found: "2026-11-20T11:00:00Z".to_owned(),
             away: Vec::new(),
         }],
@@ -375,10 +375,10 @@ fn wrong_client_url_is_reported_with_the_working_one() {
 fn a_removed_member_is_a_warning_and_a_forced_start_is_critical() {
     let after = |members: Vec<MemberState>| {
         let names = vec!["e4".to_owned()];
-        let finding = UnexplainedLoss { lost: Lost::Members { names }, found: String::new(), away: Vec::new() };
+        let finding = UnexplainedLoss { lost: LossKind::Members { names }, found: String::new(), away: Vec::new() };
         let record = LastKnown { members: (1..=4).filter_map(|at| row(at).member).collect(), ..LastKnown::default() };
         let mut observed = evidence(true, members);
-        observed.lost = Some(LastKnown { findings: vec![finding], ..record });
+        observed.state_before_loss = Some(LastKnown { findings: vec![finding], ..record });
         let health = judge(&observed);
         (health.problems()[0].severity, health.alert)
     };

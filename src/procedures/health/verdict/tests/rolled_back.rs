@@ -18,8 +18,11 @@ fn a_rolled_back_leader_needs_a_recovery_and_a_follower_only_a_replacement() {
             recorded_revision: Some(21),
             ..Observed::default()
         };
-        let evidence =
-            Evidence { observed, compared: Some(Comparison::from_stores(11, stores.collect())), ..Evidence::default() };
+        let evidence = Evidence {
+            observed,
+            comparison: Some(Comparison::from_stores(11, stores.collect())),
+            ..Evidence::default()
+        };
         let problems = crate::procedures::health::problems::of_alarms(&evidence, &cluster());
         assert_eq!(problems[0].hint.to_string(), hint);
     }

@@ -3,8 +3,8 @@
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
 use crate::findings::problem::Severity;
-use crate::observe::responses::{Counted, EndpointResponses, Responses};
-use crate::observe::rows::evidence;
+use crate::observe::responses::{EndpointResponses, KeyCount, Responses};
+use crate::observe::rows::build_evidence;
 use crate::observe::sample::{self, assert_contains};
 use crate::op::etcd::EndpointStatus;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
@@ -49,7 +49,7 @@ fn answering(host: u64, (cluster_id, id): (u64, u64), members: &[Member], keys: 
             revision: keys + 1,
             auth_disabled: false,
         })),
-        keys: Some(Counted { keys, revision: keys + 1 }),
+        keys: Some(KeyCount { keys, revision: keys + 1 }),
         ..EndpointResponses::new(&url(host), true, None)
     }
 }
@@ -57,7 +57,7 @@ fn answering(host: u64, (cluster_id, id): (u64, u64), members: &[Member], keys: 
 fn judged(cluster: &ClusterConfig, endpoints: Vec<EndpointResponses>) -> Health {
     let responses = Responses { endpoints, ..Responses::default() };
     let around = Circumstances { now: "2026-11-20T12:00:00Z".parse().unwrap(), inventory: true, voters: None };
-    verdict(&evidence(cluster, responses), cluster, around)
+    verdict(&build_evidence(cluster, responses), cluster, around)
 }
 
 fn only(health: &Health) -> (&str, Vec<String>) {

@@ -6,7 +6,7 @@ use crate::observe::alarms::Alarm;
 const QUOTA: u64 = 32 << 20;
 
 fn alarm(kind: &str, by: Option<u64>) -> Alarm {
-    Alarm { kind: kind.to_owned(), by: by.map(Id) }
+    Alarm { kind: kind.to_owned(), raised_by: by.map(Id) }
 }
 
 /// Three members that are well, with databases of this size of which so much is in use.

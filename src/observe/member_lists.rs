@@ -19,13 +19,13 @@ pub(super) struct MemberListVersion {
 }
 
 /// All versions of the member list, the most credible first.
-pub(super) fn views(endpoints: &[EndpointResponses]) -> Vec<MemberListVersion> {
+pub(super) fn rank_member_lists(endpoints: &[EndpointResponses]) -> Vec<MemberListVersion> {
     let mut views: Vec<MemberListVersion> = Vec::new();
     for (index, endpoint) in endpoints.iter().enumerate() {
         let status = endpoint.status_ok();
         let (cluster_id, members) = match (&endpoint.members, &endpoint.peer_members) {
             (Some(Ok((id, members))), _) => (Some(*id), Cow::from(&**members)),
-            (_, Some(Ok(response))) => match peer_members(response) {
+            (_, Some(Ok(response))) => match parse_peer_members(response) {
                 Some(members) => (status.map(|status| Id(status.cluster_id)), Cow::from(members)),
                 None => continue,
             },
@@ -42,7 +42,7 @@ pub(super) fn views(endpoints: &[EndpointResponses]) -> Vec<MemberListVersion> {
         if let Some(view) = views.iter_mut().find(same) {
             // The members are the same, but an endpoint may have learned of a new name or URL later than another.
             if knows_leader && !view.knows_leader || knows_leader == view.knows_leader && term > view.term {
-                view.members = by_id(members);
+                view.members = sort_by_id(members);
             }
             view.cluster_id = view.cluster_id.or(cluster_id);
             view.sources.push(index);
@@ -51,7 +51,7 @@ pub(super) fn views(endpoints: &[EndpointResponses]) -> Vec<MemberListVersion> {
         } else {
             views.push(MemberListVersion {
                 cluster_id,
-                members: by_id(members),
+                members: sort_by_id(members),
                 sources: vec![index],
                 knows_leader,
                 term,
@@ -67,7 +67,7 @@ pub(super) fn views(endpoints: &[EndpointResponses]) -> Vec<MemberListVersion> {
 }
 
 /// The parts of a list that must be the same on all members.
-fn shared_parts(members: &[Member]) -> Vec<(Id, Vec<&str>, bool)> {
+fn comparable_fields(members: &[Member]) -> Vec<(Id, Vec<&str>, bool)> {
     let mut rows = Vec::new();
     for member in members {
         let mut urls: Vec<&str> = member.peer_urls.iter().map(|url| url.trim_end_matches('/')).collect();
@@ -78,9 +78,9 @@ fn shared_parts(members: &[Member]) -> Vec<(Id, Vec<&str>, bool)> {
     rows
 }
 
-fn agree(one: &[Member], other: &[Member]) -> bool {
+fn lists_agree(one: &[Member], other: &[Member]) -> bool {
     // Most lists are identical: that is cheaper to find out.
-    one == other || shared_parts(one) == shared_parts(other)
+    one == other || comparable_fields(one) == comparable_fields(other)
 }
 
 /// The list that most endpoints report. The leader's list breaks ties.
@@ -94,7 +94,7 @@ pub(super) fn most_reported_list(endpoints: &[EndpointResponses], cluster_id: Op
             continue;
         }
         let leads = endpoint.status_ok().is_some_and(|status| status.leader == Some(Id(status.member_id)));
-        match lists.iter_mut().find(|(known, ..)| agree(known, members)) {
+        match lists.iter_mut().find(|(known, ..)| lists_agree(known, members)) {
             Some((_, count, led)) => {
                 *count += 1;
                 *led |= leads;
@@ -108,13 +108,13 @@ pub(super) fn most_reported_list(endpoints: &[EndpointResponses], cluster_id: Op
 
 /// How one member's list differs from the common one.
 pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> OwnList {
-    if agree(own, common) {
+    if lists_agree(own, common) {
         return OwnList::Same;
     }
-    let (mine, theirs) = (shared_parts(own), shared_parts(common));
+    let (mine, theirs) = (comparable_fields(own), comparable_fields(common));
     let named = |id: Id| {
         let member = own.iter().chain(common).find(|member| member.id == id);
-        member.map_or_else(|| id.to_string(), |member| format!("{id} ({})", label(member)))
+        member.map_or_else(|| id.to_string(), |member| format!("{id} ({})", member_label(member)))
     };
     let mut differences = Vec::new();
     for (id, urls, learner) in &mine {
@@ -135,14 +135,14 @@ pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> OwnList {
     OwnList::Other(differences.join(", "))
 }
 
-fn by_id(members: Cow<'_, [Member]>) -> Vec<Member> {
+fn sort_by_id(members: Cow<'_, [Member]>) -> Vec<Member> {
     let mut members = members.into_owned();
     members.sort_by_key(|member| member.id);
     members
 }
 
 /// The member list from a peer port.
-pub(super) fn peer_members(response: &HttpResponse) -> Option<Vec<Member>> {
+pub(super) fn parse_peer_members(response: &HttpResponse) -> Option<Vec<Member>> {
     let members: Vec<EtcdMember> = serde_json::from_str(&response.body).ok()?;
     let urls = |urls: &[String]| urls.iter().map(|url| escape_line(url)).collect();
     let members = members.into_iter().map(Member::from).map(|member| Member {
@@ -155,7 +155,7 @@ pub(super) fn peer_members(response: &HttpResponse) -> Option<Vec<Member>> {
 }
 
 /// A member by name, or by ID before it has started.
-pub(crate) fn label(member: &Member) -> String {
+pub(crate) fn member_label(member: &Member) -> String {
     if member.started() { member.name.clone() } else { format!("{} (not started)", member.id) }
 }
 

@@ -3,42 +3,43 @@
 use jiff::{SignedDuration, Timestamp};
 
 use super::known_runs::KnownRuns;
-use super::losses::{CurrentState, Lost};
-use super::record::{Explains, LastKnown};
+use super::losses::{CurrentState, LossKind};
+use super::record::{LastKnown, LossPredicate};
 use crate::cluster::member::Member;
 use crate::cluster::runs::summary::{Effect, RunSummary};
 
 /// Runs dated further in the future than this are ignored. Such a run would otherwise explain every loss until that
 /// date.
-const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
+const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
 
 impl KnownRuns {
     /// Updates the record from the current state. A loss is not reported if one of these runs explains it, or if
     /// `is_intended` returns true.
-    pub fn record_after(
+    pub fn updated_record(
         &self,
         before: Option<&LastKnown>,
         current: &CurrentState<'_>,
-        is_intended: Explains<'_>,
+        is_intended: LossPredicate<'_>,
     ) -> Option<LastKnown> {
-        let is_explained = |current: &CurrentState<'_>, before: &LastKnown, lost: &Lost| {
-            self.explain(current, before, lost) || is_intended(current, before, lost)
+        let is_explained = |current: &CurrentState<'_>, before: &LastKnown, lost: &LossKind| {
+            self.explains_loss(current, before, lost) || is_intended(current, before, lost)
         };
         if self.placement().is_unconfirmed(
             current.cluster,
             current.observed,
             before.and_then(|before| before.cluster_id),
         ) {
-            return LastKnown::after(Some(before?), current, &|_, _, _| false);
+            return LastKnown::updated(Some(before?), current, &|_, _, _| false);
         }
-        let mut record = LastKnown::after(before, current, &is_explained)?;
+        let mut record = LastKnown::updated(before, current, &is_explained)?;
         if record.findings.is_empty() && current.observed.read_revision.is_some() {
-            let is_rewritten = |before| self.unseen(before, current.now).any(RunSummary::rewrites_history);
+            let is_rewritten = |before| self.runs_since(before, current.now).any(RunSummary::rewrites_history);
             if current.keys.is_none() && before.is_some_and(is_rewritten) {
                 (record.keys, record.permanent_keys) = (None, None);
             }
             let is_over = |run: &&RunSummary| run.is_closed() && run.last <= current.now;
-            let ended = self.unseen(&record, current.now).filter(is_over).filter(|run| !run.changes.effects.is_empty());
+            let ended =
+                self.runs_since(&record, current.now).filter(is_over).filter(|run| !run.changes.effects.is_empty());
             for run in ended.map(|run| run.run.clone()).collect::<Vec<_>>() {
                 record.mark_run_applied(&run);
             }
@@ -47,10 +48,10 @@ impl KnownRuns {
     }
 
     /// Whether runs since the record have caused the loss, or have undone it.
-    fn explain(&self, current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
-        let found: Option<Timestamp> = before.finding(lost).and_then(|finding| finding.found.parse().ok());
+    fn explains_loss(&self, current: &CurrentState<'_>, before: &LastKnown, lost: &LossKind) -> bool {
+        let found: Option<Timestamp> = before.find_loss(lost).and_then(|finding| finding.found.parse().ok());
         let effects = |counts: &dyn Fn(&RunSummary) -> bool| -> Vec<Effect> {
-            self.unseen(before, current.now)
+            self.runs_since(before, current.now)
                 .filter(|run| counts(run))
                 .flat_map(|run| run.changes.effects.clone())
                 .collect()
@@ -59,45 +60,48 @@ impl KnownRuns {
         let earlier = effects(&|run| found.is_none_or(|found| run.began < found));
         // An abandoned run has not verified that the data is back.
         let later = effects(&|run| !run.progress.abandoned && found.is_none_or(|found| run.last >= found));
-        causes(&earlier, current, before, lost) || undoes(&later, current, before, lost)
+        effects_cause_loss(&earlier, current, before, lost) || effects_undo_loss(&later, current, before, lost)
     }
 
     /// The runs that were active after `record` was saved, except those whose result it already includes.
-    pub fn unseen<'a>(&'a self, record: &'a LastKnown, now: Timestamp) -> impl Iterator<Item = &'a RunSummary> {
+    pub fn runs_since<'a>(&'a self, record: &'a LastKnown, now: Timestamp) -> impl Iterator<Item = &'a RunSummary> {
         let since: Timestamp = record.at.parse().unwrap_or(Timestamp::MAX);
         self.summaries().filter(move |run| {
-            run.last >= since && run.last.duration_since(now) <= CLOCK_SKEW && !record.applied_runs.contains(&run.run)
+            run.last >= since
+                && run.last.duration_since(now) <= MAX_CLOCK_SKEW
+                && !record.applied_runs.contains(&run.run)
         })
     }
 }
 
 /// Whether the loss is part of a state that an operator has accepted or restored since the record.
-pub fn is_accepted(accepted: &LastKnown, current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+pub fn is_accepted(accepted: &LastKnown, current: &CurrentState<'_>, before: &LastKnown, lost: &LossKind) -> bool {
     let time = |record: &LastKnown| record.at.parse::<Timestamp>().ok();
-    let is_comparable = *lost != Lost::Keys || accepted.keys.is_some();
-    let is_new = |other: &Lost| other.is_like(lost) || matches!(other, Lost::Cluster { .. } | Lost::Revision { .. });
+    let is_comparable = *lost != LossKind::Keys || accepted.keys.is_some();
+    let is_new = |other: &LossKind| {
+        other.is_same_kind(lost) || matches!(other, LossKind::Cluster { .. } | LossKind::Revision { .. })
+    };
     is_comparable
         && time(accepted) >= time(before)
-        && !current.findings(accepted).iter().any(|finding| is_new(&finding.lost))
+        && !current.unresolved_losses(accepted).iter().any(|finding| is_new(&finding.lost))
 }
 
-fn undoes(effects: &[Effect], current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+fn effects_undo_loss(effects: &[Effect], current: &CurrentState<'_>, before: &LastKnown, lost: &LossKind) -> bool {
     effects.iter().any(|effect| match (effect, lost) {
-        (Effect::ReplacesData, _) | (Effect::KeepsSurvivor { .. }, Lost::Members { .. }) => true,
+        (Effect::ReplacesData, _) | (Effect::KeepsSurvivor { .. }, LossKind::Members { .. }) => true,
         // A survivor that had lost its data as well brings nothing back.
-        (Effect::KeepsSurvivor { .. }, Lost::Revision { .. }) => current.observed.read_revision >= before.revision,
-        (Effect::RestoresKeys { .. }, Lost::Keys) => current.has_most_keys(before),
+        (Effect::KeepsSurvivor { .. }, LossKind::Revision { .. }) => current.observed.read_revision >= before.revision,
+        (Effect::RestoresKeys { .. }, LossKind::Keys) => current.has_most_keys(before),
         _ => false,
     })
 }
 
-fn causes(effects: &[Effect], current: &CurrentState<'_>, before: &LastKnown, lost: &Lost) -> bool {
+fn effects_cause_loss(effects: &[Effect], current: &CurrentState<'_>, before: &LastKnown, lost: &LossKind) -> bool {
     let explains = |effect: &Effect| match (effect, lost) {
-        (Effect::ReplacesData, _) | (Effect::KeepsSurvivor { .. }, Lost::Members { .. } | Lost::Revision { .. }) => {
-            true
-        }
-        (Effect::KeepsSurvivor { cluster }, Lost::Cluster { now }) => *cluster == now.to_string(),
-        (Effect::RestoresKeys { deletes }, Lost::Keys) => *deletes,
+        (Effect::ReplacesData, _)
+        | (Effect::KeepsSurvivor { .. }, LossKind::Members { .. } | LossKind::Revision { .. }) => true,
+        (Effect::KeepsSurvivor { cluster }, LossKind::Cluster { now }) => *cluster == now.to_string(),
+        (Effect::RestoresKeys { deletes }, LossKind::Keys) => *deletes,
         _ => false,
     };
     let removes = |effect: &Effect, member: &Member| match effect {
@@ -111,7 +115,7 @@ fn causes(effects: &[Effect], current: &CurrentState<'_>, before: &LastKnown, lo
         let mut gone = before.members.iter().filter(|member| names.contains(&member.name));
         gone.all(|member| effects.iter().any(|effect| removes(effect, member)))
     };
-    effects.iter().any(explains) || matches!(lost, Lost::Members { names } if all_removed(names))
+    effects.iter().any(explains) || matches!(lost, LossKind::Members { names } if all_removed(names))
 }
 
 #[cfg(test)]
@@ -143,7 +147,7 @@ mod tests {
             run
         });
         let current = CurrentState { cluster: &cluster, observed, keys: None, now: minute(at) };
-        KnownRuns::own(&cluster, runs).record_after(before, &current, &|_, _, _| false).unwrap()
+        KnownRuns::from_local(&cluster, runs).updated_record(before, &current, &|_, _, _| false).unwrap()
     }
 
     fn survivor() -> Effect {
@@ -181,7 +185,8 @@ mod tests {
         run.changes.effects.push(Effect::ReplacesData);
         run.progress.abandoned = true;
         let current = CurrentState { cluster: &cluster, observed: &fallen, keys: None, now: minute(30) };
-        let record = KnownRuns::own(&cluster, [run]).record_after(Some(&lost), &current, &|_, _, _| false).unwrap();
+        let record =
+            KnownRuns::from_local(&cluster, [run]).updated_record(Some(&lost), &current, &|_, _, _| false).unwrap();
         assert_eq!(record.findings, lost.findings);
     }
 

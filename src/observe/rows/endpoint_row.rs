@@ -10,9 +10,9 @@ use crate::observe::responses::EndpointResponses;
 use crate::op::etcd::EndpointStatus;
 use crate::op::{Fault, HttpResponse};
 
-use super::{is_mute, is_not_ready, peer_port_responds};
+use super::{is_not_ready, is_stalled, peer_port_responds};
 
-pub(super) fn fill(endpoint: &EndpointResponses) -> MemberState {
+pub(super) fn row_from_endpoint(endpoint: &EndpointResponses) -> MemberState {
     let mut row = MemberState::unreachable(&endpoint.url);
     match &endpoint.status {
         Some(Ok((status, took_ms))) => {
@@ -20,11 +20,11 @@ pub(super) fn fill(endpoint: &EndpointResponses) -> MemberState {
             let members = endpoint.member_list().unwrap_or_default();
             let is_removed = |id: Id| !members.is_empty() && members.iter().all(|member| member.id != id);
             // An alarm that names no member, or a removed one, applies to all members.
-            let applies = |alarm: &&Alarm| alarm.by.is_none_or(|id| id.0 == status.member_id || is_removed(id));
+            let applies = |alarm: &&Alarm| alarm.raised_by.is_none_or(|id| id.0 == status.member_id || is_removed(id));
             row.db_quota = status.db_quota.or(endpoint.quota);
             row.alarms = status.errors.as_ref().map(|errors| {
-                let raised: Vec<Alarm> = errors.iter().filter_map(|error| Alarm::read(error)).collect();
-                kinds(raised.iter().filter(applies))
+                let raised: Vec<Alarm> = errors.iter().filter_map(|error| Alarm::parse(error)).collect();
+                distinct_alarm_kinds(raised.iter().filter(applies))
             });
             check_read(&mut row, endpoint);
         }
@@ -35,10 +35,10 @@ pub(super) fn fill(endpoint: &EndpointResponses) -> MemberState {
         }
         Some(Err(error)) if error.fault == Fault::Auth => fill_without_login(&mut row, endpoint),
         Some(Err(error)) => {
-            let waits = is_mute(endpoint);
-            row.cause = Some(if let Some(reason) = refused_by_others(endpoint) {
+            let stalled = is_stalled(endpoint);
+            row.cause = Some(if let Some(reason) = diagnose_expired_peer_certificate(endpoint) {
                 reason
-            } else if waits {
+            } else if stalled {
                 etcd_cause(&format!(
                     "the client port accepts connections but does not respond. Only the {} responds",
                     if peer_port_responds(endpoint) { "peer port" } else { "metrics port" }
@@ -51,7 +51,7 @@ pub(super) fn fill(endpoint: &EndpointResponses) -> MemberState {
                 error.fault,
                 Fault::Dns | Fault::Connect | Fault::Timeout | Fault::NoResponse | Fault::ConnectionLost | Fault::Tls
             );
-            if waits || !unreachable {
+            if stalled || !unreachable {
                 row.standing = Standing::Unhealthy;
             }
         }
@@ -83,10 +83,10 @@ fn fill_status(row: &mut MemberState, status: &EndpointStatus, took_ms: f64) {
 }
 
 /// Detects a member that is stalled because its peers reject its expired certificate.
-fn refused_by_others(endpoint: &EndpointResponses) -> Option<Cause> {
+fn diagnose_expired_peer_certificate(endpoint: &EndpointResponses) -> Option<Cause> {
     let error = endpoint.peer_version.as_ref()?.as_ref().err()?;
     let expired = error.symptom == Some(Symptom::CertificateExpired);
-    (expired && is_mute(endpoint)).then(|| Cause {
+    (expired && is_stalled(endpoint)).then(|| Cause {
         kind: CauseKind::Tls,
         symptom: error.symptom,
         message: format!("the client port does not respond, and the peer certificate is invalid: {}", error.message),
@@ -108,10 +108,10 @@ fn check_read(row: &mut MemberState, endpoint: &EndpointResponses) {
 fn fill_without_login(row: &mut MemberState, endpoint: &EndpointResponses) {
     row.cause = endpoint.status_error().map(crate::op::CallError::cause);
     row.version = version_over_http(endpoint);
-    row.standing = if endpoint.proves_quorum() { Standing::Healthy } else { Standing::Unhealthy };
+    row.standing = if endpoint.confirms_quorum() { Standing::Healthy } else { Standing::Unhealthy };
 }
 
-pub(super) fn kinds<'a>(alarms: impl Iterator<Item = &'a Alarm>) -> Vec<String> {
+pub(super) fn distinct_alarm_kinds<'a>(alarms: impl Iterator<Item = &'a Alarm>) -> Vec<String> {
     let kinds: BTreeSet<&String> = alarms.map(|alarm| &alarm.kind).collect();
     kinds.into_iter().cloned().collect()
 }
@@ -119,10 +119,10 @@ pub(super) fn kinds<'a>(alarms: impl Iterator<Item = &'a Alarm>) -> Vec<String> 
 /// The version as the client port or the peer port reports it without credentials.
 fn version_over_http(endpoint: &EndpointResponses) -> Option<Version> {
     let responses = [&endpoint.version, &endpoint.peer_version];
-    responses.into_iter().find_map(|response| http_version(response.as_ref()?.as_ref().ok()?))
+    responses.into_iter().find_map(|response| parse_version(response.as_ref()?.as_ref().ok()?))
 }
 
-fn http_version(response: &HttpResponse) -> Option<Version> {
+fn parse_version(response: &HttpResponse) -> Option<Version> {
     let body: serde_json::Value = serde_json::from_str(&response.body).ok()?;
     body.get("etcdserver")?.as_str()?.parse().ok()
 }

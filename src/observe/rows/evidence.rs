@@ -1,61 +1,63 @@
 //! Builds `Evidence` from the responses of a survey.
 
-use super::{Reports, belongs, is_mute, is_not_ready, leader};
+use super::{RowBuilder, belongs_to_cluster, is_not_ready, is_stalled, most_reported_leader};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Authentication, Observed, PermanentKeys, Symptom};
 use crate::cluster::proxy::Proxy;
+use crate::observe::member_lists::{MemberListVersion, member_label, rank_member_lists};
 use crate::observe::responses::{EndpointResponses, Responses};
-use crate::observe::views::{MemberListVersion, label, views};
-use crate::observe::{Evidence, separate, sides};
+use crate::observe::{Evidence, separate_clusters, sides};
 use crate::op::{EtcdResponse, Fault, HttpResponse};
 
-pub fn evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence {
+pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence {
     let Responses { endpoints, services, logs } = responses;
     // Exclude proxies. A proxy reports the status of an arbitrary member, and may expose only one namespace.
     let (proxies, endpoints): (Vec<_>, Vec<_>) = endpoints.into_iter().partition(EndpointResponses::is_proxy);
-    let proxies = proxies.into_iter().map(|proxy| Proxy { serves: proxy.proves_quorum(), url: proxy.url });
-    let mut views = views(&endpoints).into_iter();
+    let proxies = proxies.into_iter().map(|proxy| Proxy { serves: proxy.confirms_quorum(), url: proxy.url });
+    let mut views = rank_member_lists(&endpoints).into_iter();
     let chosen = views.next();
-    let other_views = other_views(&endpoints, chosen.as_ref(), views);
+    let other_member_lists = describe_other_member_lists(&endpoints, chosen.as_ref(), views);
     let member_list_known = chosen.is_some();
     let (cluster_id, mut members) = chosen.map_or((None, Vec::new()), |view| (view.cluster_id, view.members));
-    let answering = || endpoints.iter().filter_map(EndpointResponses::status_ok);
-    let cluster_id = cluster_id.or_else(|| answering().next().map(|status| Id(status.cluster_id)));
+    let statuses = || endpoints.iter().filter_map(EndpointResponses::status_ok);
+    let cluster_id = cluster_id.or_else(|| statuses().next().map(|status| Id(status.cluster_id)));
     // Sorted by name; members without one come last.
     members.sort_by(|left, right| {
         (left.name.is_empty(), &left.name, left.id).cmp(&(right.name.is_empty(), &right.name, right.id))
     });
-    let separate = separate::find(cluster, &endpoints, cluster_id, &members);
-    if separate.values().any(|found| found.twin) {
+    let separate = separate_clusters::find_separate_clusters(cluster, &endpoints, cluster_id, &members);
+    if separate.values().any(|found| found.has_same_ids) {
         // Separate clusters with the same IDs can have different member names, so use the list from this cluster's
         // endpoints.
-        let mut own = (0..endpoints.len()).filter(|place| !separate.contains_key(place));
-        let list = own.find_map(|place| endpoints[place].member_list());
+        let mut own = (0..endpoints.len()).filter(|index| !separate.contains_key(index));
+        let list = own.find_map(|index| endpoints[index].member_list());
         members = list.map_or(members, <[_]>::to_vec);
     }
-    let reports = Reports { cluster, cluster_id, member_list_known, endpoints: &endpoints, separate: &separate };
-    let rows = reports.rows(&members);
+    let builder = RowBuilder { cluster, cluster_id, member_list_known, endpoints: &endpoints, separate: &separate };
+    let rows = builder.rows(&members);
     let urls = |is: fn(&EndpointResponses) -> bool| {
         let those = endpoints.iter().filter(|endpoint| is(endpoint));
         those.map(|endpoint| endpoint.url.clone()).collect()
     };
-    let mut v2_responses = endpoints.iter().filter_map(|endpoint| endpoint.old_keys.as_ref()?.as_ref().ok());
+    let mut v2_responses = endpoints.iter().filter_map(|endpoint| endpoint.v2_keys.as_ref()?.as_ref().ok());
     let counts = endpoints.iter().filter_map(|endpoint| Some((endpoint.url.clone(), endpoint.keys?)));
     Evidence {
         observed: Observed {
             cluster_id,
-            leader: leader(&rows),
+            leader: most_reported_leader(&rows),
             quorum_verified: endpoints.iter().any(|endpoint| {
-                endpoint.proves_quorum() && endpoint.status_ok().is_none_or(|status| belongs(status, cluster_id))
+                endpoint.confirms_quorum()
+                    && endpoint.status_ok().is_none_or(|status| belongs_to_cluster(status, cluster_id))
             }),
-            read_revision: reports.read_revision(),
-            downgrade_to: answering().find_map(|status| status.downgrade_to.filter(|_| belongs(status, cluster_id))),
+            read_revision: builder.read_revision(),
+            downgrade_to: statuses()
+                .find_map(|status| status.downgrade_to.filter(|_| belongs_to_cluster(status, cluster_id))),
             member_list_known,
             members: rows,
             proxies: proxies.collect(),
-            sides: sides::find(cluster, &endpoints),
-            permanent_keys: reports.permanent_keys(),
+            sides: sides::find_serving_sides(cluster, &endpoints),
+            permanent_keys: builder.permanent_keys(),
             authentication: detect_authentication(cluster, &endpoints, cluster_id),
             ..Observed::default()
         },
@@ -67,20 +69,23 @@ pub fn evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence {
             _ => false,
         }),
         refused_writes: urls(|endpoint| endpoint.refused_writes),
-        mute: urls(is_mute),
+        stalled_endpoints: urls(is_stalled),
         not_ready: urls(is_not_ready),
         leaderless: urls(|endpoint| endpoint.status_ok().is_some_and(|status| status.leader.is_none())),
         read_denied: endpoints
             .iter()
             .any(|endpoint| matches!(&endpoint.read, Some(Err(error)) if error.fault == Fault::Auth)),
         v2_data: v2_responses.find_map(HttpResponse::has_v2_keys),
-        alarms: reports.alarms(),
-        counts: counts.collect(),
-        metrics: endpoints.iter().filter_map(|place| Some((place.url.clone(), place.all_metrics.clone()?))).collect(),
-        separate: separate.into_values().collect(),
+        alarms: builder.alarms(),
+        key_counts: counts.collect(),
+        metrics: endpoints
+            .iter()
+            .filter_map(|endpoint| Some((endpoint.url.clone(), endpoint.all_metrics.clone()?)))
+            .collect(),
+        separate_clusters: separate.into_values().collect(),
         services,
         logs,
-        other_views,
+        other_member_lists,
         ..Evidence::default()
     }
 }
@@ -92,7 +97,9 @@ fn detect_authentication(
 ) -> Option<Authentication> {
     let has_certificate =
         cluster.tls.cert.is_some() || cluster.hosts.iter().any(|host| cluster.tls_for(host).cert.is_some());
-    let own = endpoints.iter().filter(|endpoint| endpoint.status_ok().is_none_or(|status| belongs(status, cluster_id)));
+    let own = endpoints
+        .iter()
+        .filter(|endpoint| endpoint.status_ok().is_none_or(|status| belongs_to_cluster(status, cluster_id)));
     let states = own.filter_map(|endpoint| match endpoint.read.as_ref()?.as_ref().ok()? {
         EtcdResponse::ReadDenied => Some(Authentication::Enabled),
         EtcdResponse::Read { auth_disabled: false, .. } if cluster.auth.user.is_some() => Some(Authentication::Enabled),
@@ -117,29 +124,29 @@ fn login_failure(endpoints: &[EndpointResponses]) -> Option<String> {
 }
 
 /// The other member lists that members of our cluster report.
-fn other_views(
+fn describe_other_member_lists(
     endpoints: &[EndpointResponses],
     chosen: Option<&MemberListVersion>,
     others: impl Iterator<Item = MemberListVersion>,
 ) -> Vec<String> {
     let own_id = chosen.and_then(|view| view.cluster_id);
-    let is_ours = |place: &usize| {
-        let status = endpoints[*place].status_ok();
-        status.is_none_or(|status| belongs(status, own_id))
+    let is_ours = |index: &usize| {
+        let status = endpoints[*index].status_ok();
+        status.is_none_or(|status| belongs_to_cluster(status, own_id))
     };
     let ours = others.filter(|view| view.sources.iter().any(is_ours));
     let descriptions = ours.map(|view| {
-        let names: Vec<String> = view.members.iter().map(label).collect();
+        let names: Vec<String> = view.members.iter().map(member_label).collect();
         format!("{} says: {}", endpoints[view.sources[0]].url, names.join(", "))
     });
     descriptions.collect()
 }
 
-impl Reports<'_> {
+impl RowBuilder<'_> {
     fn permanent_keys(&self) -> Option<PermanentKeys> {
-        let is_ours = |(place, endpoint): &(usize, &EndpointResponses)| {
-            !self.separate.contains_key(place)
-                && endpoint.status_ok().is_some_and(|status| belongs(status, self.cluster_id))
+        let is_ours = |(index, endpoint): &(usize, &EndpointResponses)| {
+            !self.separate.contains_key(index)
+                && endpoint.status_ok().is_some_and(|status| belongs_to_cluster(status, self.cluster_id))
         };
         let mut ours = self.endpoints.iter().enumerate().filter(is_ours);
         ours.find_map(|(_, endpoint)| Some(endpoint.leased?.permanent(endpoint.keys?.keys)))
@@ -147,7 +154,7 @@ impl Reports<'_> {
 
     /// The highest revision returned by a linearizable read.
     fn read_revision(&self) -> Option<u64> {
-        let of_ours = self.endpoints.iter().enumerate().filter(|(place, _)| !self.separate.contains_key(place));
+        let of_ours = self.endpoints.iter().enumerate().filter(|(index, _)| !self.separate.contains_key(index));
         let read = of_ours.filter_map(|(_, endpoint)| match &endpoint.read {
             Some(Ok(EtcdResponse::Read { cluster_id: of, revision, .. }))
                 if self.cluster_id.is_none_or(|id| id == *of) =>

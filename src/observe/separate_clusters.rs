@@ -8,7 +8,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
 /// The precision of the kernel's process start times. Closer values are treated as the same process.
-const SAME_START: f64 = 2.0;
+const START_TOLERANCE_SECONDS: f64 = 2.0;
 
 /// An etcd that responds at one of this cluster's endpoints but belongs to another cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,45 +20,45 @@ pub struct SeparateCluster {
     /// The member of the cluster that should be there.
     pub member: Option<Id>,
     /// The number of members in its own cluster, if reported.
-    pub members: Option<usize>,
+    pub member_count: Option<usize>,
     pub revision: u64,
     pub keys: Option<u64>,
     /// It has the same IDs as a member of the cluster: both were started alone with the same defaults.
-    pub twin: bool,
+    pub has_same_ids: bool,
 }
 
 /// Separate clusters, each by the index of its endpoint.
-pub(super) fn find(
+pub(super) fn find_separate_clusters(
     cluster: &ClusterConfig,
     endpoints: &[EndpointResponses],
     cluster_id: Option<Id>,
     members: &[Member],
 ) -> BTreeMap<usize, SeparateCluster> {
     let mut found = BTreeMap::new();
-    for (place, endpoint) in endpoints.iter().enumerate() {
+    for (index, endpoint) in endpoints.iter().enumerate() {
         let Some(status) = endpoint.status_ok() else { continue };
         let other = cluster_id.is_some_and(|id| id.0 != status.cluster_id);
-        if !other && !is_twin(endpoints, place) {
+        if !other && !is_duplicate(endpoints, index) {
             continue;
         }
         let host = cluster.host_of_url(&endpoint.url).map(|host| host.name.clone());
         let expected = |member: &&Member| {
-            let home = cluster.host_of_member(member).map(|host| &host.name);
-            endpoint.expected == Some(member.id)
+            let member_host = cluster.host_of_member(member).map(|host| &host.name);
+            endpoint.expected_member == Some(member.id)
                 || member.client_urls.iter().any(|url| same_url(url, &endpoint.url))
-                || home.is_some() && home == host.as_ref()
+                || member_host.is_some() && member_host == host.as_ref()
         };
         let separate = SeparateCluster {
             endpoint: endpoint.url.clone(),
             configured: endpoint.configured,
             member: members.iter().find(expected).filter(|_| other).map(|member| member.id),
-            members: endpoint.member_list().map(<[Member]>::len),
+            member_count: endpoint.member_list().map(<[Member]>::len),
             revision: status.revision,
             keys: endpoint.keys.map(|counted| counted.keys),
-            twin: !other,
+            has_same_ids: !other,
             host,
         };
-        found.insert(place, separate);
+        found.insert(index, separate);
     }
     found
 }
@@ -69,15 +69,15 @@ fn same_url(one: &str, other: &str) -> bool {
 
 /// Whether another process with the same IDs should count as the member instead. The one with more data wins, then the
 /// earlier endpoint.
-fn is_twin(endpoints: &[EndpointResponses], place: usize) -> bool {
+fn is_duplicate(endpoints: &[EndpointResponses], index: usize) -> bool {
     let weight = |endpoint: &EndpointResponses| {
         let revision = endpoint.status_ok().map(|status| status.revision);
         (endpoint.keys.map(|counted| counted.keys), revision)
     };
-    let own = &endpoints[place];
+    let own = &endpoints[index];
     endpoints.iter().enumerate().any(|(other, endpoint)| {
-        let better = weight(endpoint) > weight(own) || other < place && weight(endpoint) == weight(own);
-        better && have_same_ids(own, endpoint) && !are_one_process(own, endpoint)
+        let better = weight(endpoint) > weight(own) || other < index && weight(endpoint) == weight(own);
+        better && have_same_ids(own, endpoint) && !is_same_process(own, endpoint)
     })
 }
 
@@ -87,7 +87,7 @@ pub(super) fn have_same_ids(one: &EndpointResponses, other: &EndpointResponses) 
 }
 
 /// Two endpoints of one member (a load balancer, an alias) report the same name, URLs and start time.
-fn are_one_process(one: &EndpointResponses, other: &EndpointResponses) -> bool {
+fn is_same_process(one: &EndpointResponses, other: &EndpointResponses) -> bool {
     let own = |endpoint: &EndpointResponses| {
         let id = Id(endpoint.status_ok()?.member_id);
         let member = endpoint.member_list()?.iter().find(|member| member.id == id)?.clone();
@@ -104,7 +104,7 @@ fn are_one_process(one: &EndpointResponses, other: &EndpointResponses) -> bool {
         return true;
     }
     match (one.started, other.started) {
-        (Some(one), Some(other)) => (one - other).abs() < SAME_START,
+        (Some(one), Some(other)) => (one - other).abs() < START_TOLERANCE_SECONDS,
         _ => true,
     }
 }

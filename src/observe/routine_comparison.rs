@@ -13,21 +13,21 @@ use crate::op::comparison::{Comparison, host_or_endpoint, is_started_voter};
 use crate::transport::Transport;
 
 /// A database up to this size in bytes is hashed within about 50 ms.
-const SMALL: u64 = 64 << 20;
+const MAX_SMALL_DB_BYTES: u64 = 64 << 20;
 
 /// A large database is compared once after a member starts, if it started within this window or after the record was
 /// saved.
-const RECENT: SignedDuration = SignedDuration::from_hours(1);
+const RECENT_START_WINDOW: SignedDuration = SignedDuration::from_hours(1);
 
 /// A compaction that is still running can change a hash, so a difference is confirmed after this pause.
-const PAUSE: Duration = Duration::from_millis(200);
+const CONFIRM_DELAY: Duration = Duration::from_millis(200);
 
 /// Why the hashes were not compared if one is missing.
-pub(super) const INCOMPLETE: &str = "not all members reported one; --deep shows why";
+pub(super) const MISSING_HASH_REASON: &str = "not all members reported one; --deep shows why";
 
 /// When a database above 64 MiB is hashed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LargeDatabase {
+pub enum LargeDatabasePolicy {
     AfterRestart,
     Always,
 }
@@ -37,7 +37,7 @@ pub(super) async fn suggests_difference(
     evidence: &mut Evidence,
     record: Option<&mut LastKnown>,
     transport: &dyn Transport,
-    (limit, large): (Span, LargeDatabase),
+    (timeout, large): (Span, LargeDatabasePolicy),
 ) -> bool {
     let mut observed = evidence.observed.clone();
     observed.members.retain(|state| is_started_voter(state) && state.standing == Standing::Healthy);
@@ -48,34 +48,34 @@ pub(super) async fn suggests_difference(
     };
     let start = latest_start(evidence, &observed).filter(|_| !is_small(&observed));
     let is_restarted = start.is_some_and(|start| is_unchecked(start, record.as_deref(), transport.now()));
-    if !is_small(&observed) && !is_restarted && large == LargeDatabase::AfterRestart {
-        evidence.routine = Some(Err("a database above 64 MiB needs --deep"));
+    if !is_small(&observed) && !is_restarted && large == LargeDatabasePolicy::AfterRestart {
+        evidence.routine_comparison = Some(Err("a database above 64 MiB needs --deep"));
         return false;
     }
-    let hashing = Box::pin(stores::all(&observed, revision, transport, limit));
-    let Either::Left((found, _)) = select(hashing, transport.pause(limit.0)).await else {
-        evidence.routine = Some(Err("not enough time; use --deep or --timeout"));
+    let hashing = Box::pin(stores::hash_members(&observed, revision, transport, timeout));
+    let Either::Left((found, _)) = select(hashing, transport.pause(timeout.0)).await else {
+        evidence.routine_comparison = Some(Err("not enough time; use --deep or --timeout"));
         return false;
     };
-    let places: Vec<String> = observed.members.iter().map(host_or_endpoint).collect();
+    let names: Vec<String> = observed.members.iter().map(host_or_endpoint).collect();
     let found = Comparison::from_stores(revision, found);
     if found.differs() {
-        transport.pause(PAUSE).await;
+        transport.pause(CONFIRM_DELAY).await;
         return true;
     }
-    if found.verified_among(&places).unknown.is_empty() {
-        evidence.routine = Some(Ok(places));
+    if found.verified_among(&names).unknown.is_empty() {
+        evidence.routine_comparison = Some(Ok(names));
         if let (Some(record), Some(start)) = (record, start) {
             record.hashes.checked_start = Some(start);
         }
     } else {
-        evidence.routine = Some(Err(INCOMPLETE));
+        evidence.routine_comparison = Some(Err(MISSING_HASH_REASON));
     }
     false
 }
 
 fn is_small(observed: &Observed) -> bool {
-    observed.members.iter().all(|state| state.db_size_in_use.or(state.db_size) <= Some(SMALL))
+    observed.members.iter().all(|state| state.db_size_in_use.or(state.db_size) <= Some(MAX_SMALL_DB_BYTES))
 }
 
 /// In seconds since the epoch. `None`: the metrics were not read.
@@ -89,7 +89,7 @@ fn is_unchecked(start: i64, record: Option<&LastKnown>, now: Timestamp) -> bool 
     // The kernel's start time of one process can vary by a second.
     let is_checked = record.and_then(|record| record.hashes.checked_start).is_some_and(|checked| start <= checked + 1);
     let recorded = record.and_then(|record| record.at.parse::<Timestamp>().ok());
-    let since = recorded.map_or(i64::MAX, Timestamp::as_second).min(now.as_second() - RECENT.as_secs());
+    let since = recorded.map_or(i64::MAX, Timestamp::as_second).min(now.as_second() - RECENT_START_WINDOW.as_secs());
     !is_checked && start >= since
 }
 
