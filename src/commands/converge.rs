@@ -177,14 +177,14 @@ async fn direction(settings: &Settings, transport: &dyn Transport, wanted: Wante
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::step::membership::tests::{member, observed, three};
+    use crate::step::membership::tests::{member, observed, three_voters};
 
     #[test]
     fn only_voters_count_and_a_learner_differs() {
         let with = |rows: Vec<MemberState>, members| differences(&observed(rows), Some(members), None).concat();
-        assert_eq!(with(three(), 3), "");
-        assert_eq!(with(three(), 5), "declared: 5 members; found: 3 voters");
-        let learner = || three().into_iter().chain([member(4, "etcd-4", true)]).collect();
+        assert_eq!(with(three_voters(), 3), "");
+        assert_eq!(with(three_voters(), 5), "declared: 5 members; found: 3 voters");
+        let learner = || three_voters().into_iter().chain([member(4, "etcd-4", true)]).collect();
         assert_eq!(with(learner(), 3), "declared: 3 members; found: 3 voters, and the learner etcd-4");
         assert_eq!(with(learner(), 4), "declared: 4 members; found: 3 voters, and the learner etcd-4");
     }
@@ -192,7 +192,7 @@ mod tests {
     #[test]
     fn a_refused_plan_tells_whether_the_cluster_differs() {
         let refused = || Failure::refused("refused").cause("no host is free").hint("add one");
-        let observed_state = observed(three());
+        let observed_state = observed(three_voters());
         let judged = |found: &[String]| not_as_declared("c", found, refused());
         assert_eq!(judged(&differences(&observed_state, Some(3), None)), refused());
         let wanted: WantedVersion = "3.9".parse().unwrap();
@@ -202,7 +202,7 @@ mod tests {
         assert!(causes.starts_with("declared: etcd 3.9; found: ") && causes.ends_with("\nno host is free"), "{causes}");
         assert_eq!(failure.hint.as_deref(), Some("add one"));
         // Who did not give the member list says nothing about its size.
-        let blind = Observed { member_list_known: false, ..observed(three()) };
+        let blind = Observed { member_list_known: false, ..observed(three_voters()) };
         assert_eq!(differences(&blind, Some(5), None), Vec::<String>::new());
     }
 }

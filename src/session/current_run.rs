@@ -14,7 +14,7 @@ use crate::engine::run::store::Stored;
 use crate::observe;
 use crate::op::Observations;
 use crate::session::Context;
-use crate::step::Undone;
+use crate::step::NotDone;
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 
@@ -94,7 +94,7 @@ async fn is_left(stored: &Stored, left: &Left<'_>, cluster: &ClusterConfig, tran
         join_all(queries.iter().map(|query| observe::execute_query(query, cluster, transport, BRIEF))).await;
     match action.probe(&context, None, &queries.into_iter().zip(observations).collect()) {
         Ok(_) => !left.is_hold,
-        Err(Undone::NotYet(_) | Undone::Conflict(_)) => left.is_hold,
-        Err(Undone::Unknown(_)) => true,
+        Err(NotDone::NotYet(_) | NotDone::Conflict(_)) => left.is_hold,
+        Err(NotDone::Unknown(_)) => true,
     }
 }

@@ -32,7 +32,7 @@ pub(crate) fn manual(plan: &Plan, step: &PlannedStep, call: &PlannedCall, units:
     };
     let context = plan.context(step, call);
     let unit = call.host.as_ref().and_then(|host| units.get(host));
-    let typed = action.by_hand(&context);
+    let typed = action.manual_calls(&context);
     if let Some(line) = leader_move(plan, call) {
         return vec![line];
     }

@@ -10,9 +10,9 @@ use crate::op::keys::{DeletedAgain, KeysRestored};
 use crate::procedures::backup::store::BackupStore;
 use crate::procedures::keys::command::{for_key, source_flags, with_arguments};
 use crate::procedures::keys::restore::KeyRestorer;
-use crate::step::Named;
+use crate::step::Invocation;
 
-pub(crate) fn write_action(plan: &Plan) -> Option<&Named> {
+pub(crate) fn write_action(plan: &Plan) -> Option<&Invocation> {
     let mut actions = plan.steps.iter().flat_map(|step| &step.calls).map(|call| &call.action);
     actions.find(|action| action.name == "keys.restore")
 }

@@ -12,7 +12,7 @@ use crate::base::files::read_private_secret;
 use crate::base::secret::{Secret, SecretSource, lookup, register};
 use crate::engine::plan::types::Plan;
 use crate::engine::runbook::types::{ParameterType, Runbook};
-use crate::step::Named;
+use crate::step::Invocation;
 
 /// Returns the parameters with all secret file paths made absolute. Also loads the available secrets, because facts may
 /// need them.
@@ -59,7 +59,7 @@ pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, foreign: bool)
         let conditions = call.guard.iter().chain(&call.done_when).chain(&call.expect);
         conditions.chain([&call.action])
     });
-    let named = |part: &Named| -> Vec<SecretSource> {
+    let named = |part: &Invocation| -> Vec<SecretSource> {
         let secrets = part.with.get("secrets").and_then(Value::as_object);
         let texts = secrets.into_iter().flat_map(|secrets| secrets.values()).filter_map(Value::as_str);
         texts.filter_map(|text| text.parse().ok()).collect()

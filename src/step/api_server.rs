@@ -21,7 +21,7 @@ pub struct ApiServer {
 
 impl ApiServer {
     /// The API server on this host. `None`: there is none, it uses another etcd cluster, or the host was not inspected.
-    pub fn on(cluster: &ClusterConfig, name: &str, observations: &Observations) -> Option<Self> {
+    pub fn find_on_host(cluster: &ClusterConfig, name: &str, observations: &Observations) -> Option<Self> {
         let service = |host: &Host| observations.peek::<ServiceState>(&Query::service(&host.name));
         let own = cluster.host(name)?;
         let addresses: Vec<Address> =
@@ -59,7 +59,7 @@ impl ApiServer {
 }
 
 /// The next steps that replace control plane nodes whose members are gone, each as a text and a command.
-pub fn replace_nodes(departed: &[String]) -> Vec<(String, String)> {
+pub fn node_replacement_steps(departed: &[String]) -> Vec<(String, String)> {
     let delete = (!departed.is_empty()).then(|| {
         (format!("Delete {} from Kubernetes", and_list(departed)), format!("kubectl delete node {}", join(departed)))
     });
@@ -80,7 +80,7 @@ mod tests {
     use crate::op::Observation;
 
     /// For an API server on `a`: whether it uses only the local member, and whether `b` can serve it.
-    fn judged(endpoints: &str) -> Option<(bool, bool)> {
+    fn classify(endpoints: &str) -> Option<(bool, bool)> {
         let host = |name: &str| Host { client_url: Some(format!("https://{name}.example:2379")), ..Host::named(name) };
         let cluster = ClusterConfig {
             endpoints: vec!["https://balancer:2379".to_owned()],
@@ -91,18 +91,18 @@ mod tests {
         let service = ServiceState { api_server_endpoints, ..ServiceState::default() };
         let observations: Observations =
             [(Query::service("a"), Observation::Host(service.into()))].into_iter().collect();
-        let found = ApiServer::on(&cluster, "a", &observations)?;
+        let found = ApiServer::find_on_host(&cluster, "a", &observations)?;
         Some((found.uses_only_local_member(), found.is_served_by(&["b".to_owned()])))
     }
 
     #[test]
     fn an_api_server_belongs_to_the_cluster_that_its_endpoints_name() {
-        assert_eq!(judged("https://127.0.0.1:2379"), Some((true, false)));
-        assert_eq!(judged("https://a.example:2379"), Some((true, false)));
-        assert_eq!(judged("https://a.example:2379,https://b.example:2379"), Some((false, true)));
-        assert_eq!(judged("https://balancer:2379"), Some((false, true)));
-        assert_eq!(judged("https://127.0.0.1:4001"), None, "another etcd on the same host");
-        assert_eq!(judged("https://elsewhere:2379"), None);
-        assert_eq!(judged(""), None);
+        assert_eq!(classify("https://127.0.0.1:2379"), Some((true, false)));
+        assert_eq!(classify("https://a.example:2379"), Some((true, false)));
+        assert_eq!(classify("https://a.example:2379,https://b.example:2379"), Some((false, true)));
+        assert_eq!(classify("https://balancer:2379"), Some((false, true)));
+        assert_eq!(classify("https://127.0.0.1:4001"), None, "another etcd on the same host");
+        assert_eq!(classify("https://elsewhere:2379"), None);
+        assert_eq!(classify(""), None);
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
 /// The key in a plan for the expression of a deferred value.
-pub const LATE: &str = "$late";
+pub const DEFERRED_KEY: &str = "$late";
 
 /// A value that is known when the plan is made, or that an earlier step will provide.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,13 +25,13 @@ impl<T> Deferred<T> {
     }
 
     /// Describes the value in a plan: `backup b-1` if it is known, or `the new backup` if not.
-    pub fn named(&self, noun: &str) -> String
+    pub fn describe_as(&self, noun: &str) -> String
     where
         T: std::fmt::Display,
     {
         match self {
             Self::Known(value) => format!("{noun} {value}"),
-            Self::Slot(text) => match pieces(text).as_slice() {
+            Self::Slot(text) => match split_slots(text).as_slice() {
                 [Ok(_)] => format!("the new {noun}"),
                 _ => format!("{noun} {}", show_slots(text)),
             },
@@ -82,7 +82,7 @@ impl Slot {
 }
 
 /// Splits text into slots (`Ok`) and literal pieces (`Err`).
-fn pieces(text: &str) -> Vec<Result<Slot, String>> {
+fn split_slots(text: &str) -> Vec<Result<Slot, String>> {
     let mut found = Vec::new();
     let mut rest = text;
     while let Some(open) = rest.find("${{") {
@@ -105,49 +105,51 @@ fn show_slots(text: &str) -> String {
         Ok(slot) => format!("<{}>", slot.field.replace(['_', '.'], " ")),
         Err(literal) => literal.clone(),
     };
-    pieces(text).iter().map(show).collect()
+    split_slots(text).iter().map(show).collect()
 }
 
 /// Replaces every `{"$late": …}` inside `value`. `output` returns the value of a slot; `None` is an error.
-pub fn fill(value: &Value, output: &dyn Fn(&Slot) -> Option<Value>) -> Result<Value, String> {
+pub fn resolve_slots(value: &Value, output: &dyn Fn(&Slot) -> Option<Value>) -> Result<Value, String> {
     match value {
-        Value::Object(object) => match object.get(LATE).and_then(Value::as_str) {
-            Some(text) => fill_text(text, output),
+        Value::Object(object) => match object.get(DEFERRED_KEY).and_then(Value::as_str) {
+            Some(text) => resolve_text(text, output),
             None => object
                 .iter()
-                .map(|(key, inner)| Ok((key.clone(), fill(inner, output)?)))
+                .map(|(key, inner)| Ok((key.clone(), resolve_slots(inner, output)?)))
                 .collect::<Result<_, _>>()
                 .map(Value::Object),
         },
-        Value::Array(items) => items.iter().map(|item| fill(item, output)).collect::<Result<_, _>>().map(Value::Array),
+        Value::Array(items) => {
+            items.iter().map(|item| resolve_slots(item, output)).collect::<Result<_, _>>().map(Value::Array)
+        }
         plain => Ok(plain.clone()),
     }
 }
 
-fn fill_text(text: &str, output: &dyn Fn(&Slot) -> Option<Value>) -> Result<Value, String> {
-    let pieces = pieces(text);
+fn resolve_text(text: &str, output: &dyn Fn(&Slot) -> Option<Value>) -> Result<Value, String> {
+    let pieces = split_slots(text);
     let get = |slot: &Slot| output(slot).ok_or_else(|| format!("step {} has no output `{}`", slot.step, slot.field));
     if let [Ok(slot)] = pieces.as_slice() {
         return get(slot);
     }
-    let mut whole = String::new();
+    let mut resolved = String::new();
     for piece in &pieces {
         match piece {
-            Err(literal) => whole.push_str(literal),
+            Err(literal) => resolved.push_str(literal),
             Ok(slot) => match get(slot)? {
-                Value::String(text) => whole.push_str(&text),
-                other => whole.push_str(&other.to_string()),
+                Value::String(text) => resolved.push_str(&text),
+                other => resolved.push_str(&other.to_string()),
             },
         }
     }
-    Ok(Value::String(whole))
+    Ok(Value::String(resolved))
 }
 
 impl<T: Serialize> Serialize for Deferred<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::Known(value) => value.serialize(serializer),
-            Self::Slot(expression) => json!({ LATE: expression }).serialize(serializer),
+            Self::Slot(expression) => json!({ DEFERRED_KEY: expression }).serialize(serializer),
         }
     }
 }
@@ -155,7 +157,7 @@ impl<T: Serialize> Serialize for Deferred<T> {
 impl<'de, T: DeserializeOwned> Deserialize<'de> for Deferred<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(deserializer)?;
-        match value.get(LATE).and_then(Value::as_str) {
+        match value.get(DEFERRED_KEY).and_then(Value::as_str) {
             Some(expression) => Ok(Self::Slot(expression.to_owned())),
             None => serde_json::from_value(value).map(Self::Known).map_err(serde::de::Error::custom),
         }
@@ -182,7 +184,7 @@ impl<T: schemars::JsonSchema> schemars::JsonSchema for Deferred<T> {
 mod tests {
     use serde_json::json;
 
-    use super::{Deferred, Slot, fill};
+    use super::{Deferred, Slot, resolve_slots};
 
     #[test]
     fn a_single_slot_keeps_its_type_and_text_around_slots_is_kept() {
@@ -190,9 +192,9 @@ mod tests {
         let parameters =
             json!({ "id": { "$late": slot.text() }, "path": { "$late": format!("/x/{}.db", slot.text()) } });
         let output = |wanted: &Slot| (wanted == &slot).then(|| json!("8e9e05c52164694d"));
-        let filled = fill(&parameters, &output).unwrap();
+        let filled = resolve_slots(&parameters, &output).unwrap();
         assert_eq!(filled, json!({ "id": "8e9e05c52164694d", "path": "/x/8e9e05c52164694d.db" }));
-        assert!(fill(&parameters, &|_| None).unwrap_err().contains("a/add"));
+        assert!(resolve_slots(&parameters, &|_| None).unwrap_err().contains("a/add"));
     }
 
     #[test]
@@ -200,7 +202,7 @@ mod tests {
         let slot = Slot { step: "grow[b]/add".to_owned(), host: None, field: "id".to_owned() };
         let late: Deferred<String> = Deferred::Slot(slot.text());
         assert_eq!(late.to_string(), "<id>");
-        assert_eq!(late.named("member"), "the new member");
-        assert_eq!(Deferred::Known("b-1".to_owned()).named("backup"), "backup b-1");
+        assert_eq!(late.describe_as("member"), "the new member");
+        assert_eq!(Deferred::Known("b-1".to_owned()).describe_as("backup"), "backup b-1");
     }
 }

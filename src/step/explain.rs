@@ -1,7 +1,7 @@
 //! Explains why a member is unhealthy, from its unit and the log of its last start. A [`Sign`] is a known log message
 //! pattern. [`Investigation`] also uses the recent logs of the member's peers.
 
-mod case;
+mod investigation;
 mod line;
 mod peers;
 mod schemes;
@@ -17,8 +17,8 @@ use crate::host::service::signs::{
 use crate::host::service::{Absence, DirectoryObstacle, ServiceState};
 use crate::host::settings::next_start::SharedPort;
 
-pub use self::case::{Case, Party};
-use self::line::{is_fatal, plain, sign_in};
+pub use self::investigation::{Investigation, MemberEvidence};
+use self::line::{extract_message, is_fatal, match_sign};
 pub use crate::host::service::signs::{HOST, MEMBER, Reason, SINGLE_HOST};
 
 /// A reason and its remedy. `{host}` and `{member}` stay as placeholders, so that equal explanations of several hosts can be combined.
@@ -43,12 +43,12 @@ const GENERIC_LINES: &[&str] = &[
 ];
 
 /// Finds the newest log line that matches a known pattern and is still relevant.
-fn known_sign(service: &ServiceState) -> Option<(&'static Sign, &str)> {
+fn find_known_sign(service: &ServiceState) -> Option<(&'static Sign, &str)> {
     let is_starting = service.active == "activating";
     let is_alive = service.is_active() && service.main_pid.is_some() && !service.has_just_crashed();
     // If systemd could not run etcd, the lines in etcd's own log file are those of an earlier start.
     if let Some((status, reason)) = service.setup_failure() {
-        let sign = sign_in(status, is_starting).or_else(|| sign_in(reason, is_starting));
+        let sign = match_sign(status, is_starting).or_else(|| match_sign(reason, is_starting));
         if let Some(sign) = sign {
             return Some((sign, reason));
         }
@@ -63,13 +63,13 @@ fn known_sign(service: &ServiceState) -> Option<(&'static Sign, &str)> {
             When::Exited => !got_ready && !was_stopped && !is_alive,
             When::ExitedOrRunning => !got_ready && !was_stopped,
         };
-        sign_in(line, is_starting).filter(applies).map(|sign| (sign, line.as_str()))
+        match_sign(line, is_starting).filter(applies).map(|sign| (sign, line.as_str()))
     })
 }
 
 /// Whether the log shows a known fault that still allows recovery from this host.
 pub fn logs_recoverable_fault(service: &ServiceState) -> bool {
-    known_sign(service).is_some_and(|(sign, _)| !sign.rules_out_host)
+    find_known_sign(service).is_some_and(|(sign, _)| !sign.rules_out_host)
 }
 
 /// Builds the explanation for a log line that matched `sign`.
@@ -79,26 +79,26 @@ fn from_sign(sign: &Sign, line: &str, service: &ServiceState, is_new: bool) -> E
         Reason::Removed if !is_new => {
             ("etcd starts with the ID of a member that was removed".to_owned(), signs::replace().into())
         }
-        _ => meaning(sign, service),
+        _ => interpret_sign(sign, service),
     };
-    let evidence = Some(format!("Log: {}", plain(line)));
+    let evidence = Some(format!("Log: {}", extract_message(line)));
     Explanation { text, hint, reason: sign.reason, is_permanent: sign.is_permanent, evidence }
 }
 
 /// What a sign means on this host, and the remedy.
-fn meaning(sign: &Sign, service: &ServiceState) -> (String, Hint) {
+fn interpret_sign(sign: &Sign, service: &ServiceState) -> (String, Hint) {
     let own = SharedPort::find(|key| service.config.value(key)).filter(|_| sign.fragments == [PORT_IN_USE]);
     match own {
         Some(shared) => {
             let hint = then_start("Use a separate port for each setting on {host}");
             (format!("the configuration has a port conflict ({shared})"), hint)
         }
-        None => (sign.text.to_owned(), filled(&(sign.hint)(), service)),
+        None => (sign.text.to_owned(), fill_service_hint(&(sign.hint)(), service)),
     }
 }
 
 /// The sender of SIGKILL, if it ended etcd: systemd after a timeout, the kernel for lack of memory, or an unknown one.
-pub fn killed(service: &ServiceState) -> Option<&'static str> {
+pub fn describe_kill(service: &ServiceState) -> Option<&'static str> {
     let logged = |pattern: &str| service.last_log.iter().any(|line| line.contains(pattern));
     if service.exit_status != Some(137) {
         return None;
@@ -130,67 +130,67 @@ fn find_oom_kill(service: &ServiceState) -> Option<Explanation> {
     };
     let hint = then_start("Raise the memory limit of etcd on {host} or free memory there")
         .line("`journalctl -k` on {host} shows whether the OOM killer ran.");
-    Some(because(Reason::CannotStart, text, hint))
+    Some(new_explanation(Reason::CannotStart, text, hint))
 }
 
 /// Describes etcd's exit status, its last log message, and the cause if known.
-pub fn how_it_ended(service: &ServiceState, host: &str) -> String {
-    ending(service).replace(HOST, &quote(host))
+pub fn describe_exit(service: &ServiceState, host: &str) -> String {
+    describe_exit_template(service).replace(HOST, &quote(host))
 }
 
 /// Like [`describe_exit`], with `{host}` as a placeholder.
-fn ending(service: &ServiceState) -> String {
+fn describe_exit_template(service: &ServiceState) -> String {
     let mut status = service.exit_status.map_or_else(String::new, |status| format!(" with status {status}"));
     if service.hit_start_limit() {
         status.push_str(" and hit systemd's start limit");
     }
-    if let Some(cause) = find_oom_kill(service).filter(|_| known_sign(service).is_none()) {
+    if let Some(cause) = find_oom_kill(service).filter(|_| find_known_sign(service).is_none()) {
         return format!("{status}: {}", cause.text);
     }
     let newest_first = || service.last_finished_log().iter().rev().map(|line| line.trim());
     let is_specific = |line: &&str| !line.is_empty() && !GENERIC_LINES.iter().any(|pattern| line.contains(pattern));
     // The lines after a panic are only its stack trace.
     let fatal = newest_first().find(|line| is_fatal(line));
-    match (known_sign(service), fatal.or_else(|| newest_first().find(is_specific))) {
+    match (find_known_sign(service), fatal.or_else(|| newest_first().find(is_specific))) {
         (Some((sign, line)), _) => {
-            format!("{status}: {}. Log: {}", meaning(sign, service).0, plain(line))
+            format!("{status}: {}. Log: {}", interpret_sign(sign, service).0, extract_message(line))
         }
         (None, Some(line)) if service.exit_status != Some(0) => {
-            format!("{status}. The cause is unknown. Last log line: {}", plain(line))
+            format!("{status}. The cause is unknown. Last log line: {}", extract_message(line))
         }
-        (None, Some(line)) => format!("{status}. Last log line: {}", plain(line)),
+        (None, Some(line)) => format!("{status}. Last log line: {}", extract_message(line)),
         (None, None) => status,
     }
 }
 
 /// Whether etcd is running and its port accepts connections, but it does not respond.
-pub fn hangs(state: &MemberState, service: &ServiceState) -> bool {
+pub fn is_hung(state: &MemberState, service: &ServiceState) -> bool {
     state.symptom() == Some(Symptom::Silent) && service.active == "active" && service.main_pid.is_some()
 }
 
 /// The cause that the files on the host or the log of the last start show.
 pub fn specific_cause(service: &ServiceState, is_new: bool) -> Option<Explanation> {
-    found_on_disk(service, is_new).or_else(|| logged_cause(service, is_new)).or_else(|| find_oom_kill(service))
+    find_cause_on_disk(service, is_new).or_else(|| logged_cause(service, is_new)).or_else(|| find_oom_kill(service))
 }
 
 /// The cause that the log of the last start shows.
 fn logged_cause(service: &ServiceState, is_new: bool) -> Option<Explanation> {
-    known_sign(service).map(|(sign, line)| from_sign(sign, line, service, is_new))
+    find_known_sign(service).map(|(sign, line)| from_sign(sign, line, service, is_new))
 }
 
 /// The hint with the names of one member in place of its template variables.
-pub fn for_member(hint: &Hint, host: &str, member: &str) -> Hint {
+pub fn fill_member_hint(hint: &Hint, host: &str, member: &str) -> Hint {
     hint.fill(HOST, &[host]).fill(SINGLE_HOST, &[host]).fill(MEMBER, &[member])
 }
 
 /// Replaces `{data}` and `{user}`.
-fn filled(hint: &Hint, service: &ServiceState) -> Hint {
+fn fill_service_hint(hint: &Hint, service: &ServiceState) -> Hint {
     let data = service.data_dir.as_deref().unwrap_or("/var/lib/etcd");
     let user = service.user.as_deref().unwrap_or("root");
     hint.fill("{data}", &[data]).fill_text("{user}", user)
 }
 
-fn because(reason: Reason, text: impl Into<String>, hint: impl Into<Hint>) -> Explanation {
+fn new_explanation(reason: Reason, text: impl Into<String>, hint: impl Into<Hint>) -> Explanation {
     Explanation { text: text.into(), hint: hint.into(), reason, is_permanent: false, evidence: None }
 }
 
@@ -204,11 +204,11 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
             Hint::when("Find the run that set the fence", etcdops("runs list"))
                 .line(Hint::when("If that run was abandoned", etcdops("recover").arg("--start")))
         };
-        return Some(because(Reason::Fenced, "etcd is fenced and cannot start", hint));
+        return Some(new_explanation(Reason::Fenced, "etcd is fenced and cannot start", hint));
     }
     if let Some(absence) = service.absence() {
         let reason = if absence == Absence::ManifestMissing { Reason::CannotStart } else { Reason::NotInstalled };
-        return Some(because(reason, absence.text(), absence.hint()));
+        return Some(new_explanation(reason, absence.text(), absence.hint()));
     }
     if let Some(cause) = specific_cause(service, is_new) {
         return Some(cause);
@@ -216,56 +216,64 @@ pub fn explain(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     let no_container =
         service.config.missing_container_error().filter(|_| service.kind == ServiceKind::StandaloneContainer);
     if let Some(blocked) = service.config.blocked.as_ref().or(no_container.as_ref()) {
-        return Some(because(Reason::CannotStart, blocked.message.clone(), format!("On {{host}}: {}", blocked.remedy)));
+        return Some(new_explanation(
+            Reason::CannotStart,
+            blocked.message.clone(),
+            format!("On {{host}}: {}", blocked.remedy),
+        ));
     }
     if let Some(unit) = &service.masked {
-        return Some(because(
+        return Some(new_explanation(
             Reason::CannotStart,
             "the unit is masked",
             Hint::text(format!("On {HOST}: systemctl unmask {unit}")).line(Hint::when("Then run", start())),
         ));
     }
     if !service.exists {
-        return Some(because(Reason::CannotStart, "the etcd unit was not found on the host", etcdops("config check")));
+        return Some(new_explanation(
+            Reason::CannotStart,
+            "the etcd unit was not found on the host",
+            etcdops("config check"),
+        ));
     }
     let recent_logs = || Hint::from(logs().args(["--since", "5m"]));
     if service.start_timed_out() {
-        return Some(because(
+        return Some(new_explanation(
             Reason::CrashLoop,
             "etcd keeps exceeding the start timeout of systemd. Either it cannot reach the other members, or its database is large",
             recent_logs().line("For a large database, raise TimeoutStartSec= in the unit on {host}."),
         ));
     }
     if service.is_restarting() || service.has_just_crashed() {
-        return Some(because(
+        return Some(new_explanation(
             Reason::CrashLoop,
-            format!("etcd keeps crashing{}", ending(service)),
+            format!("etcd keeps crashing{}", describe_exit_template(service)),
             recent_logs().line(then_start("Fix the cause")),
         ));
     }
     if service.is_active() {
         return None;
     }
-    Some(stopped(service, is_new))
+    Some(explain_stopped(service, is_new))
 }
 
 /// A cause that the files on the host show more exactly than etcd's log does.
-fn found_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanation> {
+fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     if service.main_pid.is_some() || service.is_active() && !service.is_restarting() {
         return None;
     }
-    if let Some(cause) = without_directory(service, is_new) {
+    if let Some(cause) = explain_missing_directory(service, is_new) {
         return Some(cause);
     }
     let unusable = service.unusable_file(Check::DataFiles).or_else(|| service.unusable_file(Check::Certificates));
     if let Some(fault) = unusable {
         let hint = Hint::text(format!("On {HOST}: {}", fault.remedy)).line(Hint::when("Then run", start()));
-        return Some(because(Reason::CannotStart, format!("etcd cannot start: {fault}"), hint));
+        return Some(new_explanation(Reason::CannotStart, format!("etcd cannot start: {fault}"), hint));
     }
     if let Some(address) = service.lost_listen_address() {
         let text = format!("etcd is set to listen on {address}, but the host does not have that address");
         let hint = service.replace_address(address, None).line(Hint::when("Then run", start()));
-        return Some(because(Reason::CannotStart, text, hint));
+        return Some(new_explanation(Reason::CannotStart, text, hint));
     }
     // Every failed start in an empty directory leaves a database, so another cause in the log comes first.
     if is_new || logged_cause(service, is_new).is_some_and(|cause| cause.reason != Reason::DataLost) {
@@ -274,54 +282,58 @@ fn found_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     let (directory, files) = (missing_data_dir(service, is_new)?, service.ground.needs.stored.as_ref()?);
     let has = files.missing().filter(|_| files.has_db || !files.wal.is_empty())?;
     let text = format!("etcd is not running, and the data directory {directory} has {has}");
-    Some(because(Reason::DataLost, text, signs::replace_empty()))
+    Some(new_explanation(Reason::DataLost, text, signs::replace_empty()))
 }
 
 /// The cause if a member's volume or its whole data directory is gone. The log only has a missing path or a denied `mkdir`.
-fn without_directory(service: &ServiceState, is_new: bool) -> Option<Explanation> {
+fn explain_missing_directory(service: &ServiceState, is_new: bool) -> Option<Explanation> {
     let directory = missing_data_dir(service, is_new).filter(|_| !is_new)?;
     if let Some(obstacle @ DirectoryObstacle::NotMounted { .. }) = &service.directories.obstacle {
         let remedy = obstacle.remedy(service.user.as_deref().unwrap_or("root"));
         let hint = Hint::text(format!("On {HOST}: {remedy}")).line(Hint::when("Then run", start()));
-        return Some(because(Reason::CannotStart, obstacle.text(), hint));
+        return Some(new_explanation(Reason::CannotStart, obstacle.text(), hint));
     }
     let text = format!("etcd cannot start, and the data directory {directory} does not exist");
     let is_needed = service.setup_failure().is_some() || service.directories.lacks(directory);
-    (!service.data_dir_exists && is_needed).then(|| because(Reason::DataLost, text, signs::replace_empty()))
+    (!service.data_dir_exists && is_needed).then(|| new_explanation(Reason::DataLost, text, signs::replace_empty()))
 }
 
 /// The explanation for an inactive unit without a known sign in its log.
-fn stopped(service: &ServiceState, is_new: bool) -> Explanation {
+fn explain_stopped(service: &ServiceState, is_new: bool) -> Explanation {
     if service.active == "deactivating" {
         let hint = Hint::when("Check again in a few seconds", etcdops("health"));
-        return because(Reason::Stopped, "etcd is stopping or restarting", hint);
+        return new_explanation(Reason::Stopped, "etcd is stopping or restarting", hint);
     }
     if let Some(directory) = missing_data_dir(service, is_new) {
         let text = format!("etcd is not running, and the data directory {directory} holds no data");
-        return because(Reason::DataLost, text, signs::replace_empty());
+        return new_explanation(Reason::DataLost, text, signs::replace_empty());
     }
-    if let Some(killed) = killed(service) {
-        return because(Reason::Stopped, killed, start());
+    if let Some(killed) = describe_kill(service) {
+        return new_explanation(Reason::Stopped, killed, start());
     }
     let text = match service.exit_status.filter(|status| *status != 0) {
-        Some(_) if service.active == "failed" => format!("etcd exited{}", ending(service)),
+        Some(_) if service.active == "failed" => format!("etcd exited{}", describe_exit_template(service)),
         Some(status) => format!("etcd exited with status {status}"),
         None => format!("etcd is stopped (unit {})", service.active),
     };
     if service.hit_start_limit() {
-        return because(Reason::Stopped, text, Hint::when("Find the cause", logs()).line(then_start("Fix the cause")));
+        return new_explanation(
+            Reason::Stopped,
+            text,
+            Hint::when("Find the cause", logs()).line(then_start("Fix the cause")),
+        );
     }
-    because(Reason::Stopped, text, start())
+    new_explanation(Reason::Stopped, text, start())
 }
 
 /// etcd is set to join an existing cluster.
-pub fn is_to_join(service: &ServiceState) -> bool {
+pub fn is_set_to_join(service: &ServiceState) -> bool {
     service.setting("initial-cluster-state") == Some("existing")
 }
 
 /// The data directory, if it lacks the database or the WAL, and etcd is not a new member (`is_new`) that is set to join.
 pub fn missing_data_dir(service: &ServiceState, is_new: bool) -> Option<&str> {
-    let joins = is_new && is_to_join(service);
+    let joins = is_new && is_set_to_join(service);
     service.data_dir.as_deref().filter(|_| service.missing_data().is_some() && !joins)
 }
 

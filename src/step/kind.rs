@@ -13,7 +13,7 @@ pub struct ActionKind {
     /// Needs `hosts:` in the step.
     pub on_hosts: bool,
     /// Allowed under `hold:`.
-    pub holds: bool,
+    pub is_holdable: bool,
     /// Changes only the backup store.
     pub backup_store_only: bool,
     /// It starts an existing member: its data and settings are checked before, and the member list afterwards.
@@ -29,35 +29,35 @@ pub struct ActionKind {
 
 impl ActionKind {
     /// An action on the cluster as a whole.
-    pub const fn of<T: Action + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
+    pub const fn new<T: Action + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
         Self {
             name,
             on_hosts: false,
-            holds: false,
+            is_holdable: false,
             backup_store_only: false,
             starts_member: false,
             change: None,
             schema: || schema_for!(T),
             output: &[],
-            build: |with| build::<T>(with).map(|action| Box::new(action) as Box<dyn Action>),
+            build: |with| parse_parameters::<T>(with).map(|action| Box::new(action) as Box<dyn Action>),
         }
     }
 
     /// An action on the hosts of its step.
     pub const fn on_hosts<T: Action + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
-        Self { on_hosts: true, ..Self::of::<T>(name) }
+        Self { on_hosts: true, ..Self::new::<T>(name) }
     }
 
     /// Declares the fields of its output.
     #[must_use]
-    pub const fn gives(self, output: &'static [Output]) -> Self {
+    pub const fn with_outputs(self, output: &'static [Output]) -> Self {
         Self { output, ..self }
     }
 
     /// Allows it under `hold:`.
     #[must_use]
-    pub const fn held(self) -> Self {
-        Self { holds: true, ..self }
+    pub const fn holdable(self) -> Self {
+        Self { is_holdable: true, ..self }
     }
 
     /// Marks it as changing neither the cluster nor a host.
@@ -74,7 +74,7 @@ impl ActionKind {
 
     /// Declares its kind of change. The parameter `member` names the member that is removed or defragmented.
     #[must_use]
-    pub const fn changes(self, change: Change) -> Self {
+    pub const fn with_change(self, change: Change) -> Self {
         Self { change: Some(change), ..self }
     }
 
@@ -90,23 +90,23 @@ pub(crate) fn description(schema: &Schema) -> String {
 }
 
 /// Deserializes the parameters of an action or condition.
-pub(crate) fn build<T: DeserializeOwned + JsonSchema>(given: &Value) -> Result<T, String> {
+pub(crate) fn parse_parameters<T: DeserializeOwned + JsonSchema>(given: &Value) -> Result<T, String> {
     let with = if given.is_null() { Value::Object(serde_json::Map::new()) } else { given.clone() };
     let built = serde_json::from_value(with).or_else(|error| {
         let (mut with, schema) = (given.clone(), schema_for!(T).to_value());
-        to_texts(&mut with, &schema, &schema);
+        coerce_to_strings(&mut with, &schema, &schema);
         serde_json::from_value(with).map_err(|_| error)
     });
     built.map_err(|error| {
         let reason = error.to_string();
-        let missing = reason.starts_with("invalid type: null").then(|| without_value(given));
+        let missing = reason.starts_with("invalid type: null").then(|| describe_null_parameters(given));
         missing.flatten().unwrap_or(reason)
     })
 }
 
 /// Converts numbers and booleans to strings where the schema requires a string. An expression may yield a number, such
 /// as a quota in bytes.
-fn to_texts(value: &mut Value, schema: &Value, root: &Value) {
+fn coerce_to_strings(value: &mut Value, schema: &Value, root: &Value) {
     let target = schema.get("$ref").and_then(Value::as_str).and_then(|to| root.pointer(to.trim_start_matches('#')));
     let schema = target.unwrap_or(schema);
     let is_text = match schema.get("type") {
@@ -118,14 +118,14 @@ fn to_texts(value: &mut Value, schema: &Value, root: &Value) {
         Value::Array(items) => {
             let of = schema.get("items").unwrap_or(&Value::Null);
             for item in items {
-                to_texts(item, of, root);
+                coerce_to_strings(item, of, root);
             }
         }
         Value::Object(fields) => {
             for (name, field) in fields {
                 let known = schema.get("properties").and_then(|known| known.get(name));
                 let of = known.or_else(|| schema.get("additionalProperties"));
-                to_texts(field, of.unwrap_or(&Value::Null), root);
+                coerce_to_strings(field, of.unwrap_or(&Value::Null), root);
             }
         }
         _ => {}
@@ -133,7 +133,7 @@ fn to_texts(value: &mut Value, schema: &Value, root: &Value) {
 }
 
 /// A message about the parameters whose expressions have no value.
-fn without_value(given: &Value) -> Option<String> {
+fn describe_null_parameters(given: &Value) -> Option<String> {
     let missing = given.as_object()?.iter().filter(|(_, value)| value.is_null());
     let names: Vec<String> = missing.map(|(name, _)| format!("`{name}`")).collect();
     (!names.is_empty()).then(|| format!("nothing is known for {}", names.join(", ")))

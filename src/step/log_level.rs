@@ -17,10 +17,13 @@ const LOG_LINES: u32 = 5;
 const START_TOLERANCE: i64 = 1;
 
 /// etcd logs its first lines within this many seconds after its start.
-const FIRST_LINES_WITHIN: i64 = 10;
+const MAX_FIRST_LINE_DELAY_SECS: i64 = 10;
 
 /// The newest log lines about a change of the level.
-pub(crate) fn log<'s>(context: &StepContext<'_>, observations: &'s Observations) -> QueryResult<'s, LogState> {
+pub(crate) fn read_level_changes<'s>(
+    context: &StepContext<'_>,
+    observations: &'s Observations,
+) -> QueryResult<'s, LogState> {
     observations.query_host(context.host_name(), query())
 }
 
@@ -34,7 +37,7 @@ pub(crate) fn query() -> op::Log {
 pub(crate) enum Level {
     Known(String),
     /// The reason why the level is unknown until it is set again.
-    Doubtful(String),
+    Unknown(String),
 }
 
 /// The level that was last set since this process started, or else the unit's level.
@@ -42,14 +45,14 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
     let since = i64::try_from(service.started_at.unwrap_or(0)).unwrap_or(0);
     let newest = log.lines.iter().rev().find_map(|line| {
         let at = line.split(' ').next()?.parse::<jiff::Timestamp>().ok();
-        Some((at, level_in(line)?))
+        Some((at, parse_level_change(line)?))
     });
     let after_start = |at: jiff::Timestamp| at.as_second() - since;
     // At debug level, the log grows so fast that the line about the change is soon no longer in the searched part.
     let unchanged = || match (&service.process_unread, log.from) {
-        (Some(reason), _) => Level::Doubtful(reason.clone()),
-        (None, None) => Level::Doubtful("its log holds nothing".to_owned()),
-        (None, Some(from)) if after_start(from) > FIRST_LINES_WITHIN => Level::Doubtful(format!(
+        (Some(reason), _) => Level::Unknown(reason.clone()),
+        (None, None) => Level::Unknown("its log holds nothing".to_owned()),
+        (None, Some(from)) if after_start(from) > MAX_FIRST_LINE_DELAY_SECS => Level::Unknown(format!(
             "etcd was started before {}, the earliest time that can be searched in its log",
             rfc3339(from)
         )),
@@ -58,7 +61,7 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
     match newest {
         Some((Some(at), _)) if after_start(at) < -START_TOLERANCE => unchanged(),
         Some((Some(at), _)) if after_start(at) <= START_TOLERANCE => {
-            Level::Doubtful("one was set just when etcd was started, by this process or the one before".to_owned())
+            Level::Unknown("one was set just when etcd was started, by this process or the one before".to_owned())
         }
         Some((_, level)) => Level::Known(level.to_ascii_uppercase()),
         None => unchanged(),
@@ -66,6 +69,6 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
 }
 
 /// The level in a log line about its change.
-pub(crate) fn level_in(line: &str) -> Option<&str> {
+pub(crate) fn parse_level_change(line: &str) -> Option<&str> {
     Some(line.split_once(LEVEL_CHANGED_MESSAGE)?.1.trim_matches([' ', '"', '\\', '}']))
 }

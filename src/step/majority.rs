@@ -3,7 +3,7 @@
 //! The data is in doubt during a CORRUPT alarm, after hashes have differed, and after a loss. The alarm may name a member whose data is
 //! correct, so only the hashes count. After a loss the minority may be right, so its data is protected too.
 
-use super::Undone;
+use super::NotDone;
 use super::sides::Side;
 use crate::base::quote::quote;
 use crate::cluster::doubt::KnownLoss;
@@ -24,7 +24,7 @@ pub struct DataRisk {
     pub confirmed: bool,
 }
 
-impl From<DataRisk> for Undone {
+impl From<DataRisk> for NotDone {
     fn from(risk: DataRisk) -> Self {
         let text = format!("{}. Next: {}", risk.reason, risk.hint.replace('\n', ", then "));
         if risk.confirmed { Self::Conflict(text) } else { Self::Unknown(text) }
@@ -44,7 +44,7 @@ pub struct Majority {
     comparison: Comparison,
     has_alarm: bool,
     /// The groups of members whose data has no backup. `None` unless the cluster has lost data.
-    unsaved: Option<Vec<Side>>,
+    sides_without_backup: Option<Vec<Side>>,
 }
 
 /// Whether any member reports a CORRUPT alarm.
@@ -54,16 +54,16 @@ pub fn has_alarm(observed: &Observed) -> bool {
 
 impl Majority {
     /// Compares the current voters. `None`: their data is not in doubt, or they all agree and there is no alarm.
-    pub fn of(observations: &Observations) -> Option<Self> {
-        Self::among(observations, |_| true)
+    pub fn from_observations(observations: &Observations) -> Option<Self> {
+        Self::compare_voters(observations, |_| true)
     }
 
     /// Compares the current voters that are still members at this point of a plan.
     pub fn in_model(observations: &Observations, model: &Model) -> Option<Self> {
-        Self::among(observations, |id| model.members.iter().any(|member| member.id == Some(id)))
+        Self::compare_voters(observations, |id| model.members.iter().any(|member| member.id == Some(id)))
     }
 
-    fn among(observations: &Observations, counts: impl Fn(Id) -> bool) -> Option<Self> {
+    fn compare_voters(observations: &Observations, counts: impl Fn(Id) -> bool) -> Option<Self> {
         let observed = observations.cluster().ok().filter(|observed| has_alarm(observed) || observed.doubt.exists())?;
         let rows = observed.members.iter().filter(|row| is_started_voter(row));
         let rows = rows.filter_map(|row| Some((row.member.as_ref()?.id, row)));
@@ -73,22 +73,22 @@ impl Majority {
         let comparison = comparison.verified_among(&places);
         let voters = rows.iter().zip(&places).map(|((id, row), place)| Voter {
             id: *id,
-            name: command_name(observed, row, *id),
+            name: member_argument(observed, row, *id),
             agreement: agreement(&comparison, place),
         });
         let voters = voters.collect();
-        let unsaved = observed
+        let sides_without_backup = observed
             .doubt
             .loss
             .as_ref()
-            .map(|loss| unsaved(observed, &comparison, loss, observations.backup_list().ok()));
-        let majority = Self { voters, comparison, has_alarm: has_alarm(observed), unsaved };
+            .map(|loss| find_sides_without_backup(observed, &comparison, loss, observations.backup_list().ok()));
+        let majority = Self { voters, comparison, has_alarm: has_alarm(observed), sides_without_backup };
         (majority.has_alarm || majority.is_disputed()).then_some(majority)
     }
 
     /// What the manifest of a backup of this member records.
-    pub fn mark(&self, id: Id) -> Agreement {
-        if self.unsaved.is_some() && self.is_disputed() { Agreement::Disputed } else { self.agreement(id) }
+    pub fn manifest_agreement(&self, id: Id) -> Agreement {
+        if self.sides_without_backup.is_some() && self.is_disputed() { Agreement::Disputed } else { self.agreement(id) }
     }
 
     /// How a member's data compares with the majority's.
@@ -119,7 +119,7 @@ impl Majority {
         if voter.agreement != Agreement::Majority {
             return Ok(());
         }
-        Err(self.replace_outsiders(&format!("{refusal}: it holds the majority's data")))
+        Err(self.risk_with_replace_hint(&format!("{refusal}: it holds the majority's data")))
     }
 
     /// The majority must last even if the new voter receives the wrong data, because leadership can change while it catches up.
@@ -132,7 +132,7 @@ impl Majority {
         if self.names(Agreement::Majority).len() * 2 > self.voters.len() + 1 {
             return Ok(());
         }
-        Err(self.replace_outsiders(&format!("{refusal}: it could receive corrupt data and outvote the majority")))
+        Err(self.risk_with_replace_hint(&format!("{refusal}: it could receive corrupt data and outvote the majority")))
     }
 
     /// A new member receives its data from the leader.
@@ -161,12 +161,12 @@ impl Majority {
         if self.agreement(id) == Agreement::Majority {
             return Ok(());
         }
-        Err(self.replace_outsiders(&format!("{refusal}: it is not in the majority")))
+        Err(self.risk_with_replace_hint(&format!("{refusal}: it is not in the majority")))
     }
 
     /// The result of the comparison in sentences, without the last period.
     pub fn summary(&self) -> String {
-        let mut sentences = vec![match (self.has_alarm, &self.unsaved) {
+        let mut sentences = vec![match (self.has_alarm, &self.sides_without_backup) {
             (true, None) => format!("A {CORRUPT} alarm is active"),
             (true, Some(_)) => format!("A {CORRUPT} alarm is active, and the cluster has lost data"),
             (false, Some(_)) => "The cluster has lost data, so the majority may be wrong".to_owned(),
@@ -211,35 +211,36 @@ impl Majority {
     }
 
     /// The command that shows the hashes and the steps to take.
-    fn explain(&self) -> String {
-        if self.has_alarm && self.unsaved.is_none() { "etcdops alarms" } else { "etcdops health" }.to_owned()
+    fn diagnostic_command(&self) -> String {
+        if self.has_alarm && self.sides_without_backup.is_none() { "etcdops alarms" } else { "etcdops health" }
+            .to_owned()
     }
 
     fn require_backups(&self, refusal: &str) -> Result<(), DataRisk> {
-        let Some(unsaved) = self.unsaved.as_ref().filter(|unsaved| !unsaved.is_empty()) else {
+        let Some(unsaved) = self.sides_without_backup.as_ref().filter(|unsaved| !unsaved.is_empty()) else {
             return Ok(());
         };
-        let names: Vec<&str> = unsaved.iter().flat_map(|side| &side.places).map(String::as_str).collect();
+        let names: Vec<&str> = unsaved.iter().flat_map(|side| &side.locations).map(String::as_str).collect();
         let refusal = format!("{refusal}: the data of {} has no backup from after the loss", names.join(", "));
-        Err(DataRisk { confirmed: true, ..self.risk(&refusal, self.explain()) })
+        Err(DataRisk { confirmed: true, ..self.risk(&refusal, self.diagnostic_command()) })
     }
 
     fn require_majority(&self, refusal: &str) -> Result<(), DataRisk> {
         if self.exists() {
             return Ok(());
         }
-        Err(self.risk(&format!("{refusal}: it is unknown which data is correct"), self.explain()))
+        Err(self.risk(&format!("{refusal}: it is unknown which data is correct"), self.diagnostic_command()))
     }
 
     /// Unreachable members come first: etcd accepts no new member while one is down.
-    fn replace_outsiders(&self, refusal: &str) -> DataRisk {
-        if self.unsaved.is_some() {
-            return self.risk(refusal, self.explain());
+    fn risk_with_replace_hint(&self, refusal: &str) -> DataRisk {
+        if self.sides_without_backup.is_some() {
+            return self.risk(refusal, self.diagnostic_command());
         }
         let names = [self.names(Agreement::Unknown), self.names(Agreement::Minority)].concat();
         let commands: Vec<String> =
             names.iter().map(|name| format!("etcdops replace-member {}", quote(name))).collect();
-        self.risk(refusal, if commands.is_empty() { self.explain() } else { commands.join("\n") })
+        self.risk(refusal, if commands.is_empty() { self.diagnostic_command() } else { commands.join("\n") })
     }
 
     fn risk(&self, refusal: &str, hint: String) -> DataRisk {
@@ -248,10 +249,15 @@ impl Majority {
 }
 
 /// The sides without a backup. A cluster with one side needs none.
-fn unsaved(observed: &Observed, comparison: &Comparison, loss: &KnownLoss, store: Option<&BackupList>) -> Vec<Side> {
+fn find_sides_without_backup(
+    observed: &Observed,
+    comparison: &Comparison,
+    loss: &KnownLoss,
+    store: Option<&BackupList>,
+) -> Vec<Side> {
     let mut sides = Side::all(observed, comparison, loss);
     let is_split = sides.len() > 1;
-    sides.retain(|side| is_split && store.is_none_or(|store| side.backup(store, loss).is_none()));
+    sides.retain(|side| is_split && store.is_none_or(|store| side.find_backup(store, loss).is_none()));
     sides
 }
 
@@ -264,7 +270,7 @@ fn agreement(comparison: &Comparison, place: &String) -> Agreement {
 }
 
 /// The member's host, or its name if that is unique, or its ID.
-fn command_name(observed: &Observed, row: &MemberState, id: Id) -> String {
+fn member_argument(observed: &Observed, row: &MemberState, id: Id) -> String {
     let names = || observed.members.iter().filter_map(|state| Some(&state.member.as_ref()?.name));
     let name = row.member.as_ref().map(|member| &member.name);
     let unique = name.filter(|name| names().filter(|other| other == name).count() == 1);

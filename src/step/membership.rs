@@ -16,12 +16,12 @@ use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations};
 pub(crate) const PROPOSAL_TIMEOUT: Span = Span::seconds(8);
 
 /// After a permanent loss of quorum, no member will ever report the list again.
-const NO_LIST: &str = "no member returns the member list. If the cluster is lost: etcdops recover";
+const NO_MEMBER_LIST: &str = "no member returns the member list. If the cluster is lost: etcdops recover";
 
 /// The cluster, if a member has reported the member list.
-pub fn list(observations: &Observations) -> Result<&Observed, String> {
+pub fn require_member_list(observations: &Observations) -> Result<&Observed, String> {
     let observed = observations.cluster()?;
-    observed.member_list_known.then_some(observed).ok_or_else(|| NO_LIST.to_owned())
+    observed.member_list_known.then_some(observed).ok_or_else(|| NO_MEMBER_LIST.to_owned())
 }
 
 pub(crate) fn is_healthy_voter(state: &MemberState) -> bool {
@@ -29,7 +29,7 @@ pub(crate) fn is_healthy_voter(state: &MemberState) -> bool {
 }
 
 /// A call to the leader, or to any healthy voter if no leader is known.
-pub(crate) fn through_leader(context: &StepContext<'_>, observations: &Observations, op: EtcdOp) -> Option<Call> {
+pub(crate) fn call_leader(context: &StepContext<'_>, observations: &Observations, op: EtcdOp) -> Option<Call> {
     let observed = observations.cluster().ok()?;
     let leader = observed.leader.and_then(|leader| observed.by_id(leader));
     let healthy = |state: &&MemberState| is_healthy_voter(state);
@@ -38,7 +38,7 @@ pub(crate) fn through_leader(context: &StepContext<'_>, observations: &Observati
 }
 
 /// The call as shown by `--manual`. It lists all endpoints, because the first may be down.
-pub(crate) fn by_hand(context: &StepContext<'_>, op: EtcdOp) -> Vec<Call> {
+pub(crate) fn manual_calls(context: &StepContext<'_>, op: EtcdOp) -> Vec<Call> {
     let endpoint = match context.cluster.endpoints.as_slice() {
         [] => "ENDPOINTS".to_owned(),
         some => some.join(","),
@@ -47,7 +47,7 @@ pub(crate) fn by_hand(context: &StepContext<'_>, op: EtcdOp) -> Vec<Call> {
 }
 
 /// Returns a message and a hint for a member that was added but never started.
-pub fn never_started(id: Id, host: Option<&str>) -> (String, String) {
+pub fn describe_unstarted_member(id: Id, host: Option<&str>) -> (String, String) {
     let out = format!("or remove it: etcdops remove-member {id}");
     match host {
         Some(host) => (
@@ -59,7 +59,7 @@ pub fn never_started(id: Id, host: Option<&str>) -> (String, String) {
 }
 
 /// A member that was added and has not started. It counts as down, as in etcd.
-pub fn unstarted(learner: bool) -> ModelMember {
+pub fn unstarted_member(learner: bool) -> ModelMember {
     ModelMember {
         id: None,
         name: String::new(),
@@ -79,13 +79,13 @@ pub(crate) fn same_urls(one: &[String], other: &[String]) -> bool {
 }
 
 /// The peer URLs in a comma-separated list.
-pub(crate) fn urls(text: &str) -> Vec<String> {
+pub(crate) fn split_urls(text: &str) -> Vec<String> {
     text.split(',').map(|url| url.trim().trim_end_matches('/').to_owned()).filter(|url| !url.is_empty()).collect()
 }
 
 /// Checks whether etcd can parse these peer URLs. etcd accepts an update of a member without this check, but each of the other members
 /// exits when it receives a URL that it cannot parse, and again at every start (seen with 3.5.35: the whole cluster was lost).
-pub(crate) fn check_readable(urls: &[String]) -> Result<(), String> {
+pub(crate) fn check_url_syntax(urls: &[String]) -> Result<(), String> {
     let is_valid = |url: &&String| url.contains("://") && address(url, false).is_ok();
     match urls.iter().find(|url| !is_valid(url)) {
         Some(url) => Err(format!(
@@ -100,7 +100,7 @@ pub(crate) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Mod
     if urls.is_empty() {
         return Err("no peer URL is given, and the inventory knows none for the host".to_owned());
     }
-    check_readable(urls)?;
+    check_url_syntax(urls)?;
     let has =
         |member: &&ModelMember, url: &String| member.peer_urls.iter().any(|known| known.trim_end_matches('/') == url);
     for url in urls {
@@ -141,13 +141,13 @@ pub(crate) fn is_temporary(error: &CallError) -> bool {
 }
 
 /// etcd refuses changes until the member that receives them has been connected to enough voters for 5 s.
-pub(crate) fn ends_after_start(error: &CallError) -> Option<Span> {
+pub(crate) fn retry_delay_after_start(error: &CallError) -> Option<Span> {
     error.message.contains("unhealthy cluster").then_some(Span::seconds(5))
 }
 
 /// `name=url` for the peer URLs of these members, in the initial cluster of a new member with the name `own`. etcd compares only the URLs,
 /// but requires unique names: members that share a name, or have none yet, get the names of their hosts.
-pub fn named_urls(context: &StepContext<'_>, members: &[&Member], own: &str) -> Vec<String> {
+pub fn initial_cluster_entries(context: &StepContext<'_>, members: &[&Member], own: &str) -> Vec<String> {
     let with_name = |name: &str| members.iter().filter(|member| member.name == name).count();
     let unique_name = |member: &Member| {
         if member.started() && member.name != own && with_name(&member.name) == 1 {
@@ -165,7 +165,7 @@ pub fn named_urls(context: &StepContext<'_>, members: &[&Member], own: &str) -> 
 }
 
 /// The entries of an initial cluster, sorted so that the text does not depend on the order of the member list.
-pub fn listed(named_urls: impl Iterator<Item = String>) -> String {
+pub fn format_initial_cluster(named_urls: impl Iterator<Item = String>) -> String {
     let mut parts: Vec<String> = named_urls.collect();
     parts.sort();
     parts.join(",")
@@ -175,7 +175,7 @@ pub fn listed(named_urls: impl Iterator<Item = String>) -> String {
 pub(crate) mod tests {
     use serde_json::Value;
 
-    use super::{check_readable, same_urls};
+    use super::{check_url_syntax, same_urls};
     use crate::base::duration::Span;
     use crate::base::id::RunId;
     use crate::cluster::host::{ClusterConfig, Host};
@@ -200,7 +200,7 @@ pub(crate) mod tests {
             host: None,
             run: &run,
             step: "step",
-            dead: &[],
+            dead_hosts: &[],
             timeout: Span::seconds(5),
             attempts: 0,
             last_attempt: 0,
@@ -208,22 +208,22 @@ pub(crate) mod tests {
     }
 
     /// Pairs each query with the response at the same index.
-    pub(crate) fn answering(queries: Vec<Query>, responses: &[Observation]) -> Observations {
+    pub(crate) fn mock_observations(queries: Vec<Query>, responses: &[Observation]) -> Observations {
         queries.into_iter().zip(responses.iter().cloned()).collect()
     }
 
     /// Runs an action against canned responses, given in the order of its probe's queries.
     pub(crate) trait ActionTestExt: Action {
-        fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
+        fn queries(&self, context: &StepContext<'_>) -> Vec<Query> {
             Observations::required_queries(|observations| self.probe(context, None, observations))
         }
 
-        fn probed(&self, context: &StepContext<'_>, before: Option<&Value>, responses: &[Observation]) -> Probe {
-            self.probe(context, before, &answering(self.asks(context), responses))
+        fn probe_with(&self, context: &StepContext<'_>, before: Option<&Value>, responses: &[Observation]) -> Probe {
+            self.probe(context, before, &mock_observations(self.queries(context), responses))
         }
 
-        fn called(&self, context: &StepContext<'_>, responses: &[Observation]) -> Option<Call> {
-            self.call(context, &answering(self.asks(context), responses))
+        fn call_with(&self, context: &StepContext<'_>, responses: &[Observation]) -> Option<Call> {
+            self.next_call(context, &mock_observations(self.queries(context), responses))
         }
     }
 
@@ -263,7 +263,7 @@ pub(crate) mod tests {
         }
     }
 
-    pub(crate) fn three() -> Vec<MemberState> {
+    pub(crate) fn three_voters() -> Vec<MemberState> {
         (1..=3).map(|number| member(number, &format!("etcd-{number}"), false)).collect()
     }
 
@@ -276,8 +276,8 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_what_etcd_can_read_is_a_peer_url() {
-        let read = |url: &str| check_readable(&[url.to_owned()]).is_ok();
+    fn malformed_peer_urls_are_rejected() {
+        let read = |url: &str| check_url_syntax(&[url.to_owned()]).is_ok();
         for url in ["https://etcd-1:2380", "http://10.0.0.1:2380", "http://[fd00::1]:2380"] {
             assert!(read(url), "{url}");
         }

@@ -16,8 +16,8 @@ pub mod membership;
 pub mod observation;
 mod output;
 pub mod peer_links;
-pub mod restoring;
 pub mod sides;
+pub mod snapshot_restore;
 
 use serde_json::Value;
 
@@ -59,7 +59,7 @@ pub struct StepContext<'a> {
     /// The path of the step, with the names of its parents.
     pub step: &'a str,
     /// Hosts that the operator declared dead.
-    pub dead: &'a [String],
+    pub dead_hosts: &'a [String],
     /// The timeout of each call.
     pub timeout: Span,
     /// The number of calls started for this step and host since its hold was last released.
@@ -75,7 +75,7 @@ impl StepContext<'_> {
     }
 
     /// The path of `name` in this run's directory on the host.
-    pub fn own_file(&self, name: &str) -> Option<String> {
+    pub fn run_file_path(&self, name: &str) -> Option<String> {
         Some(format!("{}/{}/files/{name}", self.host?.state_root(), self.run))
     }
 
@@ -87,11 +87,11 @@ impl StepContext<'_> {
 }
 
 /// The result of a probe: the output if the goal is reached, or else why it is not.
-pub type Probe = Result<Value, Undone>;
+pub type Probe = Result<Value, NotDone>;
 
 /// Why the goal of an action is not reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Undone {
+pub enum NotDone {
     /// The call can be made. Describes the present state.
     NotYet(String),
     /// The call must not be made, for this reason.
@@ -101,39 +101,39 @@ pub enum Undone {
 }
 
 /// A failed query leaves the state unknown.
-impl From<String> for Undone {
+impl From<String> for NotDone {
     fn from(reason: String) -> Self {
         Self::Unknown(reason)
     }
 }
 
-impl From<&CallError> for Undone {
+impl From<&CallError> for NotDone {
     fn from(error: &CallError) -> Self {
         Self::Unknown(error.to_string())
     }
 }
 
 /// Nothing is changed if it is not clear which member is meant.
-impl From<Ambiguous> for Undone {
-    fn from(twice: Ambiguous) -> Self {
-        Self::Conflict(twice.to_string())
+impl From<Ambiguous> for NotDone {
+    fn from(ambiguous: Ambiguous) -> Self {
+        Self::Conflict(ambiguous.to_string())
     }
 }
 
-pub(crate) fn not_yet(saw: impl Into<String>) -> Probe {
-    Err(Undone::NotYet(saw.into()))
+pub(crate) fn not_yet(state: impl Into<String>) -> Probe {
+    Err(NotDone::NotYet(state.into()))
 }
 
 pub(crate) fn conflict(reason: impl Into<String>) -> Probe {
-    Err(Undone::Conflict(reason.into()))
+    Err(NotDone::Conflict(reason.into()))
 }
 
 pub(crate) fn unknown(reason: impl Into<String>) -> Probe {
-    Err(Undone::Unknown(reason.into()))
+    Err(NotDone::Unknown(reason.into()))
 }
 
 /// A serde default.
-pub(crate) fn yes() -> bool {
+pub(crate) fn default_true() -> bool {
     true
 }
 
@@ -164,25 +164,25 @@ pub trait Action: Send + Sync {
     /// The planned change in one line, shown next to the host's name.
     fn describe(&self, context: &StepContext<'_>) -> String;
     /// Describes what a `Risk::Destroy` action will lose, for the confirmation prompt.
-    fn loses(&self, _context: &StepContext<'_>) -> Option<String> {
+    fn describe_loss(&self, _context: &StepContext<'_>) -> Option<String> {
         None
     }
     /// Why the inventory makes this action a no-op, regardless of host state. The plan omits such a hold and shows the
     /// reason once.
-    fn nothing_to_do(&self, _context: &StepContext<'_>) -> Option<&'static str> {
+    fn skip_reason(&self, _context: &StepContext<'_>) -> Option<&'static str> {
         None
     }
     /// Why this hold is unnecessary given the service's state. It is then neither applied nor reverted on that host.
-    fn already_holds(&self, _service: &ServiceState) -> Option<&'static str> {
+    fn hold_skip_reason(&self, _service: &ServiceState) -> Option<&'static str> {
         None
     }
     /// A note about later consequences for this cluster, shown once in the plan.
-    fn remark(&self, _model: &Model) -> Option<String> {
+    fn plan_note(&self, _model: &Model) -> Option<String> {
         None
     }
     /// For an action that deletes backups: its parameters with the names of these backups, so that the plan shows them and the run deletes
     /// no others.
-    fn name_deletions(
+    fn resolve_deletions(
         &self,
         _context: &StepContext<'_>,
         _upcoming: &Upcoming,
@@ -191,7 +191,7 @@ pub trait Action: Send + Sync {
         None
     }
     /// Simulates the action during planning. An error rejects the plan.
-    fn effect(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         Ok(())
     }
     /// Refuses a change that could lose data while the members' data is in doubt. Every plan checks this, whatever its runbook requires.
@@ -207,12 +207,12 @@ pub trait Action: Send + Sync {
     /// `observations`. `before` is the result of `capture_before`, once a call has been started.
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe;
     /// Data to record before the first call, which the probe needs later to recognize its effect (such as an InvocationID).
-    fn before(&self, _context: &StepContext<'_>, _observations: &Observations) -> Value {
+    fn capture_before(&self, _context: &StepContext<'_>, _observations: &Observations) -> Value {
         Value::Null
     }
     /// Returns the next call, or `None` to only probe again. The probe runs after each call. A different call may
     /// follow (stop, then fence), but the same call is not repeated.
-    fn call(&self, _context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, _context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         None
     }
     /// The host has accepted an earlier call and is still completing it. Meanwhile only the probe is repeated: no call is made, and an error
@@ -221,11 +221,11 @@ pub trait Action: Send + Sync {
         false
     }
     /// The calls that `--manual` prints. No observations are available.
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        self.call(context, &Observations::default()).into_iter().collect()
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        self.next_call(context, &Observations::default()).into_iter().collect()
     }
     /// The action that reverts this one at the end of a hold.
-    fn release(&self) -> Option<(ReleaseWhen, Named)> {
+    fn release_action(&self) -> Option<(ReleaseWhen, Invocation)> {
         None
     }
     /// Derives the output from a successful reply, for actions whose effect cannot be queried.
@@ -233,11 +233,11 @@ pub trait Action: Send + Sync {
         None
     }
     /// Whether a query can verify the effect, in which case a reply alone does not count as success.
-    fn is_checked(&self, _context: &StepContext<'_>) -> bool {
+    fn has_observable_effect(&self, _context: &StepContext<'_>) -> bool {
         false
     }
     /// The call may be repeated without harm if its outcome is unknown.
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         false
     }
     /// The member on the step's host goes down meanwhile: an implicit guard then protects the quorum.
@@ -258,7 +258,7 @@ pub trait Action: Send + Sync {
         false
     }
     /// How long a call with an unknown outcome may still take effect, for example as a pending Raft proposal.
-    fn may_take_effect_for(&self) -> Span {
+    fn settle_time(&self) -> Span {
         Span::seconds(0)
     }
     /// Whether the error is temporary, so that a retry can succeed ("unhealthy cluster" within 5 s of a restart).
@@ -267,7 +267,7 @@ pub trait Action: Send + Sync {
     }
     /// Describes what a failed call left behind and the command that removes it. The observations are from the probe
     /// after the call.
-    fn left_behind(
+    fn describe_leftovers(
         &self,
         _context: &StepContext<'_>,
         _error: &CallError,
@@ -276,11 +276,11 @@ pub trait Action: Send + Sync {
         None
     }
     /// A command to suggest if the probe cannot determine the state. `None` selects the default hint.
-    fn instead(&self, _observations: &Observations) -> Option<String> {
+    fn unknown_state_hint(&self, _observations: &Observations) -> Option<String> {
         None
     }
     /// For a temporary error caused by a recent member start, how long after that start it clears.
-    fn passes_after_start(&self, _error: &CallError) -> Option<Span> {
+    fn retry_delay_after_start(&self, _error: &CallError) -> Option<Span> {
         None
     }
     /// The default time to wait after the call until the probe reports success.
@@ -291,7 +291,7 @@ pub trait Action: Send + Sync {
 
 /// An action or condition by name, with its parameters as JSON, as in plans and journals.
 #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
-pub struct Named {
+pub struct Invocation {
     pub name: String,
     pub with: Value,
 }

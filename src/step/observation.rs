@@ -8,12 +8,15 @@ use crate::host::service::ServiceState;
 use crate::op::host::{DetachedState, HostOp};
 use crate::op::{self, Call, CallTarget, Observations, QueryResult, Tag};
 
-use super::{StepContext, Undone};
+use super::{NotDone, StepContext};
 
 /// Returns the service on the step's host, or a conflict if its unit is missing.
-pub(crate) fn unit<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Result<&'s ServiceState, Undone> {
+pub(crate) fn require_unit<'s>(
+    context: &StepContext<'_>,
+    observations: &'s Observations,
+) -> Result<&'s ServiceState, NotDone> {
     let service = observations.service(context.host_name())?;
-    service.lacks_unit().map_or(Ok(service), |reason| Err(Undone::Conflict(reason)))
+    service.lacks_unit().map_or(Ok(service), |reason| Err(NotDone::Conflict(reason)))
 }
 
 /// The members in the member list.
@@ -37,7 +40,7 @@ pub fn last_call_succeeded(context: &StepContext<'_>, observations: &Observation
 }
 
 /// Finds a member by hex ID, host or name. A host match takes precedence.
-pub fn member<'a>(observed: &'a Observed, selector: &str) -> Result<Option<&'a MemberState>, Ambiguous> {
+pub fn find_member<'a>(observed: &'a Observed, selector: &str) -> Result<Option<&'a MemberState>, Ambiguous> {
     member_lookup::find_at(&observed.members, selector)
 }
 
@@ -48,17 +51,17 @@ pub fn member_to_change<'a>(observed: &'a Observed, selector: &str) -> Result<Op
 }
 
 /// A call on the step's host.
-pub fn on_host(context: &StepContext<'_>, op: impl Into<HostOp>) -> Call {
+pub fn host_call(context: &StepContext<'_>, op: impl Into<HostOp>) -> Call {
     context.call(CallTarget::Host { host: context.host_name().to_owned(), op: op.into(), tag: None })
 }
 
 /// A call on the step's host that may take longer: its timeout is at least `at_least`.
-pub fn slow_on_host(context: &StepContext<'_>, op: impl Into<HostOp>, at_least: Span) -> Call {
-    Call { timeout: context.timeout.max(at_least), ..on_host(context, op) }
+pub fn slow_host_call(context: &StepContext<'_>, op: impl Into<HostOp>, at_least: Span) -> Call {
+    Call { timeout: context.timeout.max(at_least), ..host_call(context, op) }
 }
 
 /// The member's host, name or endpoint, followed by the cause if it is unhealthy.
-pub fn name(state: &MemberState) -> String {
+pub fn describe_member(state: &MemberState) -> String {
     let name = state.host.clone().or_else(|| state.member.as_ref().map(|member| member.name.clone()));
     let name = name.filter(|name| !name.is_empty()).unwrap_or_else(|| state.endpoint.clone());
     match &state.cause {

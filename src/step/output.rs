@@ -7,7 +7,7 @@ pub const SUMMARY_KEY: &str = "says";
 #[derive(Clone, Copy, Debug)]
 pub struct Output {
     pub name: &'static str,
-    pub of: OutputType,
+    pub value_type: OutputType,
     /// The description for the runbook reference.
     pub doc: &'static str,
 }
@@ -25,22 +25,22 @@ impl Output {
     pub const SUMMARY: Self = Self::text(SUMMARY_KEY, "A summary for the operator.");
 
     pub const fn text(name: &'static str, doc: &'static str) -> Self {
-        Self { name, of: OutputType::Text, doc }
+        Self { name, value_type: OutputType::Text, doc }
     }
 
     pub const fn number(name: &'static str, doc: &'static str) -> Self {
-        Self { name, of: OutputType::Number, doc }
+        Self { name, value_type: OutputType::Number, doc }
     }
 
     pub const fn bool(name: &'static str, doc: &'static str) -> Self {
-        Self { name, of: OutputType::Bool, doc }
+        Self { name, value_type: OutputType::Bool, doc }
     }
 
     pub const fn list(name: &'static str, doc: &'static str) -> Self {
-        Self { name, of: OutputType::List, doc }
+        Self { name, value_type: OutputType::List, doc }
     }
 
     pub const fn object(name: &'static str, doc: &'static str) -> Self {
-        Self { name, of: OutputType::Object, doc }
+        Self { name, value_type: OutputType::Object, doc }
     }
 }

@@ -13,12 +13,12 @@ use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
 use crate::host::settings::called::FOR_PEERS;
 
 /// The name of a member in `Links` and in messages.
-pub fn name(state: &MemberState) -> &str {
+pub fn member_label(state: &MemberState) -> &str {
     state.host.as_deref().unwrap_or(&state.endpoint)
 }
 
 /// The started members of this cluster that respond at all. Testing any other member would only time out.
-pub fn live(observed: &Observed) -> impl Iterator<Item = &MemberState> {
+pub fn responsive_members(observed: &Observed) -> impl Iterator<Item = &MemberState> {
     observed.members.iter().filter(move |state| {
         let rejects_tls = state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
         let responds = state.standing != Standing::Unreachable || state.version.is_some() || rejects_tls;
@@ -28,7 +28,7 @@ pub fn live(observed: &Observed) -> impl Iterator<Item = &MemberState> {
 }
 
 /// The peer URLs to test from a host. A spare host has none.
-pub fn urls_from(cluster: &ClusterConfig, members: &[Member], host: &str) -> Vec<String> {
+pub fn urls_to_test(cluster: &ClusterConfig, members: &[Member], host: &str) -> Vec<String> {
     let is_here = |member: &Member| cluster.host_of_member(member).map(|own| own.name == host);
     if members.iter().all(|member| is_here(member) == Some(false)) {
         return Vec::new();
@@ -42,19 +42,19 @@ pub fn peer_urls(state: &MemberState) -> &[String] {
 }
 
 pub fn is_loopback(url: &str) -> bool {
-    parse_url(url).is_some_and(|place| place.is_loopback())
+    parse_url(url).is_some_and(|address| address.is_loopback())
 }
 
 /// The peer URL in a host's settings, unless it is a loopback URL.
 pub fn configured_url(service: &ServiceState) -> Option<&str> {
     let mut urls =
         service.setting("initial-advertise-peer-urls")?.split(',').map(|url| url.trim().trim_end_matches('/'));
-    urls.find(|url| parse_url(url).is_some_and(|place| !place.is_loopback()))
+    urls.find(|url| parse_url(url).is_some_and(|address| !address.is_loopback()))
 }
 
 /// A connection that failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Broken {
+pub struct BrokenLink {
     pub from: String,
     pub to: String,
     pub url: String,
@@ -65,20 +65,20 @@ pub struct Broken {
 
 /// The members, and the inspections of the hosts that responded.
 #[derive(Clone, Copy)]
-pub struct Tested<'a> {
+pub struct LinkTests<'a> {
     pub observed: &'a Observed,
     pub hosts: &'a [(String, ServiceState)],
 }
 
-impl<'a> Tested<'a> {
+impl<'a> LinkTests<'a> {
     pub fn service(&self, host: &str) -> Option<&'a ServiceState> {
         self.hosts.iter().find(|(name, _)| name == host).map(|(_, service)| service)
     }
 
     /// Whether `from` can connect to `to`. etcd tries all peer URLs of a member, so one is enough.
-    pub fn link(&self, from: &MemberState, to: &MemberState) -> Outcome<Broken> {
+    pub fn check_link(&self, from: &MemberState, to: &MemberState) -> Outcome<BrokenLink> {
         let Some(host) = &from.host else {
-            return Outcome::NotChecked(Gap::Unavailable(format!("{} is not in the inventory", name(from))));
+            return Outcome::NotChecked(Gap::Unavailable(format!("{} is not in the inventory", member_label(from))));
         };
         let Some(service) = self.service(host) else {
             return Outcome::NotChecked(Gap::Failed(format!("{host} could not be checked over SSH")));
@@ -89,19 +89,19 @@ impl<'a> Tested<'a> {
         let mut result = Outcome::NotChecked(Gap::Failed("the member list changed during the check".to_owned()));
         let mut gap = None;
         for link in service.peer_links.iter().filter(|link| peer_urls(to).contains(&link.url)) {
-            match self.judge(host, to, link) {
+            match self.evaluate_reply(host, to, link) {
                 Outcome::Passed => return Outcome::Passed,
                 Outcome::NotChecked(found) => gap = Some(found),
                 Outcome::Failed(fault) => {
-                    let (from, to, url) = (host.clone(), name(to).to_owned(), link.url.clone());
-                    result = Outcome::Failed(Broken { from, to, url, address: link.address, fault });
+                    let (from, to, url) = (host.clone(), member_label(to).to_owned(), link.url.clone());
+                    result = Outcome::Failed(BrokenLink { from, to, url, address: link.address, fault });
                 }
             }
         }
         gap.map_or(result, Outcome::NotChecked)
     }
 
-    fn judge(&self, from: &str, to: &MemberState, link: &PeerLinkState) -> Outcome<LinkFault> {
+    fn evaluate_reply(&self, from: &str, to: &MemberState, link: &PeerLinkState) -> Outcome<LinkFault> {
         let fault = match &link.reply {
             PeerReply::Untestable(reason) => return Outcome::NotChecked(Gap::Unavailable(reason.clone())),
             PeerReply::Unknown(output) => return Outcome::NotChecked(Gap::Failed(output.clone())),
@@ -116,11 +116,11 @@ impl<'a> Tested<'a> {
             }
             PeerReply::Etcd(_) | PeerReply::Connected => None,
             PeerReply::Failed(fault @ (LinkFault::Refused | LinkFault::Scheme | LinkFault::NotEtcd)) => {
-                Some(self.listens_elsewhere(to, &link.url).unwrap_or_else(|| fault.clone()))
+                Some(self.find_listener_mismatch(to, &link.url).unwrap_or_else(|| fault.clone()))
             }
             PeerReply::Failed(fault) => Some(fault.clone()),
         };
-        self.other_member(from, to, link).or(fault).map_or(Outcome::Passed, Outcome::Failed)
+        self.find_misdirected_link(from, to, link).or(fault).map_or(Outcome::Passed, Outcome::Failed)
     }
 
     fn cannot_load_key(&self, host: &str) -> bool {
@@ -133,7 +133,7 @@ impl<'a> Tested<'a> {
     }
 
     /// The fault if the destination has no listener with the scheme and port of its peer URL.
-    fn listens_elsewhere(&self, to: &MemberState, url: &str) -> Option<LinkFault> {
+    fn find_listener_mismatch(&self, to: &MemberState, url: &str) -> Option<LinkFault> {
         // A container may publish its port under another number.
         let service = self.service(to.host.as_deref()?).filter(|service| service.config.container.is_none())?;
         let (listens, wanted) = (service.setting(FOR_PEERS)?, parse_url(url)?);
@@ -143,7 +143,7 @@ impl<'a> Tested<'a> {
     }
 
     /// The fault if another member listens at the address that the URL resolves to, and the destination does not.
-    fn other_member(&self, from: &str, to: &MemberState, link: &PeerLinkState) -> Option<LinkFault> {
+    fn find_misdirected_link(&self, from: &str, to: &MemberState, link: &PeerLinkState) -> Option<LinkFault> {
         let (address, port) = (link.address?, parse_url(&link.url)?.port);
         let source = self.service(from)?;
         let listens = |service: &ServiceState| {
@@ -166,7 +166,7 @@ impl<'a> Tested<'a> {
 }
 
 /// The sorted, distinct values of one field.
-pub fn distinct<'a>(links: &[&'a Broken], field: impl Fn(&'a Broken) -> &'a String) -> Vec<&'a str> {
+pub fn distinct_values<'a>(links: &[&'a BrokenLink], field: impl Fn(&'a BrokenLink) -> &'a String) -> Vec<&'a str> {
     let mut names: Vec<&str> = links.iter().copied().map(|link| field(link).as_str()).collect();
     names.sort_unstable();
     names.dedup();
@@ -174,10 +174,10 @@ pub fn distinct<'a>(links: &[&'a Broken], field: impl Fn(&'a Broken) -> &'a Stri
 }
 
 /// The cause of failed connections as a sentence, and the remedy. A timeout has no known cause.
-pub fn diagnose(links: &[&Broken]) -> (Option<String>, Hint) {
+pub fn diagnose(links: &[&BrokenLink]) -> (Option<String>, Hint) {
     let Some(first) = links.iter().min_by_key(|link| &link.fault) else { return (None, Hint::default()) };
-    let alike: Vec<&Broken> = links.iter().copied().filter(|link| link.fault == first.fault).collect();
-    let (sources, targets) = (distinct(&alike, |link| &link.from), distinct(&alike, |link| &link.to));
+    let alike: Vec<&BrokenLink> = links.iter().copied().filter(|link| link.fault == first.fault).collect();
+    let (sources, targets) = (distinct_values(&alike, |link| &link.from), distinct_values(&alike, |link| &link.to));
     let (from, to, url) = (and_list(&sources), and_list(&targets), &first.url);
     let leads = first.address.map_or_else(|| url.clone(), |address| format!("{url} ({address})"));
     let check_name = || Hint::text(format!("Check DNS and /etc/hosts on {from}."));
@@ -237,14 +237,14 @@ pub fn diagnose(links: &[&Broken]) -> (Option<String>, Hint) {
                 .line("etcd reads its CA file only when it starts."),
         ),
         LinkFault::SourceAddress(address) => {
-            (closed_after_handshake(&from, *address), source_address_hint(&from).into())
+            (describe_close_after_handshake(&from, *address), source_address_hint(&from).into())
         }
     };
     (Some(cause), hint)
 }
 
 /// Explains a connection that etcd closes without a TLS alert.
-pub fn closed_after_handshake(from: &str, address: Option<IpAddr>) -> String {
+pub fn describe_close_after_handshake(from: &str, address: Option<IpAddr>) -> String {
     let address = address.map(|address| format!(" {address}")).unwrap_or_default();
     format!(
         "etcd closes the connection after the TLS handshake, as it does if the peer certificate of {from} does not cover the source address{address}."
@@ -259,8 +259,8 @@ pub fn mtu_hint(hosts: &str) -> Hint {
     Hint::text(format!("Correct the MTU of {hosts} and of the network path from the other members."))
 }
 
-fn network_hint(links: &[&Broken]) -> Hint {
-    let mut hosts = [distinct(links, |link| &link.from), distinct(links, |link| &link.to)].concat();
+fn network_hint(links: &[&BrokenLink]) -> Hint {
+    let mut hosts = [distinct_values(links, |link| &link.from), distinct_values(links, |link| &link.to)].concat();
     hosts.sort_unstable();
     hosts.dedup();
     let hosts = if hosts.len() == 2 { "these two hosts" } else { "these hosts" };

@@ -15,7 +15,7 @@ const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(10);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Side {
     /// Hosts, or endpoints if the inventory has no host for them.
-    pub places: Vec<String>,
+    pub locations: Vec<String>,
     ids: Vec<Id>,
     /// More than half of the voters are on this side, so a snapshot comes from it.
     pub is_majority: bool,
@@ -49,10 +49,10 @@ impl Side {
         groups.extend(apart.into_iter().map(|host| vec![host.clone()]));
         let is_voter = |state: &&MemberState| state.member.as_ref().is_some_and(|member| !member.learner);
         let voters = observed.members.iter().filter(is_voter).count();
-        let side = |places: Vec<String>| Self {
-            ids: places.iter().filter_map(|place| Some(row(place)?.member.as_ref()?.id)).collect(),
-            is_majority: places.len() * 2 > voters && places.iter().all(is_serving),
-            places,
+        let side = |locations: Vec<String>| Self {
+            ids: locations.iter().filter_map(|place| Some(row(place)?.member.as_ref()?.id)).collect(),
+            is_majority: locations.len() * 2 > voters && locations.iter().all(is_serving),
+            locations,
         };
         groups.into_iter().map(side).collect()
     }
@@ -62,23 +62,23 @@ impl Side {
     }
 
     /// The newest verified backup of this side from after the loss.
-    pub fn backup<'a>(&self, store: &'a BackupList, loss: &KnownLoss) -> Option<&'a StoredBackup> {
+    pub fn find_backup<'a>(&self, store: &'a BackupList, loss: &KnownLoss) -> Option<&'a StoredBackup> {
         let saves = |manifest: &Manifest| {
             let source = &manifest.source;
             let skew = if source.agreement == Some(Agreement::Disputed) { CLOCK_SKEW } else { SignedDuration::ZERO };
             let is_own = source.member_id.is_some_and(|id| self.includes(id))
-                || source.host.as_ref().is_some_and(|host| self.places.contains(host));
+                || source.host.as_ref().is_some_and(|host| self.locations.contains(host));
             is_own
                 && manifest.is_good()
                 && manifest.rewound().is_none()
                 && loss.found.duration_since(manifest.taken) <= skew
         };
-        store.backups.iter().find(|kept| saves(&kept.manifest))
+        store.backups.iter().find(|stored| saves(&stored.manifest))
     }
 
     /// The arguments of `etcdops backup` that save this side.
     pub fn backup_arguments(&self) -> Vec<&str> {
-        match self.places.first() {
+        match self.locations.first() {
             Some(host) if !self.is_majority => vec!["--offline", host],
             _ => Vec::new(),
         }

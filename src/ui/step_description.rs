@@ -7,7 +7,7 @@ use super::text::escape_controls;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::step::actions::messages::{Confirm, Note};
-use crate::step::{Named, SUMMARY_KEY};
+use crate::step::{Invocation, SUMMARY_KEY};
 
 pub(super) fn in_one_line(plan: &Plan, step: &PlannedStep) -> String {
     waits_for(plan, step).unwrap_or_else(|| headline(step))
@@ -72,14 +72,14 @@ pub(super) fn only_waits(call: &PlannedCall) -> bool {
 }
 
 /// The description of the condition, or its name if it has none yet.
-pub(super) fn wording(plan: &Plan, step: &PlannedStep, call: &PlannedCall, condition: &Named) -> String {
+pub(super) fn wording(plan: &Plan, step: &PlannedStep, call: &PlannedCall, condition: &Invocation) -> String {
     let context = plan.context(step, call);
-    let words = registry::condition(condition).map(|condition| condition.text(&context));
+    let words = registry::condition(condition).map(|condition| condition.describe(&context));
     escape_controls(&plan.in_names(&words.unwrap_or_else(|_| late_wording(condition))))
 }
 
 /// A condition that waits for the output of an earlier step.
-fn late_wording(condition: &Named) -> String {
+fn late_wording(condition: &Invocation) -> String {
     format!("{} {} (known during the run)", condition.name, condition.with)
 }
 

@@ -23,8 +23,8 @@ use crate::op::{CallError, Query};
 use crate::procedures::health::examine::{Request, examine};
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure};
-use crate::step::checks::next_start::around;
-use crate::step::explain::for_member;
+use crate::step::checks::next_start::known_cluster;
+use crate::step::explain::fill_member_hint;
 use crate::transport::Transport;
 
 pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
@@ -131,7 +131,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
         services.push(service_state.ok());
     }
     for (host, service) in cluster.hosts.iter().zip(&services) {
-        let around = around(Some(&observed), &host.name);
+        let around = known_cluster(Some(&observed), &host.name);
         let faults = service.as_ref().map(|service| service.next_start(&around).faults);
         found.extend(faults.into_iter().flatten().map(|fault| {
             let text = format!("{fault}; {}", fault.remedy);
@@ -230,7 +230,7 @@ fn missing_etcd(host: &Host, service: &ServiceState, is_new: bool) -> String {
             format!("{unnamed}. If the host was rebuilt: etcdops remove-member {name}")
         }
         Some(absence @ (Absence::Reset | Absence::ManifestMissing)) => {
-            let hint = for_member(&absence.hint(), name, name);
+            let hint = fill_member_hint(&absence.hint(), name, name);
             let lines: Vec<String> =
                 hint.lines().map(|line| line.to_string().trim_end_matches(['.', ' ']).to_owned()).collect();
             format!("{}; {}", absence.text(), lines.join(". "))

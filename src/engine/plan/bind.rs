@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::base::expr::{EngineValue, Expr, Template, strip_delimiters};
 use crate::cluster::host::Host;
 use crate::engine::runbook::scope::{plain, plain_of};
-use crate::step::deferred::{LATE, Slot};
+use crate::step::deferred::{DEFERRED_KEY, Slot};
 
 use super::scope::ExpressionCache;
 
@@ -129,7 +129,7 @@ impl<'a> Scope<'a> {
     pub fn text(&self, text: &str) -> Result<String, String> {
         match self.value(&Value::from(text))? {
             Value::String(text) => Ok(text),
-            Value::Object(object) if object.contains_key(LATE) => Err(format!("`{text}` is not known yet")),
+            Value::Object(object) if object.contains_key(DEFERRED_KEY) => Err(format!("`{text}` is not known yet")),
             other => Ok(other.to_string()),
         }
     }
@@ -169,7 +169,7 @@ impl<'a> Scope<'a> {
             done = close;
         }
         whole.push_str(&text[done..]);
-        Ok(if is_late { json!({ LATE: whole }) } else { Value::String(whole) })
+        Ok(if is_late { json!({ DEFERRED_KEY: whole }) } else { Value::String(whole) })
     }
 
     /// Evaluates one `${{ … }}` of a template. Hosts and members become their names, and step outputs become slots.
@@ -183,7 +183,7 @@ impl<'a> Scope<'a> {
         }
         if self.names.late.contains(written) {
             let late = self.template(&self.names.texts[written], depth + 1)?;
-            return Ok(late[LATE].clone());
+            return Ok(late[DEFERRED_KEY].clone());
         }
         let context = self.context(expression, depth)?;
         match expression.lookup(&context).and_then(plain_of) {
@@ -323,7 +323,7 @@ mod tests {
         scope.earlier.add("take", "take", Vec::new());
         let value = |text: &str| scope.value(&json!(text)).unwrap();
         assert_eq!(value("on ${{ host }}"), json!("on etcd-1"));
-        assert_eq!(value("at ${{ place }}"), json!({ LATE: "at ${{ take#path }} of etcd-1" }));
+        assert_eq!(value("at ${{ place }}"), json!({ DEFERRED_KEY: "at ${{ take#path }} of etcd-1" }));
         assert_eq!(value("${{ [host] | length }}"), json!(1));
     }
 }

@@ -35,8 +35,8 @@ use crate::engine::runbook::types::Runbook;
 use crate::etcd_files::BackupList;
 use crate::op::{CallError, Query};
 use crate::procedures::recovery::assess::LossLimit;
-use crate::step::actions::service_inspect::gave_up;
-use crate::step::{Named, Risk, StepContext};
+use crate::step::actions::service_inspect::describe_failed_revert;
+use crate::step::{Invocation, Risk, StepContext};
 
 use super::bind::{Roots, Scope};
 use super::scope::{ExpressionCache, NO_BACKUPS, ValueSources};
@@ -145,7 +145,7 @@ struct Builder<'a> {
     /// The number of steps that were visited, counting each round of a loop.
     expanded: usize,
     /// The host and release action of each hold around the current step.
-    held: Vec<(Option<String>, Named)>,
+    held: Vec<(Option<String>, Invocation)>,
     /// The `if_stuck` of the current step, or of the innermost group that has one.
     stuck: Option<String>,
     targets: Targets,
@@ -270,7 +270,7 @@ impl<'a> Builder<'a> {
             host: host.and_then(|name| self.request.cluster.host(name)),
             run: self.request.run,
             step,
-            dead: self.request.dead,
+            dead_hosts: self.request.dead,
             timeout: CALL_TIMEOUT,
             attempts: 0,
             last_attempt: 0,
@@ -306,7 +306,7 @@ impl<'a> Builder<'a> {
             };
             for (name, ends) in service.revert_timers.iter().filter(|(name, _)| !self.removes_override(host, name)) {
                 notes.push(match service.abandoned_revert_timers.get(name) {
-                    Some(since) => format!("{host}: {}", gave_up(name, ends, since)),
+                    Some(since) => format!("{host}: {}", describe_failed_revert(name, ends, since)),
                     None => {
                         format!("{host} reverts {name} automatically at {ends}, or later if a run is still using it.")
                     }

@@ -9,7 +9,7 @@ use crate::engine::registry::action_kind;
 use crate::engine::runbook::types::Allow;
 use crate::findings::problem::{Code, Problem};
 use crate::findings::{Change, Check, CheckResult, Effect, Gap, Links, Outcome, Override, Report};
-use crate::step::checks::next_start::prepares;
+use crate::step::checks::next_start::affects_next_start;
 
 /// A health finding or an inconclusive check that affects a planned change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -258,7 +258,7 @@ fn rewrites(call: &PlannedCall) -> bool {
     match call.action.name.as_str() {
         "service.override" => call.action.with["off"] == true,
         "certificates.renew" | "certificates.make" | "authorities.trust" => true,
-        _ => prepares(&call.action),
+        _ => affects_next_start(&call.action),
     }
 }
 

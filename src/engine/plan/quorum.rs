@@ -35,7 +35,7 @@ pub fn simulate(
 ) -> Result<Simulated, Impossible> {
     let mut after = model.clone();
     for (action, context) in calls {
-        action.effect(context, &mut after).map_err(Impossible::Effect)?;
+        action.apply_to_model(context, &mut after).map_err(Impossible::Effect)?;
     }
     let during = worst_moment(model, &after, calls, at_once);
     if !model.has_quorum() || after.is_served_elsewhere() || after.has_quorum() && during.has_quorum() {
@@ -83,14 +83,14 @@ mod tests {
     use super::*;
     use crate::cluster::observed::Standing;
     use crate::engine::registry::action;
-    use crate::step::Named;
+    use crate::step::Invocation;
     use crate::step::membership::tests::{member, observed, with_host_context};
 
     #[test]
     fn a_restart_of_one_host_at_a_time_is_judged_by_the_worst_of_them() {
         let mut members: Vec<_> =
             (1..=4).map(|number| member(number, &format!("etcd-{number}"), number == 1)).collect();
-        let restart = action(&Named { name: "service.restart".to_owned(), with: json!({}) }).unwrap();
+        let restart = action(&Invocation { name: "service.restart".to_owned(), with: json!({}) }).unwrap();
         let mut simulated = |is_down: bool| {
             members[3].standing = if is_down { Standing::Unreachable } else { Standing::Healthy };
             let model = observed(members.clone()).model();

@@ -25,10 +25,10 @@ impl Plan {
             for (call, new_call) in step.calls.iter().zip(&mut new.calls) {
                 let action = registry::action(&call.action).map_err(|reason| format!("{}: {reason}", step.path))?;
                 let context = self.context(step, call);
-                let is_idle = action.nothing_to_do(&context).is_some();
+                let is_idle = action.skip_reason(&context).is_some();
                 new.risk = new.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
                 new_call.describe = self.in_names(&action.describe(&context));
-                new_call.loses = action.loses(&context).map(|loses| self.in_names(&loses));
+                new_call.loses = action.describe_loss(&context).map(|loses| self.in_names(&loses));
                 new_call.takes_member_down = action.takes_member_down();
                 actions.push((action, context));
             }

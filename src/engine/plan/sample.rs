@@ -9,7 +9,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Id;
 use crate::cluster::model::{Model, ModelMember};
-use crate::step::{Named, ReleaseWhen, Risk};
+use crate::step::{Invocation, ReleaseWhen, Risk};
 
 pub(crate) fn cluster() -> ClusterConfig {
     ClusterConfig {
@@ -38,8 +38,8 @@ pub(crate) fn model(down: &[&str]) -> Model {
     }
 }
 
-fn named(name: &str, with: Value) -> Named {
-    Named { name: name.to_owned(), with }
+fn named(name: &str, with: Value) -> Invocation {
+    Invocation { name: name.to_owned(), with }
 }
 
 pub(crate) fn call(host: Option<&str>, action: &str, describe: &str) -> PlannedCall {

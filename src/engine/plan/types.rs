@@ -16,7 +16,7 @@ use crate::cluster::model::Model;
 use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
 use crate::procedures::recovery::assess::LossLimit;
-use crate::step::{Named, ReleaseWhen, Risk, StepContext};
+use crate::step::{Invocation, ReleaseWhen, Risk, StepContext};
 
 /// The format version of plans in files and journals. Version 2 omits the inventory's commands, and refers to secrets
 /// by their source.
@@ -72,7 +72,7 @@ pub struct Baseline {
 /// The result of checking one entry of `requires`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Checked {
-    pub condition: Named,
+    pub condition: Invocation,
     pub text: String,
     pub saw: String,
     /// The condition failed, and `--accept` overrode it.
@@ -108,16 +108,16 @@ pub struct PlannedStep {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PlannedCall {
     pub host: Option<String>,
-    pub action: Named,
+    pub action: Invocation,
     /// A description for the operator.
     pub describe: String,
     /// The member on the host is down during the call.
     pub takes_member_down: bool,
     /// What a destructive call loses.
     pub loses: Option<String>,
-    pub guard: Vec<Named>,
-    pub done_when: Vec<Named>,
-    pub expect: Vec<Named>,
+    pub guard: Vec<Invocation>,
+    pub done_when: Vec<Invocation>,
+    pub expect: Vec<Invocation>,
 }
 
 /// A call, with its step.
@@ -206,7 +206,7 @@ impl Plan {
             host: call.host.as_deref().and_then(|name| self.cluster.host(name)),
             run: &self.run,
             step: &step.path,
-            dead: &self.dead,
+            dead_hosts: &self.dead,
             timeout: step.timeout.unwrap_or(CALL_TIMEOUT),
             attempts: 0,
             last_attempt: 0,

@@ -17,7 +17,7 @@ use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS};
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
 use crate::step::kind::ActionKind;
-use crate::step::{Action, Named, Risk};
+use crate::step::{Action, Invocation, Risk};
 
 pub use actions::ACTIONS;
 pub use conditions::CONDITIONS;
@@ -27,14 +27,14 @@ pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
 }
 
 /// Builds an action from its name and bound parameters.
-pub fn action(named: &Named) -> Result<Box<dyn Action>, String> {
+pub fn action(named: &Invocation) -> Result<Box<dyn Action>, String> {
     let kind = action_kind(&named.name).ok_or_else(|| format!("unknown action `{}`", named.name))?;
     (kind.build)(&named.with).map_err(|reason| format!("{}: {reason}", named.name))
 }
 
 /// Returns `None` if the action cannot be built from these parameters.
 pub fn risk(name: &str, with: &Value) -> Option<Risk> {
-    let named = Named { name: name.to_owned(), with: with.clone() };
+    let named = Invocation { name: name.to_owned(), with: with.clone() };
     action(&named).ok().map(|action| action.risk())
 }
 
@@ -49,12 +49,12 @@ pub fn is_literal(value: &Value) -> bool {
 }
 
 pub fn is_acceptable(name: &str) -> bool {
-    condition_kind(name).is_some_and(|kind| kind.acceptable)
+    condition_kind(name).is_some_and(|kind| kind.overridable)
 }
 
 /// The names for `--accept`, with their description.
 pub fn acceptable() -> impl Iterator<Item = (&'static str, String)> {
-    let conditions = CONDITIONS.iter().filter(|kind| kind.acceptable).map(|kind| (kind.name, kind.doc()));
+    let conditions = CONDITIONS.iter().filter(|kind| kind.overridable).map(|kind| (kind.name, kind.doc()));
     let findings = Override::ALL.into_iter().filter(|guard| !is_acceptable(guard.name()));
     let findings = findings.map(|guard| (guard.name(), guard.requirement().to_owned()));
     let of_planner =
@@ -80,7 +80,7 @@ pub fn host_fields(name: &str) -> &'static [String] {
 pub const BYTES_MARK: &str = "x-bytes";
 
 /// Replaces sizes such as `1GiB` with numbers in the parameters that count bytes.
-pub fn convert_sizes(named: &mut Named) -> Result<(), String> {
+pub fn convert_sizes(named: &mut Invocation) -> Result<(), String> {
     static FIELDS: LazyLock<BTreeMap<&str, Vec<String>>> = LazyLock::new(|| {
         let actions = ACTIONS.iter().map(|kind| (kind.name, (kind.schema)()));
         let conditions = CONDITIONS.iter().map(|kind| (kind.name, (kind.schema)()));
@@ -115,7 +115,7 @@ fn unset_host_parameter(name: &str, with: &Value) -> Option<HostParameter> {
 }
 
 /// Sets the condition's host parameter if it is unset.
-pub fn name_steps_host(named: &mut Named, host: &str) {
+pub fn name_steps_host(named: &mut Invocation, host: &str) {
     match unset_host_parameter(&named.name, &named.with) {
         Some(HostParameter::One(name)) => named.with[name] = json!(host),
         Some(HostParameter::List(name)) => named.with[name] = json!([host]),
@@ -127,7 +127,7 @@ pub fn name_steps_host(named: &mut Named, host: &str) {
 const HOST_MARK: &str = "x-host";
 
 /// Builds a condition from its name and bound parameters.
-pub fn condition(named: &Named) -> Result<Box<dyn Condition>, String> {
+pub fn condition(named: &Invocation) -> Result<Box<dyn Condition>, String> {
     let kind = condition_kind(&named.name).ok_or_else(|| format!("unknown condition `{}`", named.name))?;
     (kind.build)(&named.with).map_err(|reason| format!("{}: {reason}", named.name))
 }
@@ -174,7 +174,7 @@ mod tests {
                 "quota" => json!({ "above": 1 }),
                 _ => json!({}),
             };
-            let mut named = Named { name: name.to_owned(), with };
+            let mut named = Invocation { name: name.to_owned(), with };
             name_steps_host(&mut named, "etcd-1");
             assert!(named.with.to_string().contains("etcd-1"), "{named:?}");
             if let Err(reason) = condition(&named) {
@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn a_computed_number_becomes_text_where_text_is_wanted() {
-        let named = |name: &str, with| Named { name: name.to_owned(), with };
+        let named = |name: &str, with| Invocation { name: name.to_owned(), with };
         let built = |name: &str, with| action(&named(name, with)).map(drop);
         let settings = |value: Value| json!({ "settings": { "quota-backend-bytes": value } });
         assert_eq!(built("etcd.configure", settings(json!(4_294_967_296_u64))), Ok(()));

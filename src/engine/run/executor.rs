@@ -22,7 +22,7 @@ use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::registry;
 use crate::op::host::Tag;
 use crate::op::{CHECK_CONNECTIONS_HINT, Call, CallError, CallTarget, Observations, Query};
-use crate::step::{Action, Named, Probe, StepContext, Undone, deferred};
+use crate::step::{Action, Invocation, NotDone, Probe, StepContext, deferred};
 
 use self::doubt::is_change_on_host;
 use self::guards::{EarlyGuards, not_begun};
@@ -74,8 +74,10 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         step: &'d PlannedStep,
         call: &'d PlannedCall,
     ) -> Result<Self, String> {
-        let with = driver.recorder.with_state(|state| deferred::fill(&call.action.with, &|slot| state.output(slot)))?;
-        let action = registry::action(&Named { name: call.action.name.clone(), with })?;
+        let with = driver
+            .recorder
+            .with_state(|state| deferred::resolve_slots(&call.action.with, &|slot| state.output(slot)))?;
+        let action = registry::action(&Invocation { name: call.action.name.clone(), with })?;
         let deadline = driver.deadline(step.within.unwrap_or_else(|| action.default_timeout()));
         let unanswered = driver.recorder.with_state(|state| {
             let so_far = state.call(&step.path, call.host.as_deref());
@@ -158,8 +160,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         let probe = self.action.probe(&context, before, observations);
         if probe.is_err() {
             let _asked = (
-                self.action.call(&context, observations),
-                self.action.before(&context, observations),
+                self.action.next_call(&context, observations),
+                self.action.capture_before(&context, observations),
                 self.service_to_start(observations),
             );
         }
@@ -172,7 +174,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             return Ok(Turn::End(CallEnd::Done { output: Value::Null, already: true }));
         }
         let (probe, observations, early_guards) = self.probe_with_guards(&so_far).await?;
-        if !matches!(probe, Err(Undone::Unknown(_))) {
+        if !matches!(probe, Err(NotDone::Unknown(_))) {
             self.unknown_since = None;
         }
         let turn = match probe {
@@ -180,9 +182,9 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
                 let already = so_far.attempts == 0 && self.action.risk() > crate::step::Risk::ReadOnly;
                 Ok(Turn::End(CallEnd::Done { output, already }))
             }
-            Err(Undone::Conflict(reason)) => Ok(Turn::End(CallEnd::Failed { why: reason, hint: None })),
-            Err(Undone::Unknown(reason)) => Ok(self.unknown(reason, &so_far, &observations)),
-            Err(Undone::NotYet(saw)) => self.not_yet(saw, &so_far, &observations, early_guards).await,
+            Err(NotDone::Conflict(reason)) => Ok(Turn::End(CallEnd::Failed { why: reason, hint: None })),
+            Err(NotDone::Unknown(reason)) => Ok(self.unknown(reason, &so_far, &observations)),
+            Err(NotDone::NotYet(saw)) => self.not_yet(saw, &so_far, &observations, early_guards).await,
         }?;
         // A call that was just made is probed first.
         if matches!(turn, Turn::Again) && !self.pause.is_zero() {
@@ -221,7 +223,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         if so_far.in_doubt() {
             return Turn::End(CallEnd::InDoubt { why: reason });
         }
-        let hint = self.action.instead(observations).unwrap_or_else(|| CHECK_CONNECTIONS_HINT.to_owned());
+        let hint = self.action.unknown_state_hint(observations).unwrap_or_else(|| CHECK_CONNECTIONS_HINT.to_owned());
         Turn::End(CallEnd::Failed { why: reason, hint: Some(hint) })
     }
 
@@ -238,7 +240,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         if let Some(error) = self.failure.take() {
             return Ok(self.after_failure(&error, &saw, observations));
         }
-        let doubt = self.action.may_take_effect_for().0;
+        let doubt = self.action.settle_time().0;
         if self.last_call.is_none()
             && !self.refused
             && so_far.in_doubt()
@@ -247,7 +249,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             self.waiting(&format!("{saw}; an earlier attempt may still take effect"));
             return Ok(Turn::Again);
         }
-        let next = self.action.call(&self.context(), observations);
+        let next = self.action.next_call(&self.context(), observations);
         match next.filter(|next| self.last_call.as_ref() != Some(next)) {
             Some(call) if self.unanswered && is_change_on_host(&call) => {
                 let reason = format!("{saw}; an earlier attempt may still be running on {}", self.place());
@@ -288,7 +290,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             return Ok(Turn::End(not_begun(refusal)));
         }
         let attempt = so_far.last_attempt() + 1;
-        let before = so_far.before.clone().unwrap_or_else(|| self.action.before(&self.context(), observations));
+        let before = so_far.before.clone().unwrap_or_else(|| self.action.capture_before(&self.context(), observations));
         let (step, host) = (self.step.path.clone(), self.call.host.clone());
         self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before })?;
         if let Some(end) = self.record_on_hosts().await? {
@@ -309,7 +311,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         if is_new {
             self.deadline = self.new_deadline();
         }
-        let is_checked = self.action.is_checked(&self.context());
+        let is_checked = self.action.has_observable_effect(&self.context());
         match check_exit_status(reply, &tagged, &self.call.describe, &self.place()) {
             Ok(reply) => {
                 if let Some(output) = self.action.output_from_reply(&reply).filter(|_| !is_checked) {

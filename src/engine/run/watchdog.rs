@@ -15,7 +15,7 @@ use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::engine::plan::types::PlannedStep;
 use crate::host::service::ServiceState;
 use crate::op::{self, CallError, Observations};
-use crate::step::condition::progress::Watch;
+use crate::step::condition::progress::WaitContext;
 
 /// Most waits end before the first check.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -205,7 +205,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
             _ => return None,
         };
         let context = self.driver.plan.context(self.step, self.step.calls.first()?);
-        let obstacle = Watch { context: &context, latest, watched: latest }.exited(host, unit);
+        let obstacle = WaitContext { context: &context, latest, periodic: latest }.exit_obstacle(host, unit);
         Some(Failure { host: host.to_owned(), is_host_dead: false, grace, reason: obstacle.text, hint: obstacle.hint })
     }
 

@@ -74,7 +74,7 @@ pub fn of_action(kind: &ActionKind) -> ReferencePage {
         sort: "action",
         doc: kind.doc(),
         on_hosts: kind.on_hosts,
-        holds: kind.holds,
+        holds: kind.is_holdable,
         parameters: parameters((kind.schema)()),
         output: kind.output.iter().map(output).collect(),
     }
@@ -93,7 +93,11 @@ pub fn of_condition(kind: &ConditionKind) -> ReferencePage {
 }
 
 fn output(field: &Output) -> OutputPage {
-    let gives = if field.of == OutputType::Object { "an object" } else { Type::of_output(field.of).description() };
+    let gives = if field.value_type == OutputType::Object {
+        "an object"
+    } else {
+        Type::of_output(field.value_type).description()
+    };
     OutputPage { name: field.name, gives, doc: field.doc }
 }
 

@@ -17,7 +17,7 @@ pub fn json_schema() -> Value {
     for kind in CONDITIONS {
         define(&format!("condition.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
     }
-    let holds = ACTIONS.iter().filter(|kind| kind.holds);
+    let holds = ACTIONS.iter().filter(|kind| kind.is_holdable);
     definitions.insert("action".to_owned(), one_of("action", ACTIONS.iter().map(|kind| kind.name)));
     definitions.insert("hold".to_owned(), one_of("action", holds.map(|kind| kind.name)));
     definitions.insert("condition".to_owned(), one_of("condition", CONDITIONS.iter().map(|kind| kind.name)));

@@ -2,7 +2,7 @@
 
 use super::steps::{backup_copy, backup_fetch, backup_salvage, backup_take};
 use crate::base::files::sanitize_file_name;
-use crate::step::{Named, StepContext};
+use crate::step::{Invocation, StepContext};
 
 /// Leaves space for the run ID and for suffixes such as `-db` in a file name.
 const MAX_PURPOSE: usize = 100;
@@ -15,7 +15,7 @@ pub(super) fn name(context: &StepContext<'_>, purpose: Option<&str>) -> String {
 }
 
 /// The purpose of a backup if the runbook gives none. `None`: the action creates no backup.
-pub fn default_purpose(action: &Named, host: Option<&str>) -> Option<String> {
+pub fn default_purpose(action: &Invocation, host: Option<&str>) -> Option<String> {
     let host = host.unwrap_or_default();
     let is_database = action.with.get("database_of").is_some_and(|id| !id.is_null());
     Some(match action.name.as_str() {
@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn the_default_purpose_depends_on_the_kind_of_backup() {
-        let purpose = |name: &str, with| default_purpose(&Named { name: name.to_owned(), with }, Some("etcd-3"));
+        let purpose = |name: &str, with| default_purpose(&Invocation { name: name.to_owned(), with }, Some("etcd-3"));
         assert_eq!(purpose("backup.take", json!({})).as_deref(), Some("snapshot"));
         assert_eq!(purpose("backup.fetch", json!({ "database_of": null })).as_deref(), Some("cold-etcd-3"));
         assert_eq!(purpose("backup.fetch", json!({ "database_of": "1a" })).as_deref(), Some("database-etcd-3"));

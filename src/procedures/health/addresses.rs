@@ -9,7 +9,7 @@ use crate::cluster::observed::{Observed, Standing};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::findings::{CheckResult, Links, Outcome};
 use crate::host::service::{AddressChange, ServiceState};
-use crate::step::explain::for_member;
+use crate::step::explain::fill_member_hint;
 
 pub(super) fn check(
     cluster: &ClusterConfig,
@@ -39,7 +39,7 @@ fn stale_client_url(host: &str, service: &ServiceState, member: &Member) -> Opti
         Some(_) => service.replace_address(old, Some(new)).line(Hint::when("Then run", restart)),
     };
     let text = format!("{host} advertises {old} to clients, but its address is now {new}.");
-    Some(warning(Code::ClientUrlWrong, text, for_member(&hint, host, host)))
+    Some(warning(Code::ClientUrlWrong, text, fill_member_hint(&hint, host, host)))
 }
 
 fn stale_peer_url(host: &str, service: &ServiceState, member: &Member) -> Option<Problem> {

@@ -34,7 +34,7 @@ use crate::observe::losses::CurrentState;
 use crate::observe::record::{LastKnown, LossPredicate};
 use crate::observe::streams::{self, LogAccess, Stream};
 use crate::observe::{Depth, Evidence, observe_with_metrics};
-use crate::step::peer_links::live;
+use crate::step::peer_links::responsive_members;
 use crate::transport::Transport;
 
 /// How long the inspection of hosts waits for the member list. After that, it uses the last known list.
@@ -170,7 +170,8 @@ pub fn examine<'a>(
             inspection.during(etcd).await
         };
         // The first list may have been outdated, or that of a separate cluster.
-        let listed: Vec<Member> = live(&state.evidence.observed).filter_map(|state| state.member.clone()).collect();
+        let listed: Vec<Member> =
+            responsive_members(&state.evidence.observed).filter_map(|state| state.member.clone()).collect();
         inspection.start(if listed.is_empty() { &members } else { &listed });
         loop {
             if let Some(progress) = request.progress {

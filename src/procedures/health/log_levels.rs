@@ -7,7 +7,7 @@ use crate::base::duration::Span;
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
 use crate::op::{self, CallError};
-use crate::step::actions::service_inspect::{debug_until_restart, level};
+use crate::step::actions::service_inspect::{effective_log_level, is_debug_until_restart};
 use crate::step::log_level;
 use crate::transport::{Transport, ask_host};
 
@@ -53,7 +53,7 @@ async fn on_host(host: &str, transport: &dyn Transport, timeout: Span) -> Result
     } else {
         Some(ask_host(host, log_level::query(), transport, timeout).await)
     };
-    let level = service.is_active().then(|| level(&service, log.as_ref().map(Result::as_ref)));
+    let level = service.is_active().then(|| effective_log_level(&service, log.as_ref().map(Result::as_ref)));
     Ok(Logging { level, until: until(&service) })
 }
 
@@ -61,7 +61,7 @@ fn until(service: &ServiceState) -> Option<Until> {
     if service.abandoned_revert_timers.contains_key(DEBUG_LOG) {
         return Some(Until::RevertFailed);
     }
-    if debug_until_restart(service) {
+    if is_debug_until_restart(service) {
         return Some(Until::Restart);
     }
     let timer = service.revert_timers.get(DEBUG_LOG).and_then(|end| end.parse().ok()).map(Until::Time);

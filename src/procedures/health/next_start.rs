@@ -18,7 +18,7 @@ use crate::host::settings::Doubt;
 use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
 use crate::observe::query_hosts;
 use crate::op::{self, CallError};
-use crate::step::checks::next_start::around;
+use crate::step::checks::next_start::known_cluster;
 use crate::transport::Transport;
 
 /// A host and its unit.
@@ -101,7 +101,7 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
             (fault.check, fault.code) == (check, Code::NextStartUnsafe)
                 && (runs || fault.outcome == StartOutcome::Forces && !is_abandoned)
         };
-        let around = around(Some(observed), host);
+        let around = known_cluster(Some(observed), host);
         // Without the names of the other members, which differ from host to host.
         let alone = KnownCluster { others: Vec::new(), ..around.clone() };
         let faults = service.next_start(&around).faults.into_iter();

@@ -13,7 +13,9 @@ use crate::findings::problem::{Code, warning};
 use crate::findings::{Check, CheckResult, Links, Outcome, Report};
 use crate::host::service::{LinkFault, PeerReply, ServiceState};
 use crate::observe::streams::{Stream, StreamState};
-use crate::step::peer_links::{Broken, Tested, diagnose, distinct, live, name, peer_urls};
+use crate::step::peer_links::{
+    BrokenLink, LinkTests, diagnose, distinct_values, member_label, peer_urls, responsive_members,
+};
 
 /// A member that started less than this many seconds ago may still be connecting.
 const CONNECTING_SECONDS: u64 = 10;
@@ -25,7 +27,8 @@ pub fn overrule_probes(observed: &Observed, hosts: &mut [(String, ServiceState)]
         if ends.any(|(_, service)| service.age.is_some_and(|age| age < CONNECTING_SECONDS)) {
             continue;
         }
-        let urls = live(observed).find(|state| name(state) == to).map(peer_urls).unwrap_or_default();
+        let urls =
+            responsive_members(observed).find(|state| member_label(state) == to).map(peer_urls).unwrap_or_default();
         let probed = hosts.iter_mut().filter(|(host, _)| host == from).flat_map(|(_, service)| &mut service.peer_links);
         for link in probed.filter(|link| urls.contains(&link.url)) {
             if link.reply == PeerReply::Connected
@@ -43,17 +46,17 @@ pub fn check(
     observed: &Observed,
     hosts: &[(String, ServiceState)],
 ) -> (Links, Vec<CheckResult>) {
-    let tested = Tested { observed, hosts };
+    let tested = LinkTests { observed, hosts };
     // A member that has just stopped refuses connections, and is reported as stopped.
     let has_stopped = |state: &&MemberState| {
         state.standing != Standing::Healthy
-            && tested.service(name(state)).is_some_and(|service| service.main_pid.is_none())
+            && tested.service(member_label(state)).is_some_and(|service| service.main_pid.is_none())
     };
-    let members: Vec<&MemberState> = live(observed).filter(|state| !has_stopped(state)).collect();
+    let members: Vec<&MemberState> = responsive_members(observed).filter(|state| !has_stopped(state)).collect();
     let (mut links, mut broken, mut results) = (Links::default(), Vec::new(), Vec::new());
     for from in &members {
-        for to in members.iter().filter(|to| name(to) != name(from)) {
-            let outcome = match tested.link(from, to) {
+        for to in members.iter().filter(|to| member_label(to) != member_label(from)) {
+            let outcome = match tested.check_link(from, to) {
                 Outcome::Passed => Outcome::Passed,
                 Outcome::Failed(link) => {
                     let cause = link.fault.summary().to_owned();
@@ -61,15 +64,16 @@ pub fn check(
                     Outcome::Failed(cause)
                 }
                 Outcome::NotChecked(gap) => {
-                    let result = CheckResult::of_host(Check::PeerLinks, name(from), Outcome::NotChecked(gap.clone()));
+                    let result =
+                        CheckResult::of_host(Check::PeerLinks, member_label(from), Outcome::NotChecked(gap.clone()));
                     // The caller reports the hosts that did not respond.
-                    if tested.service(name(from)).is_some() && !results.contains(&result) {
+                    if tested.service(member_label(from)).is_some() && !results.contains(&result) {
                         results.push(result);
                     }
                     Outcome::NotChecked(gap)
                 }
             };
-            links.tested.insert((name(from).to_owned(), name(to).to_owned()), outcome);
+            links.tested.insert((member_label(from).to_owned(), member_label(to).to_owned()), outcome);
         }
     }
     let survey = Survey { observed, links: &links, broken: &broken };
@@ -85,8 +89,8 @@ pub fn check(
 /// Keeps one problem for each cause. A broken link replaces the problem that only says that a member has no leader, and
 /// gives way to the wrong setting or certificate that breaks it.
 pub fn drop_symptoms(observed: &Observed, report: &mut Report) {
-    let cut_off = live(observed).filter(|state| is_cut_off(observed, &report.links, state));
-    let cut_off: Vec<String> = cut_off.map(|state| name(state).to_owned()).collect();
+    let cut_off = responsive_members(observed).filter(|state| is_cut_off(observed, &report.links, state));
+    let cut_off: Vec<String> = cut_off.map(|state| member_label(state).to_owned()).collect();
     let hosts_with = |check: Check, codes: &[Code]| -> Vec<String> {
         let found = report.of(check).filter(|result| code(result).is_some_and(|code| codes.contains(&code)));
         found.flat_map(|result| result.hosts.clone()).collect()
@@ -116,7 +120,8 @@ fn code(result: &CheckResult) -> Option<Code> {
 /// Whether a broken link to the leader explains why this member is unhealthy.
 fn is_cut_off(observed: &Observed, links: &Links, state: &MemberState) -> bool {
     let leader = observed.leader.and_then(|leader| observed.by_id(leader));
-    let is_cut = |leader: &MemberState| matches!(links.between(name(state), name(leader)), Outcome::Failed(_));
+    let is_cut =
+        |leader: &MemberState| matches!(links.between(member_label(state), member_label(leader)), Outcome::Failed(_));
     state.standing != Standing::Healthy && state.leader.is_none() && leader.is_some_and(is_cut)
 }
 
@@ -130,7 +135,7 @@ enum Family<'a> {
     Listener(&'a str),
 }
 
-fn family(link: &Broken) -> Family<'_> {
+fn family(link: &BrokenLink) -> Family<'_> {
     match link.fault {
         LinkFault::TimedOut
         | LinkFault::Refused
@@ -146,8 +151,8 @@ fn family(link: &Broken) -> Family<'_> {
 
 /// Groups the links of each family: all of them if no link between their members works, otherwise by the member that
 /// has the most.
-fn by_cause(broken: &[Broken]) -> Vec<Vec<&Broken>> {
-    let mut families: BTreeMap<Family<'_>, Vec<&Broken>> = BTreeMap::new();
+fn by_cause(broken: &[BrokenLink]) -> Vec<Vec<&BrokenLink>> {
+    let mut families: BTreeMap<Family<'_>, Vec<&BrokenLink>> = BTreeMap::new();
     for link in broken {
         families.entry(family(link)).or_default().push(link);
     }
@@ -164,24 +169,24 @@ fn by_cause(broken: &[Broken]) -> Vec<Vec<&Broken>> {
     groups
 }
 
-fn members<'a>(links: &[&'a Broken]) -> Vec<&'a str> {
+fn members<'a>(links: &[&'a BrokenLink]) -> Vec<&'a str> {
     let all: BTreeSet<&str> = links.iter().copied().flat_map(|link| [link.from.as_str(), link.to.as_str()]).collect();
     all.into_iter().collect()
 }
 
 /// The member with the most links.
-fn hub<'a>(links: &[&'a Broken]) -> Option<&'a str> {
+fn hub<'a>(links: &[&'a BrokenLink]) -> Option<&'a str> {
     let count = |member: &&str| links.iter().filter(|link| link.from == *member || link.to == *member).count();
     members(links).into_iter().max_by_key(count)
 }
 
-fn is_complete(links: &[&Broken]) -> bool {
+fn is_complete(links: &[&BrokenLink]) -> bool {
     let count = members(links).len();
     links.len() == count * count.saturating_sub(1)
 }
 
 /// Who cannot reach whom, as a sentence.
-fn headline(links: &[&Broken]) -> String {
+fn headline(links: &[&BrokenLink]) -> String {
     let ports: BTreeSet<u16> = links.iter().filter_map(|link| Some(parse_url(&link.url)?.port)).collect();
     let port = match ports.first() {
         Some(port) if ports.len() == 1 => format!("on port {port}"),
@@ -191,9 +196,12 @@ fn headline(links: &[&Broken]) -> String {
         return format!("{} cannot reach each other {port}.", and_list(&members(links)));
     }
     let hub = hub(links).unwrap_or_default();
-    let (outgoing, incoming): (Vec<&Broken>, Vec<&Broken>) = links.iter().copied().partition(|link| link.from == hub);
-    let (to, from) =
-        (and_list(&distinct(&outgoing, |link| &link.to)), and_list(&distinct(&incoming, |link| &link.from)));
+    let (outgoing, incoming): (Vec<&BrokenLink>, Vec<&BrokenLink>) =
+        links.iter().copied().partition(|link| link.from == hub);
+    let (to, from) = (
+        and_list(&distinct_values(&outgoing, |link| &link.to)),
+        and_list(&distinct_values(&incoming, |link| &link.from)),
+    );
     match (outgoing.is_empty(), incoming.is_empty()) {
         (true, _) => format!("{from} cannot reach {hub} {port}."),
         (_, true) => format!("{hub} cannot reach {to} {port}."),
@@ -206,16 +214,16 @@ fn headline(links: &[&Broken]) -> String {
 struct Survey<'a> {
     observed: &'a Observed,
     links: &'a Links,
-    broken: &'a [Broken],
+    broken: &'a [BrokenLink],
 }
 
 impl Survey<'_> {
-    fn result(&self, group: &[&Broken]) -> CheckResult {
+    fn result(&self, group: &[&BrokenLink]) -> CheckResult {
         let involved = members(group);
-        let rows = || live(self.observed).filter(|state| involved.contains(&name(state)));
-        let isolated: Vec<&str> = rows().filter(|state| self.cannot_rejoin(state)).map(name).collect();
+        let rows = || responsive_members(self.observed).filter(|state| involved.contains(&member_label(state)));
+        let isolated: Vec<&str> = rows().filter(|state| self.cannot_rejoin(state)).map(member_label).collect();
         let leaderless: Vec<&str> =
-            rows().filter(|state| is_cut_off(self.observed, self.links, state)).map(name).collect();
+            rows().filter(|state| is_cut_off(self.observed, self.links, state)).map(member_label).collect();
         let (cause, hint) = diagnose(group);
         let mut sentences = vec![headline(group)];
         sentences.extend(cause);
@@ -246,7 +254,7 @@ impl Survey<'_> {
     /// Whether a healthy member depends on connections that it could not open again. etcd reads its CA file only when it
     /// starts, so a wrong file also breaks the incoming connections that still work.
     fn cannot_rejoin(&self, state: &MemberState) -> bool {
-        let own = name(state);
+        let own = member_label(state);
         let distrusts = |other: &str| {
             self.broken.iter().any(|link| link.from == own && link.to == other && link.fault == LinkFault::Untrusted)
         };
@@ -258,7 +266,11 @@ impl Survey<'_> {
 
     fn voters_up(&self) -> Vec<&str> {
         let is_voter = |state: &&MemberState| state.member.as_ref().is_some_and(|member| !member.learner);
-        live(self.observed).filter(is_voter).filter(|state| state.standing == Standing::Healthy).map(name).collect()
+        responsive_members(self.observed)
+            .filter(is_voter)
+            .filter(|state| state.standing == Standing::Healthy)
+            .map(member_label)
+            .collect()
     }
 
     /// How the links reduce the tolerance, if they do.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::host::Clients;
 use crate::op::{Call, CallTarget, Observations, Reply};
-use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, StepContext, not_yet};
+use crate::step::{Action, ActionKind, Invocation, Probe, ReleaseWhen, StepContext, not_yet};
 
 /// The note of a plan for a cluster without `clients` commands.
 pub const NOT_CONFIGURED: &str =
@@ -17,14 +17,14 @@ pub const NOT_CONFIGURED: &str =
 #[serde(deny_unknown_fields)]
 pub struct ClientsStop {}
 
-pub const CLIENTS_STOP: ActionKind = ActionKind::of::<ClientsStop>("clients.stop").held();
+pub const CLIENTS_STOP: ActionKind = ActionKind::new::<ClientsStop>("clients.stop").holdable();
 
 /// Runs the inventory's `clients.start` command on this machine, if there is one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClientsStart {}
 
-pub const CLIENTS_START: ActionKind = ActionKind::of::<ClientsStart>("clients.start");
+pub const CLIENTS_START: ActionKind = ActionKind::new::<ClientsStart>("clients.start");
 
 /// Selects the stop command or the start command.
 #[derive(Clone, Copy)]
@@ -76,13 +76,13 @@ impl ClientsGoal {
 }
 
 macro_rules! clients {
-    ($kind:ty, $wanted:expr, $release:expr) => {
+    ($kind:ty, $wanted:expr, $release_action:expr) => {
         impl Action for $kind {
             fn describe(&self, context: &StepContext<'_>) -> String {
                 $wanted.describe(context)
             }
 
-            fn nothing_to_do(&self, context: &StepContext<'_>) -> Option<&'static str> {
+            fn skip_reason(&self, context: &StepContext<'_>) -> Option<&'static str> {
                 let none = context.cluster.clients.is_none();
                 none.then_some(NOT_CONFIGURED)
             }
@@ -91,11 +91,11 @@ macro_rules! clients {
                 $wanted.probe(context, observations)
             }
 
-            fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+            fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
                 $wanted.call(context)
             }
 
-            fn is_checked(&self, context: &StepContext<'_>) -> bool {
+            fn has_observable_effect(&self, context: &StepContext<'_>) -> bool {
                 context.cluster.clients.as_ref().is_some_and(|clients| clients.check.is_some())
             }
 
@@ -104,12 +104,12 @@ macro_rules! clients {
                 matches!(reply, Reply::CommandOutput(_)).then(|| json!({}))
             }
 
-            fn repeatable(&self) -> bool {
+            fn is_repeatable(&self) -> bool {
                 true
             }
 
-            fn release(&self) -> Option<(ReleaseWhen, Named)> {
-                $release
+            fn release_action(&self) -> Option<(ReleaseWhen, Invocation)> {
+                $release_action
             }
         }
     };
@@ -118,6 +118,6 @@ macro_rules! clients {
 clients!(
     ClientsStop,
     ClientsGoal::Stopped,
-    Some((ReleaseWhen::OnSuccess, Named { name: "clients.start".to_owned(), with: json!({}) },))
+    Some((ReleaseWhen::OnSuccess, Invocation { name: "clients.start".to_owned(), with: json!({}) },))
 );
 clients!(ClientsStart, ClientsGoal::Started, None);

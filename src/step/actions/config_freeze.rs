@@ -10,7 +10,9 @@ use crate::base::duration::Span;
 use crate::cluster::host::FreezeCommands;
 use crate::op::host::Command;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, StepContext, not_yet, observation, unknown};
+use crate::step::{
+    Action, ActionKind, Invocation, Output, Probe, ReleaseWhen, StepContext, not_yet, observation, unknown,
+};
 
 /// The note of a plan for hosts without `freeze` commands.
 pub const NOT_CONFIGURED: &str =
@@ -26,26 +28,26 @@ pub struct ConfigFreeze {
 }
 
 pub const CONFIG_FREEZE: ActionKind = ActionKind::on_hosts::<ConfigFreeze>("config.freeze")
-    .held()
-    .gives(&[Output::bool("frozen", "The host is frozen now.")]);
+    .holdable()
+    .with_outputs(&[Output::bool("frozen", "The host is frozen now.")]);
 
 /// Resumes configuration management, unless it was already paused before the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigThaw {}
 
-pub const CONFIG_THAW: ActionKind =
-    ActionKind::on_hosts::<ConfigThaw>("config.thaw").gives(&[Output::bool("frozen", "The host is still frozen.")]);
+pub const CONFIG_THAW: ActionKind = ActionKind::on_hosts::<ConfigThaw>("config.thaw")
+    .with_outputs(&[Output::bool("frozen", "The host is still frozen.")]);
 
 /// The maximum time in seconds to wait for the end of an agent's run.
-const AGENT_RUN: u64 = 15 * 60;
+const AGENT_RUN_TIMEOUT_SECS: u64 = 15 * 60;
 
-fn commands<'a>(context: &StepContext<'a>) -> Option<&'a FreezeCommands> {
+fn freeze_commands<'a>(context: &StepContext<'a>) -> Option<&'a FreezeCommands> {
     context.host.and_then(|host| host.freeze.as_ref())
 }
 
-fn described(context: &StepContext<'_>, verb: &str, more: &str) -> String {
-    if commands(context).is_none() {
+fn describe_action(context: &StepContext<'_>, verb: &str, more: &str) -> String {
+    if freeze_commands(context).is_none() {
         return format!("{verb} configuration management (skipped: no `freeze` commands in the inventory)");
     }
     format!("{verb} configuration management{more}")
@@ -64,8 +66,8 @@ struct FreezeState {
 }
 
 /// If `waits` is set, also checks whether the agent is running.
-fn read(context: &StepContext<'_>, observations: &Observations, waits: bool) -> FreezeState {
-    let (host, freeze) = (context.host_name(), commands(context));
+fn read_freeze_state(context: &StepContext<'_>, observations: &Observations, waits: bool) -> FreezeState {
+    let (host, freeze) = (context.host_name(), freeze_commands(context));
     let frozen =
         freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| observations.query_host(host, op::FreezeCheck));
     let busy = freeze.filter(|_| waits).and_then(FreezeCommands::busy_command);
@@ -81,23 +83,25 @@ fn read(context: &StepContext<'_>, observations: &Observations, waits: bool) -> 
     }
 }
 
-fn probe(context: &StepContext<'_>, observations: &Observations, wanted: bool) -> Probe {
-    if commands(context).is_none() {
+fn probe(context: &StepContext<'_>, observations: &Observations, want_frozen: bool) -> Probe {
+    if freeze_commands(context).is_none() {
         return Ok(json!({ "frozen": false }));
     }
-    let found = read(context, observations, wanted);
+    let found = read_freeze_state(context, observations, want_frozen);
     let at_end = match (found.frozen, found.error) {
-        (Some(frozen), _) if frozen == wanted => Some(frozen),
+        (Some(frozen), _) if frozen == want_frozen => Some(frozen),
         // Another tool has frozen the host before this run: the freeze stays.
         (Some(true), _) if found.succeeded => Some(true),
-        (None, None) if found.succeeded => Some(wanted),
+        (None, None) if found.succeeded => Some(want_frozen),
         (None, Some(reason)) => return unknown(reason),
         _ => None,
     };
     match at_end {
-        None if wanted => not_yet("not frozen"),
+        None if want_frozen => not_yet("not frozen"),
         None => not_yet("still frozen"),
-        Some(true) if wanted && found.busy => not_yet("frozen; a run of configuration management has not ended yet"),
+        Some(true) if want_frozen && found.busy => {
+            not_yet("frozen; a run of configuration management has not ended yet")
+        }
         Some(frozen) => Ok(json!({ "frozen": frozen })),
     }
 }
@@ -105,62 +109,62 @@ fn probe(context: &StepContext<'_>, observations: &Observations, wanted: bool) -
 impl Action for ConfigFreeze {
     fn describe(&self, context: &StepContext<'_>) -> String {
         let limit = self.at_most.map(|span| format!(", for at most {span}")).unwrap_or_default();
-        let waits = commands(context).is_some_and(|freeze| freeze.busy_command().is_some());
+        let waits = freeze_commands(context).is_some_and(|freeze| freeze.busy_command().is_some());
         let waits = if waits { ", and wait for its current run to finish" } else { "" };
-        described(context, "freeze", &format!("{limit}{waits}"))
+        describe_action(context, "freeze", &format!("{limit}{waits}"))
     }
 
-    fn nothing_to_do(&self, context: &StepContext<'_>) -> Option<&'static str> {
-        commands(context).is_none().then_some(NOT_CONFIGURED)
+    fn skip_reason(&self, context: &StepContext<'_>) -> Option<&'static str> {
+        freeze_commands(context).is_none().then_some(NOT_CONFIGURED)
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         probe(context, observations, true)
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         // If the host is frozen already, the step only waits for the end of the agent's run.
-        let now = read(context, observations, true);
+        let now = read_freeze_state(context, observations, true);
         let frozen = now.frozen.unwrap_or(now.succeeded);
-        (!frozen).then(|| observation::on_host(context, op::Freeze { warn_after: self.at_most }))
+        (!frozen).then(|| observation::host_call(context, op::Freeze { warn_after: self.at_most }))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        vec![observation::on_host(context, op::Freeze { warn_after: self.at_most })]
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![observation::host_call(context, op::Freeze { warn_after: self.at_most })]
     }
 
-    fn release(&self) -> Option<(ReleaseWhen, Named)> {
-        let thaw = Named { name: "config.thaw".to_owned(), with: json!({}) };
+    fn release_action(&self) -> Option<(ReleaseWhen, Invocation)> {
+        let thaw = Invocation { name: "config.thaw".to_owned(), with: json!({}) };
         Some((ReleaseWhen::OnSuccess, thaw))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 
     fn default_timeout(&self) -> Span {
-        Span::seconds(AGENT_RUN)
+        Span::seconds(AGENT_RUN_TIMEOUT_SECS)
     }
 }
 
 impl Action for ConfigThaw {
-    fn nothing_to_do(&self, context: &StepContext<'_>) -> Option<&'static str> {
-        ConfigFreeze { at_most: None }.nothing_to_do(context)
+    fn skip_reason(&self, context: &StepContext<'_>) -> Option<&'static str> {
+        ConfigFreeze { at_most: None }.skip_reason(context)
     }
 
     fn describe(&self, context: &StepContext<'_>) -> String {
-        described(context, "thaw", ", unless it was frozen before")
+        describe_action(context, "thaw", ", unless it was frozen before")
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         probe(context, observations, false)
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        Some(observation::on_host(context, op::Thaw))
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+        Some(observation::host_call(context, op::Thaw))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

@@ -6,8 +6,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::op::Observations;
-use crate::step::kind::build;
-use crate::step::{Action, ActionKind, Named, Probe, Risk, StepContext};
+use crate::step::kind::parse_parameters;
+use crate::step::{Action, ActionKind, Invocation, Probe, Risk, StepContext};
 
 /// Adds a warning to the plan, before the confirmation prompt.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -17,7 +17,7 @@ pub struct Warn {
     pub text: Texts,
 }
 
-pub const WARN: ActionKind = ActionKind::of::<Warn>("plan.warn");
+pub const WARN: ActionKind = ActionKind::new::<Warn>("plan.warn");
 
 /// One text or several.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -44,7 +44,7 @@ pub struct Diff {
     pub lines: Vec<String>,
 }
 
-pub const DIFF: ActionKind = ActionKind::of::<Diff>("plan.diff");
+pub const DIFF: ActionKind = ActionKind::new::<Diff>("plan.diff");
 
 /// Fills in the Downtime and Data loss rows of the plan.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -61,7 +61,7 @@ pub struct Impact {
     pub enforce: bool,
 }
 
-pub const IMPACT: ActionKind = ActionKind::of::<Impact>("plan.impact");
+pub const IMPACT: ActionKind = ActionKind::new::<Impact>("plan.impact");
 
 /// Sets the sentence that is printed after a successful run. It is ignored in an included runbook.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -71,7 +71,7 @@ pub struct Outcome {
     pub text: String,
 }
 
-pub const RESULT: ActionKind = ActionKind::of::<Outcome>("plan.result");
+pub const RESULT: ActionKind = ActionKind::new::<Outcome>("plan.result");
 
 /// Adds an item to the list of next steps that is printed after a successful run.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -84,7 +84,7 @@ pub struct FollowUp {
     pub command: String,
 }
 
-pub const NEXT_STEP: ActionKind = ActionKind::of::<FollowUp>("plan.next_step");
+pub const NEXT_STEP: ActionKind = ActionKind::new::<FollowUp>("plan.next_step");
 
 /// One of these actions, with its parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,14 +106,14 @@ impl Declaration {
     ///
     /// # Errors
     /// The parameters are invalid, or this is another action.
-    pub fn of(named: &Named) -> Result<Self, String> {
+    pub fn parse(named: &Invocation) -> Result<Self, String> {
         let with = &nulls_as_empty(&named.with);
         let read = match named.name.as_str() {
-            name if name == WARN.name => build(with).map(Self::Warn),
-            name if name == DIFF.name => build(with).map(Self::Diff),
-            name if name == IMPACT.name => build(with).map(Self::Impact),
-            name if name == RESULT.name => build(with).map(Self::Result),
-            name if name == NEXT_STEP.name => build(with).map(Self::NextStep),
+            name if name == WARN.name => parse_parameters(with).map(Self::Warn),
+            name if name == DIFF.name => parse_parameters(with).map(Self::Diff),
+            name if name == IMPACT.name => parse_parameters(with).map(Self::Impact),
+            name if name == RESULT.name => parse_parameters(with).map(Self::Result),
+            name if name == NEXT_STEP.name => parse_parameters(with).map(Self::NextStep),
             _ => Err("not a `plan.*` action".to_owned()),
         };
         read.map_err(|reason| format!("{}: {reason}", named.name))

@@ -20,7 +20,7 @@ use crate::step::{
     Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
 };
 
-pub(super) use wanted::only_loopback;
+pub(super) use wanted::is_loopback_only;
 
 /// Edits etcd settings where the host defines them, and keeps the old file. It sets missing URLs of a joining member.
 /// It does not restart etcd.
@@ -49,7 +49,7 @@ pub struct EtcdConfigure {
     pub unset: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdConfigure>("etcd.configure").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdConfigure>("etcd.configure").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("files", "The paths of the changed files."),
@@ -66,12 +66,12 @@ pub enum ClusterState {
 
 impl EtcdConfigure {
     /// A summary of the planned edits. If they are impossible, the error has the lines to change by hand.
-    pub fn outlook(&self, context: &StepContext<'_>, config: &ConfigState) -> Result<String, String> {
-        self.edits(context, config).map(|edits| summary(&edits))
+    pub fn preview_edits(&self, context: &StepContext<'_>, config: &ConfigState) -> Result<String, String> {
+        self.plan_edits(context, config).map(|edits| summarize_edits(&edits))
     }
 
-    fn edits(&self, context: &StepContext<'_>, config: &ConfigState) -> Result<Vec<Edit>, String> {
-        let wanted = wanted::of(self, context, config)?;
+    fn plan_edits(&self, context: &StepContext<'_>, config: &ConfigState) -> Result<Vec<Edit>, String> {
+        let wanted = wanted::compute_settings(self, context, config)?;
         let next = |key: &str| wanted.set.get(key).map(String::as_str).or_else(|| config.value(key));
         if wanted.set.keys().any(|key| key.starts_with("listen-"))
             && let Some(shared) = SharedPort::find(next)
@@ -82,19 +82,20 @@ impl EtcdConfigure {
         writer::edits(unit, config, &wanted).map_err(|mut refused| {
             // The writer's lines depend on the present settings, both in their values and in their form.
             if config.not_understood().is_some() && self.for_version.is_none() {
-                refused.lines = self.asked(context).iter().map(|(key, value)| format!("{key}={value}")).collect();
+                refused.lines =
+                    self.requested_settings(context).iter().map(|(key, value)| format!("{key}={value}")).collect();
                 refused.lines.push("(each as a flag or as a variable, wherever etcd gets its settings)".to_owned());
             }
             if config.container.is_some() || config.not_understood().is_some() {
                 let (reason, host, lines) = (refused.reason, context.host_name(), refused.lines.join("\n"));
                 return format!("{reason}. Change by hand on {host}:\n{lines}");
             }
-            refusal(context.host_name(), &refused)
+            format_refusal(context.host_name(), &refused)
         })
     }
 }
 
-fn summary(edits: &[Edit]) -> String {
+fn summarize_edits(edits: &[Edit]) -> String {
     if edits.is_empty() {
         return "the settings are already up to date".to_owned();
     }
@@ -103,7 +104,7 @@ fn summary(edits: &[Edit]) -> String {
 }
 
 /// The message about refused edits, with the lines to change by hand.
-fn refusal(host: &str, refused: &Refused) -> String {
+fn format_refusal(host: &str, refused: &Refused) -> String {
     format!("{}; nothing was written. Change by hand on {host}: {}", refused.reason, refused.lines.join("  "))
 }
 
@@ -119,7 +120,7 @@ impl Action for EtcdConfigure {
         parts.extend(
             self.initial_cluster
                 .iter()
-                .filter(|_| !self.settings.contains_key(wanted::BY_DNS))
+                .filter(|_| !self.settings.contains_key(wanted::DISCOVERY_SRV))
                 .map(|members| format!("initial-cluster {members}")),
         );
         parts.extend(self.for_version.iter().map(|version| format!("for etcd {version}")));
@@ -130,7 +131,7 @@ impl Action for EtcdConfigure {
         format!("configure etcd: {}", parts.join(", "))
     }
 
-    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let members = self.initial_cluster.as_ref().and_then(Deferred::known);
         match members.filter(|_| self.state == Some(ClusterState::New)) {
             Some(members) => etcd_swap::replace_cluster(context, model, members),
@@ -147,12 +148,12 @@ impl Action for EtcdConfigure {
         if config.stale {
             return not_yet("systemd has not reloaded the unit yet");
         }
-        match self.edits(context, config) {
+        match self.plan_edits(context, config) {
             Err(reason) => conflict(reason),
             Ok(edits) if edits.is_empty() => Ok(before
                 .cloned()
                 .filter(|before| !before.is_null())
-                .unwrap_or_else(|| json!({ "files": [], "diff": "", SUMMARY_KEY: summary(&[]) }))),
+                .unwrap_or_else(|| json!({ "files": [], "diff": "", SUMMARY_KEY: summarize_edits(&[]) }))),
             Ok(edits) => {
                 let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
                 not_yet(format!("{} to be changed", paths.join(", ")))
@@ -161,47 +162,47 @@ impl Action for EtcdConfigure {
     }
 
     /// Records the step's output in advance, because the diff cannot be computed after the edits.
-    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         let config = observations.query_host(context.host_name(), op::ReadConfig).ok();
-        let edits = config.and_then(|config| self.edits(context, config).ok()).unwrap_or_default();
+        let edits = config.and_then(|config| self.plan_edits(context, config).ok()).unwrap_or_default();
         let paths: Vec<&str> = edits.iter().map(|edit| edit.path.as_str()).collect();
         let diff: Vec<String> = edits.iter().flat_map(Edit::diff).collect();
-        json!({ "files": paths, "diff": diff.join("\n"), SUMMARY_KEY: summary(&edits) })
+        json!({ "files": paths, "diff": diff.join("\n"), SUMMARY_KEY: summarize_edits(&edits) })
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let config = observations.query_host(context.host_name(), op::ReadConfig).ok()?;
         if config.stale {
-            return Some(observation::on_host(context, op::Reload));
+            return Some(observation::host_call(context, op::Reload));
         }
-        let edit = self.edits(context, config).ok()?.into_iter().next()?;
+        let edit = self.plan_edits(context, config).ok()?.into_iter().next()?;
         let later = config.later.as_ref();
-        let there = later.map_or_else(
+        let exists = later.map_or_else(
             || config.files.iter().any(|file| file.target == edit.path && file.there),
             |later| later.there,
         );
         let op = op::WriteFile {
-            expected: Some(FileState::from_content(there.then_some(edit.before.as_str()))),
+            expected: Some(FileState::from_content(exists.then_some(edit.before.as_str()))),
             path: later.map_or(edit.path, |later| later.path.clone()),
             content: edit.after,
             mode: later.map(|_| "600".to_owned()),
             owner: None,
         };
-        Some(observation::on_host(context, op))
+        Some(observation::host_call(context, op))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let named = context.host.and_then(|host| host.service.env_file.as_deref());
         let (place, afterwards) =
             context.host.map_or_else(|| service::of_kind(ServiceKind::Systemd), service::manager).settings_by_hand();
         let place = named.unwrap_or(place);
         let removed = self.unset.iter().map(|name| format!("remove {name}"));
-        let lines = self.lines_by_hand(context).into_iter().chain(removed).map(|line| format!("# in {place}: {line}"));
+        let lines = self.env_file_lines(context).into_iter().chain(removed).map(|line| format!("# in {place}: {line}"));
         lines
             .chain(afterwards.map(str::to_owned))
             .map(|line| {
                 let op = op::Run { command: Command::Script(line), become_root: true };
-                observation::on_host(context, op)
+                observation::host_call(context, op)
             })
             .collect()
     }
@@ -214,24 +215,24 @@ mod tests {
     use crate::step::membership::tests::with_host_context;
 
     #[test]
-    fn settings_with_which_etcd_would_open_a_port_twice_are_not_written() {
+    fn conflicting_listen_ports_are_rejected() {
         let clients = Setting { value: "https://10.0.0.3:2379".to_owned(), from: SettingFrom::Flag };
         let config = ConfigState {
             exists: true,
             settings: [("listen-client-urls".to_owned(), clients)].into(),
             ..ConfigState::default()
         };
-        let outlook = |key: &str, value: &str| {
+        let preview = |key: &str, value: &str| {
             let settings = [(key.to_owned(), value.to_owned())].into();
             let action = EtcdConfigure { settings, ..EtcdConfigure::default() };
-            let mut outlook = None;
-            with_host_context("etcd-3", |context| outlook = Some(action.outlook(context, &config)));
-            outlook.unwrap().unwrap_err()
+            let mut preview = None;
+            with_host_context("etcd-3", |context| preview = Some(action.preview_edits(context, &config)));
+            preview.unwrap().unwrap_err()
         };
         for (key, url) in
             [("listen-peer-urls", "https://0.0.0.0:2379"), ("listen-metrics-urls", "http://10.0.0.3:2379")]
         {
-            let reason = outlook(key, url);
+            let reason = preview(key, url);
             assert!(reason.contains("both need port 2379: etcd would not start; nothing was written"), "{reason}");
             assert!(reason.contains(key) && reason.contains("listen-client-urls"), "{reason}");
         }

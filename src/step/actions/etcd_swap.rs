@@ -8,9 +8,9 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::host::service::inside;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
-use crate::step::membership::unstarted;
-use crate::step::restoring::{parse_initial_cluster, restore_marker_path};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, conflict, not_yet, observation};
+use crate::step::membership::unstarted_member;
+use crate::step::snapshot_restore::{parse_initial_cluster, restore_marker_path};
+use crate::step::{Action, ActionKind, NotDone, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// Replaces the data directory with a restored one, which starts a new cluster. The old directory is renamed. For a
 /// mount point, its contents are moved.
@@ -31,7 +31,7 @@ pub struct EtcdSwap {
     pub initial_cluster: String,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSwap>("etcd.swap").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSwap>("etcd.swap").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::text("path", "The data directory."), Output::text("old", "The new path of the old data.")];
@@ -50,7 +50,7 @@ impl<'a> DirectorySwap<'a> {
     }
 
     /// Whether the new directory is in its place.
-    pub(super) fn is_swapped(&self, context: &StepContext<'_>, observations: &Observations) -> Result<bool, Undone> {
+    pub(super) fn is_swapped(&self, context: &StepContext<'_>, observations: &Observations) -> Result<bool, NotDone> {
         // The swap script stages the contents for a mount point under this name.
         let temporary = format!("{}.in", self.new);
         let [new, temporary, path] =
@@ -61,7 +61,7 @@ impl<'a> DirectorySwap<'a> {
         }
         match path.kind {
             Some(_) => Ok(true),
-            None => Err(Undone::Conflict(format!("neither {} nor {} exists", self.new, self.path))),
+            None => Err(NotDone::Conflict(format!("neither {} nor {} exists", self.new, self.path))),
         }
     }
 
@@ -72,7 +72,7 @@ impl<'a> DirectorySwap<'a> {
 
 impl EtcdSwap {
     /// The WAL is swapped first, so the step is done once the data directory is in place.
-    fn places<'a>(&'a self, context: &StepContext<'_>) -> Vec<DirectorySwap<'a>> {
+    fn swaps<'a>(&'a self, context: &StepContext<'_>) -> Vec<DirectorySwap<'a>> {
         let wal = self.wal_dir.as_deref().zip(self.new_wal.as_deref());
         // A WAL inside the data directory moves with it.
         let wal = wal.filter(|(path, _)| inside(path, self.data_dir.trim_end_matches('/')).is_none());
@@ -104,7 +104,7 @@ pub(super) fn replace_cluster(
             let host = peer_urls.iter().find_map(|url| context.cluster.host_of_url(url));
             let host = host.or_else(|| context.cluster.host(&name)).map(|host| host.name.clone());
             let version = versions.iter().find(|(known, _)| *known == host).and_then(|(_, version)| *version);
-            ModelMember { name, host, peer_urls, version, ..unstarted(false) }
+            ModelMember { name, host, peer_urls, version, ..unstarted_member(false) }
         })
         .collect();
     Ok(())
@@ -113,29 +113,29 @@ pub(super) fn replace_cluster(
 impl Action for EtcdSwap {
     fn describe(&self, context: &StepContext<'_>) -> String {
         let descriptions: Vec<String> = self
-            .places(context)
+            .swaps(context)
             .iter()
-            .map(|place| {
-                let (old, new) = (relative_to(place.path, &place.old), relative_to(place.path, place.new));
-                format!("keep {} as {old}, put {new} in its place", place.path)
+            .map(|swap| {
+                let (old, new) = (relative_to(swap.path, &swap.old), relative_to(swap.path, swap.new));
+                format!("keep {} as {old}, put {new} in its place", swap.path)
             })
             .collect();
         format!("{} (of a mount point: its contents)", descriptions.join("; "))
     }
 
-    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         replace_cluster(context, model, &self.initial_cluster)
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let places = self.places(context);
+        let swaps = self.swaps(context);
         let marker = observations.stat(context.host_name(), &restore_marker_path(context, &self.new));
-        let swapped: Vec<_> = places.iter().map(|place| place.is_swapped(context, observations)).collect();
+        let swapped: Vec<_> = swaps.iter().map(|swap| swap.is_swapped(context, observations)).collect();
         let marker = marker?;
-        if let Some(Err(unknown)) = swapped.iter().find(|one| matches!(one, Err(Undone::Unknown(_)))) {
+        if let Some(Err(unknown)) = swapped.iter().find(|one| matches!(one, Err(NotDone::Unknown(_)))) {
             return Err(unknown.clone());
         }
-        let swapped: Result<Vec<bool>, Undone> = swapped.into_iter().collect();
+        let swapped: Result<Vec<bool>, NotDone> = swapped.into_iter().collect();
         // Require the marker of a complete restore, unless this step has already finished the swap. Version 1 markers
         // are not accepted.
         let begun = context.attempts > 0 && swapped.as_ref().is_ok_and(|all| all.iter().all(|done| *done));
@@ -145,21 +145,21 @@ impl Action for EtcdSwap {
         if !swapped?.iter().all(|done| *done) {
             return not_yet("the restored directory is not in its place yet");
         }
-        Ok(json!({ "path": self.data_dir, "old": places.last().map(|place| &place.old) }))
+        Ok(json!({ "path": self.data_dir, "old": swaps.last().map(|swap| &swap.old) }))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let places = self.places(context);
-        let open = places.iter().find(|place| place.is_swapped(context, observations) == Ok(false));
-        open.map(|place| observation::slow_on_host(context, place.swap(), Span::seconds(120)))
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let swaps = self.swaps(context);
+        let open = swaps.iter().find(|swap| swap.is_swapped(context, observations) == Ok(false));
+        open.map(|swap| observation::slow_host_call(context, swap.swap(), Span::seconds(120)))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let places = self.places(context);
-        places.iter().map(|place| observation::on_host(context, place.swap())).collect()
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let swaps = self.swaps(context);
+        swaps.iter().map(|swap| observation::host_call(context, swap.swap())).collect()
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

@@ -21,20 +21,20 @@ pub struct FileCarry {
     pub sha256: Deferred<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<FileCarry>("file.carry").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileCarry>("file.carry").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::text("path", "The file's path on this host."), Output::text("sha256", "The SHA-256 digest.")];
 
 impl FileCarry {
     fn path(&self, context: &StepContext<'_>) -> Option<String> {
-        context.own_file(self.file.known()?.rsplit('/').next()?)
+        context.run_file_path(self.file.known()?.rsplit('/').next()?)
     }
 }
 
 impl Action for FileCarry {
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        let file = self.file.named("file");
+        let file = self.file.describe_as("file");
         format!("copy {file} from {} through this machine", self.from)
     }
 
@@ -42,27 +42,27 @@ impl Action for FileCarry {
         let Some(path) = self.path(context) else {
             return unknown("the path is not known yet");
         };
-        let there = observations.stat(context.host_name(), &path)?;
-        if there.kind.as_deref() == Some("dir") {
+        let stat = observations.stat(context.host_name(), &path)?;
+        if stat.kind.as_deref() == Some("dir") {
             return conflict("the path is a directory");
         }
-        if there.sha256.is_some() && there.sha256.as_ref() == self.sha256.known() {
-            return Ok(json!({ "path": path, "sha256": there.sha256 }));
+        if stat.sha256.is_some() && stat.sha256.as_ref() == self.sha256.known() {
+            return Ok(json!({ "path": path, "sha256": stat.sha256 }));
         }
         not_yet("not there")
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let op = op::RelayFile {
             from: self.from.clone(),
             file: self.file.known()?.clone(),
             path: self.path(context)?,
             sha256: self.sha256.known()?.clone(),
         };
-        Some(observation::slow_on_host(context, op, Span::seconds(600)))
+        Some(observation::slow_host_call(context, op, Span::seconds(600)))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let file = self.file.to_string();
         let op = op::RelayFile {
             from: self.from.clone(),
@@ -70,10 +70,10 @@ impl Action for FileCarry {
             file,
             sha256: self.sha256.to_string(),
         };
-        vec![observation::on_host(context, op)]
+        vec![observation::host_call(context, op)]
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 

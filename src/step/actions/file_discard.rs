@@ -14,19 +14,19 @@ pub struct FileDiscard {
     pub path: Deferred<String>,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::on_hosts::<FileDiscard>("file.discard").gives(&[Output::text("path", "The path of the removed file.")]);
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileDiscard>("file.discard")
+    .with_outputs(&[Output::text("path", "The path of the removed file.")]);
 
 impl Action for FileDiscard {
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        format!("clean up {}", self.path.named("file"))
+        format!("clean up {}", self.path.describe_as("file"))
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let Some(path) = self.path.known() else {
             return unknown("the path is not known yet");
         };
-        let own = context.own_file("").unwrap_or_default();
+        let own = context.run_file_path("").unwrap_or_default();
         let name = path.strip_prefix(&own).unwrap_or_default();
         if own.is_empty() || name.is_empty() || name.contains('/') || name == ".." {
             return conflict(format!("{path} is not a file of this run: only those in {own} are ever removed"));
@@ -38,17 +38,17 @@ impl Action for FileDiscard {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let path = self.path.known()?.clone();
-        Some(observation::on_host(context, op::Discard { path }))
+        Some(observation::host_call(context, op::Discard { path }))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let path = self.path.to_string();
-        vec![observation::on_host(context, op::Discard { path })]
+        vec![observation::host_call(context, op::Discard { path })]
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }
@@ -58,25 +58,25 @@ mod tests {
     use super::*;
     use crate::op::Observation;
     use crate::op::host::{HostResponse, PathState};
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_host_context};
 
     #[test]
-    fn nothing_but_files_of_the_run_is_removed() {
+    fn only_run_files_are_deleted() {
         with_host_context("etcd-1", |context| {
             let probe = |path: &str, kind: Option<&str>| {
                 let action = FileDiscard { path: Deferred::Known(path.to_owned()) };
                 let stat = PathState { kind: kind.map(str::to_owned), ..PathState::default() };
-                action.probed(context, None, &[Observation::Host(HostResponse::Stat(stat))])
+                action.probe_with(context, None, &[Observation::Host(HostResponse::Stat(stat))])
             };
-            let own = context.own_file("x.tar").unwrap();
-            assert!(matches!(probe(&own, Some("file")), Err(Undone::NotYet(_))));
+            let own = context.run_file_path("x.tar").unwrap();
+            assert!(matches!(probe(&own, Some("file")), Err(NotDone::NotYet(_))));
             assert!(probe(&own, None).is_ok());
-            assert!(matches!(probe(&own, Some("dir")), Err(Undone::Conflict(_))));
-            let up = context.own_file("../../x").unwrap();
-            let dir = context.own_file("").unwrap();
+            assert!(matches!(probe(&own, Some("dir")), Err(NotDone::Conflict(_))));
+            let up = context.run_file_path("../../x").unwrap();
+            let dir = context.run_file_path("").unwrap();
             for other in ["/var/lib/etcd/default", "/etc/passwd", &up, &dir] {
-                assert!(matches!(probe(other, Some("file")), Err(Undone::Conflict(_))), "{other}");
+                assert!(matches!(probe(other, Some("file")), Err(NotDone::Conflict(_))), "{other}");
             }
         });
     }

@@ -17,7 +17,7 @@ pub struct FileMove {
 }
 
 pub const KIND: ActionKind =
-    ActionKind::on_hosts::<FileMove>("file.move").gives(&[Output::text("path", "The new path.")]);
+    ActionKind::on_hosts::<FileMove>("file.move").with_outputs(&[Output::text("path", "The new path.")]);
 
 impl Action for FileMove {
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -37,8 +37,8 @@ impl Action for FileMove {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let op = op::Rename { from: self.from.known()?.clone(), to: self.to.known()?.clone() };
-        Some(observation::on_host(context, op))
+        Some(observation::host_call(context, op))
     }
 }

@@ -21,10 +21,10 @@ pub struct FileMoveAside {
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<FileMoveAside>("file.move_aside")
-    .gives(&[Output::text("path", "The new path; none if there was nothing to move.")]);
+    .with_outputs(&[Output::text("path", "The new path; none if there was nothing to move.")]);
 
 impl FileMoveAside {
-    fn to(&self, context: &StepContext<'_>) -> Option<String> {
+    fn destination(&self, context: &StepContext<'_>) -> Option<String> {
         match &self.to {
             Some(to) => to.known().cloned(),
             None => Some(format!("{}.etcdops-{}.old", self.path.known()?.trim_end_matches('/'), context.run)),
@@ -32,13 +32,13 @@ impl FileMoveAside {
     }
 
     /// The temporary path of the empty directory that replaces the old one.
-    fn empty(&self) -> Option<String> {
+    fn placeholder_path(&self) -> Option<String> {
         Some(format!("{}.etcdops-empty", self.path.known()?.trim_end_matches('/')))
     }
 
     /// The destination if `path` is a mount point.
-    fn inside(&self, context: &StepContext<'_>) -> Option<String> {
-        let to = self.to(context)?;
+    fn destination_in_mount(&self, context: &StepContext<'_>) -> Option<String> {
+        let to = self.destination(context)?;
         let name = to.trim_end_matches('/').rsplit('/').next()?;
         Some(format!("{}/{name}", self.path.known()?.trim_end_matches('/')))
     }
@@ -46,12 +46,17 @@ impl FileMoveAside {
 
 impl Action for FileMoveAside {
     fn describe(&self, context: &StepContext<'_>) -> String {
-        let to = self.to(context).map(|to| format!(" to {to}")).unwrap_or_default();
+        let to = self.destination(context).map(|to| format!(" to {to}")).unwrap_or_default();
         format!("move {} aside{to}", self.path)
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let paths = [self.path.known().cloned(), self.to(context), self.inside(context), self.empty()];
+        let paths = [
+            self.path.known().cloned(),
+            self.destination(context),
+            self.destination_in_mount(context),
+            self.placeholder_path(),
+        ];
         let [Some(path), Some(to), Some(inside), Some(empty)] =
             paths.map(|path| Some(observations.stat(context.host_name(), &path?)))
         else {
@@ -63,7 +68,7 @@ impl Action for FileMoveAside {
         if path.is_mount {
             return match (inside.kind.is_some(), path.empty) {
                 (_, true) => done(None),
-                (true, _) if has_succeeded => done(self.inside(context)),
+                (true, _) if has_succeeded => done(self.destination_in_mount(context)),
                 (true, _) => not_yet("moved in part, or by another run"),
                 (false, _) => not_yet("a mount point with contents"),
             };
@@ -74,20 +79,21 @@ impl Action for FileMoveAside {
         }
         let emptied = path.kind.as_deref() == Some("dir") && path.empty;
         match (path.kind.is_some() && !(emptied && to.kind.is_some()), to.kind.is_some()) {
-            (false, true) => done(self.to(context)),
+            (false, true) => done(self.destination(context)),
             // Nothing was there to be moved.
             (false, false) => done(None),
             (true, false) => not_yet("still there"),
-            (true, true) => conflict(format!("{} already exists", self.to(context).unwrap_or_default())),
+            (true, true) => conflict(format!("{} already exists", self.destination(context).unwrap_or_default())),
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        let op = op::MoveAside { path: self.path.known()?.trim_end_matches('/').to_owned(), to: self.to(context)? };
-        Some(observation::on_host(context, op))
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+        let op =
+            op::MoveAside { path: self.path.known()?.trim_end_matches('/').to_owned(), to: self.destination(context)? };
+        Some(observation::host_call(context, op))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

@@ -20,8 +20,8 @@ pub struct FileOwn {
     pub mode: Option<String>,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::on_hosts::<FileOwn>("file.own").gives(&[Output::text("path", "The path of the file or directory.")]);
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileOwn>("file.own")
+    .with_outputs(&[Output::text("path", "The path of the file or directory.")]);
 
 impl Action for FileOwn {
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -33,31 +33,31 @@ impl Action for FileOwn {
         let (Some(path), Some(owner)) = (self.path.known(), self.owner.known()) else {
             return unknown("the path is not known yet");
         };
-        let (there, has_succeeded) =
+        let (stat, has_succeeded) =
             (observations.stat(context.host_name(), path), observation::last_call_succeeded(context, observations));
-        let there = there?;
-        if there.kind.is_none() {
+        let stat = stat?;
+        if stat.kind.is_none() {
             return conflict(format!("{path} does not exist"));
         }
         // No query reports ownership recursively, so for a directory we rely on our call having succeeded.
-        let content_is_owned = there.kind.as_deref() != Some("dir") || has_succeeded;
-        let mode = self.mode.as_ref().is_none_or(|mode| same_mode(mode, &there.mode));
-        if content_is_owned && mode && same_owner(owner, &there.owner) {
+        let content_is_owned = stat.kind.as_deref() != Some("dir") || has_succeeded;
+        let mode = self.mode.as_ref().is_none_or(|mode| same_mode(mode, &stat.mode));
+        if content_is_owned && mode && same_owner(owner, &stat.owner) {
             return Ok(json!({ "path": path }));
         }
-        not_yet(format!("it belongs to {} with mode {}", there.owner, there.mode))
+        not_yet(format!("it belongs to {} with mode {}", stat.owner, stat.mode))
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let op = op::SetOwner {
             path: self.path.known()?.clone(),
             owner: self.owner.known()?.clone(),
             mode: self.mode.clone(),
         };
-        Some(observation::on_host(context, op))
+        Some(observation::host_call(context, op))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

@@ -10,7 +10,7 @@ use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::{
-    Action, ActionKind, Deferred, Output, Probe, StepContext, Undone, conflict, not_yet, observation, unknown,
+    Action, ActionKind, Deferred, NotDone, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
 };
 
 /// Uploads a file to the host. The file is renamed into place after its digest is verified.
@@ -35,7 +35,7 @@ pub struct FilePut {
     pub like: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<FilePut>("file.put").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<FilePut>("file.put").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::text("path", "The file's path on the host."), Output::text("sha256", "The SHA-256 digest.")];
@@ -50,7 +50,7 @@ impl FilePut {
                     (None, Some(tool)) => tool.clone(),
                     (None, None) => self.local.as_deref()?.rsplit('/').next().unwrap_or_default().to_owned(),
                 };
-                context.own_file(&name)
+                context.run_file_path(&name)
             }
         }
     }
@@ -74,7 +74,7 @@ impl FilePut {
             Some(StoredBackup { manifest: Manifest { name, damage: Some(damage), .. }, .. }) => {
                 Err(format!("backup {name} is damaged: {damage}"))
             }
-            Some(kept) => Ok((kept.path.clone(), kept.manifest.sha256.clone())),
+            Some(stored) => Ok((stored.path.clone(), stored.manifest.sha256.clone())),
         }
     }
 }
@@ -89,7 +89,7 @@ impl Action for FilePut {
         format!("send {what}{path}")
     }
 
-    fn effect(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         match (&self.backup, &self.tool, &self.local, &self.sha256) {
             (Some(_), None, None, None) | (None, Some(_), None, None) | (None, None, Some(_), Some(_)) => Ok(()),
             (Some(_), None, None, Some(_)) => {
@@ -104,37 +104,37 @@ impl Action for FilePut {
         let Some(path) = self.path(context) else {
             return unknown("the path is not known yet");
         };
-        let (there, source) = (observations.stat(context.host_name(), &path), self.source(observations));
-        let there = there?;
-        let (_, sha256) = source.map_err(Undone::Conflict)?;
-        if there.kind.as_deref() == Some("dir") {
+        let (stat, source) = (observations.stat(context.host_name(), &path), self.source(observations));
+        let stat = stat?;
+        let (_, sha256) = source.map_err(NotDone::Conflict)?;
+        if stat.kind.as_deref() == Some("dir") {
             return conflict("the path is a directory");
         }
-        if there.sha256.as_ref() != Some(&sha256) {
+        if stat.sha256.as_ref() != Some(&sha256) {
             return not_yet("not there");
         }
-        let is_as_wanted = self.mode.as_ref().is_none_or(|mode| same_mode(mode, &there.mode))
-            && self.owner.as_ref().is_none_or(|owner| same_owner(owner, &there.owner));
+        let is_as_wanted = self.mode.as_ref().is_none_or(|mode| same_mode(mode, &stat.mode))
+            && self.owner.as_ref().is_none_or(|owner| same_owner(owner, &stat.owner));
         if !is_as_wanted {
-            return not_yet(format!("it belongs to {} with mode {}", there.owner, there.mode));
+            return not_yet(format!("it belongs to {} with mode {}", stat.owner, stat.mode));
         }
-        Ok(json!({ "path": path, "sha256": there.sha256 }))
+        Ok(json!({ "path": path, "sha256": stat.sha256 }))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let (local, sha256) = self.source(observations).ok()?;
         let op = self.put(local, self.path(context)?, sha256);
-        Some(observation::slow_on_host(context, op, Span::seconds(600)))
+        Some(observation::slow_host_call(context, op, Span::seconds(600)))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let local = match &self.backup {
             Some(backup) => format!("LIBRARY/{backup}/snapshot.db"),
             None => self.local.clone().or_else(|| self.tool.clone()).unwrap_or_default(),
         };
         let path = self.path(context).unwrap_or_default();
         let op = self.put(local, path, self.sha256.clone().unwrap_or_default());
-        vec![observation::on_host(context, op)]
+        vec![observation::host_call(context, op)]
     }
 }
 
@@ -148,7 +148,7 @@ mod tests {
         let is_accepted = |with: Value| {
             let put: FilePut = serde_json::from_value(with).unwrap();
             let mut effect = None;
-            with_context(|context| effect = Some(put.effect(context, &mut Model::default())));
+            with_context(|context| effect = Some(put.apply_to_model(context, &mut Model::default())));
             effect.unwrap().is_ok()
         };
         assert!(is_accepted(json!({ "backup": "b-1" })));

@@ -18,33 +18,33 @@ pub struct FileSwap {
     pub new: String,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::on_hosts::<FileSwap>("file.swap").gives(&[Output::text("path", "The path of the replaced directory.")]);
+pub const KIND: ActionKind = ActionKind::on_hosts::<FileSwap>("file.swap")
+    .with_outputs(&[Output::text("path", "The path of the replaced directory.")]);
 
 impl FileSwap {
-    fn place(&self, context: &StepContext<'_>) -> DirectorySwap<'_> {
+    fn directory_swap(&self, context: &StepContext<'_>) -> DirectorySwap<'_> {
         DirectorySwap::new(context, &self.path, &self.new)
     }
 }
 
 impl Action for FileSwap {
     fn describe(&self, context: &StepContext<'_>) -> String {
-        let old = self.place(context).old;
+        let old = self.directory_swap(context).old;
         format!("keep {} as {old}, put {} in its place", self.path, self.new)
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        if self.place(context).is_swapped(context, observations)? {
+        if self.directory_swap(context).is_swapped(context, observations)? {
             return Ok(json!({ "path": self.path }));
         }
         not_yet(format!("{} is not in its place yet", self.new))
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        Some(observation::slow_on_host(context, self.place(context).swap(), Span::seconds(120)))
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+        Some(observation::slow_host_call(context, self.directory_swap(context).swap(), Span::seconds(120)))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

@@ -25,7 +25,7 @@ pub struct FileWrite {
 }
 
 pub const KIND: ActionKind =
-    ActionKind::on_hosts::<FileWrite>("file.write").gives(&[Output::text("path", "The file's path.")]);
+    ActionKind::on_hosts::<FileWrite>("file.write").with_outputs(&[Output::text("path", "The file's path.")]);
 
 impl Action for FileWrite {
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -36,28 +36,28 @@ impl Action for FileWrite {
         let (Some(path), Some(content)) = (self.path.known(), self.content.known()) else {
             return unknown("the path or the content is not known yet");
         };
-        let there = observations.stat(context.host_name(), path)?;
-        match there.kind.as_deref() {
+        let stat = observations.stat(context.host_name(), path)?;
+        match stat.kind.as_deref() {
             Some("dir") => return conflict(format!("{path} is a directory")),
             None => return not_yet("not there"),
             _ => {}
         }
-        if there.sha256.as_deref() != Some(sha256_hex(content.as_bytes()).as_str()) {
+        if stat.sha256.as_deref() != Some(sha256_hex(content.as_bytes()).as_str()) {
             return not_yet("it has other content");
         }
-        if self.mode.as_ref().is_some_and(|mode| !same_mode(mode, &there.mode)) {
-            return not_yet(format!("its mode is {}", there.mode));
+        if self.mode.as_ref().is_some_and(|mode| !same_mode(mode, &stat.mode)) {
+            return not_yet(format!("its mode is {}", stat.mode));
         }
-        if self.owner.as_ref().is_some_and(|owner| !same_owner(owner, &there.owner)) {
-            return not_yet(format!("it belongs to {}", there.owner));
+        if self.owner.as_ref().is_some_and(|owner| !same_owner(owner, &stat.owner)) {
+            return not_yet(format!("it belongs to {}", stat.owner));
         }
         Ok(json!({ "path": path }))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let there = observations.stat(context.host_name(), self.path.known()?).ok()?;
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let stat = observations.stat(context.host_name(), self.path.known()?).ok()?;
         let op = op::WriteFile {
-            expected: match (&there.kind, &there.sha256) {
+            expected: match (&stat.kind, &stat.sha256) {
                 (None, _) => Some(FileState::Absent),
                 (_, sha256) => sha256.clone().map(FileState::File),
             },
@@ -66,7 +66,7 @@ impl Action for FileWrite {
             mode: self.mode.clone(),
             owner: self.owner.clone(),
         };
-        Some(observation::on_host(context, op))
+        Some(observation::host_call(context, op))
     }
 }
 
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modes_and_owners_are_compared_as_meant() {
+    fn equivalent_modes_and_owners_match() {
         assert!(same_mode("0640", "640") && !same_mode("644", "640"));
         assert!(same_owner("etcd", "etcd:adm") && same_owner("etcd:", "etcd:adm"));
         assert!(!same_owner("etcd:etcd", "etcd:adm") && !same_owner("root", "etcd:etcd"));

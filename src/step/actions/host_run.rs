@@ -27,10 +27,10 @@ pub struct HostRun {
     #[schemars(with = "BTreeMap<String, SecretValue>")]
     pub secrets: BTreeMap<String, String>,
     /// Run as root (default). With `false`, run as the SSH user.
-    #[serde(default = "crate::step::yes", rename = "become")]
+    #[serde(default = "crate::step::default_true", rename = "become")]
     pub as_root: bool,
     /// Set `look` for a read-only command. It is run again whenever its output is needed.
-    #[serde(default = "change")]
+    #[serde(default = "default_risk")]
     pub risk: Risk,
     /// The command is safe to run twice.
     #[serde(default)]
@@ -40,7 +40,7 @@ pub struct HostRun {
     pub affects: Affects,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<HostRun>("host.run").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<HostRun>("host.run").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::number("code", "The exit status."),
@@ -64,7 +64,7 @@ pub enum Affects {
 pub struct SecretValue(String);
 
 /// Lists the source of each secret variable, without its value.
-pub fn with_secrets(secrets: &BTreeMap<String, String>) -> String {
+pub fn describe_secrets(secrets: &BTreeMap<String, String>) -> String {
     if secrets.is_empty() {
         return String::new();
     }
@@ -85,19 +85,19 @@ pub(super) fn check_secrets(secrets: &BTreeMap<String, String>) -> Result<(), St
     }
 }
 
-fn change() -> Risk {
+fn default_risk() -> Risk {
     Risk::Change
 }
 
 /// The command of an action or condition with these parameters.
-pub fn command(script: Option<&String>, argv: &[String], secrets: &BTreeMap<String, String>) -> Command {
+pub fn build_command(script: Option<&String>, argv: &[String], secrets: &BTreeMap<String, String>) -> Command {
     let command = script.map_or_else(|| Command::Argv(argv.to_vec()), |script| Command::Script(script.clone()));
     command.with_secrets(secrets)
 }
 
 impl HostRun {
     fn command(&self) -> Command {
-        command(self.script.as_ref(), &self.argv, &self.secrets)
+        build_command(self.script.as_ref(), &self.argv, &self.secrets)
     }
 }
 
@@ -115,10 +115,10 @@ impl Action for HostRun {
             Some(script) => script.trim().to_owned(),
             None => crate::base::quote::join(&self.argv),
         };
-        format!("run: {text}{}", with_secrets(&self.secrets))
+        format!("run: {text}{}", describe_secrets(&self.secrets))
     }
 
-    fn effect(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         check_secrets(&self.secrets)?;
         if self.script.is_some() == self.argv.is_empty() {
             return Ok(());
@@ -134,16 +134,16 @@ impl Action for HostRun {
         }
         match observation::last_call(context, observations) {
             None => not_yet("not run yet"),
-            Some(state) => self.ended(state?),
+            Some(state) => self.probe_detached(state?),
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         (self.risk > Risk::ReadOnly)
-            .then(|| observation::on_host(context, op::Run { command: self.command(), become_root: self.as_root }))
+            .then(|| observation::host_call(context, op::Run { command: self.command(), become_root: self.as_root }))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         self.repeatable
     }
 
@@ -153,7 +153,7 @@ impl Action for HostRun {
 }
 
 impl HostRun {
-    fn ended(&self, state: &DetachedState) -> Probe {
+    fn probe_detached(&self, state: &DetachedState) -> Probe {
         match state {
             DetachedState::Ended(ran) if ran.code == 0 => Ok(output(ran)),
             DetachedState::Ended(ran) => not_yet(ran.failure_message()),
@@ -169,7 +169,7 @@ impl HostRun {
 mod tests {
     use super::*;
     use crate::op::{HostResponse, Observation};
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn parsed(with: Value) -> HostRun {
@@ -180,7 +180,7 @@ mod tests {
     fn risk_defaults_to_change() {
         assert_eq!(parsed(json!({ "argv": ["true"] })).risk(), Risk::Change);
         let query = parsed(json!({ "script": "cat /proc/uptime", "risk": "look" }));
-        with_context(|context| assert_eq!((query.asks(context).len(), query.called(context, &[])), (1, None)));
+        with_context(|context| assert_eq!((query.queries(context).len(), query.call_with(context, &[])), (1, None)));
         assert!(serde_json::from_value::<HostRun>(json!({ "argv": ["x"], "sudo": true })).is_err());
     }
 
@@ -191,8 +191,8 @@ mod tests {
         let ran = RunOutput { code: 2, stdout: "begins\n".to_owned(), stderr: stderr.to_owned() };
         crate::step::membership::tests::with_context(|context| {
             let observations = [Observation::Host(HostResponse::CommandOutput(ran.clone()))];
-            let Err(Undone::Conflict(reason)) =
-                parsed(json!({ "argv": ["x"], "risk": "look" })).probed(context, None, &observations)
+            let Err(NotDone::Conflict(reason)) =
+                parsed(json!({ "argv": ["x"], "risk": "look" })).probe_with(context, None, &observations)
             else {
                 panic!()
             };
@@ -201,10 +201,10 @@ mod tests {
     }
 
     #[test]
-    fn doubt_stays_doubt_unless_repeatable() {
+    fn interrupted_command_is_retried_only_if_repeatable() {
         let once = parsed(json!({ "argv": ["x"] }));
-        assert!(matches!(once.ended(&DetachedState::Vanished), Err(Undone::Unknown(_))));
+        assert!(matches!(once.probe_detached(&DetachedState::Vanished), Err(NotDone::Unknown(_))));
         let again = parsed(json!({ "argv": ["x"], "repeatable": true }));
-        assert!(matches!(again.ended(&DetachedState::Vanished), Err(Undone::NotYet(_))));
+        assert!(matches!(again.probe_detached(&DetachedState::Vanished), Err(NotDone::NotYet(_))));
     }
 }

@@ -15,7 +15,7 @@ pub struct HttpRequestAction {
     /// The URL.
     pub url: Deferred<String>,
     /// The HTTP method. Default: GET. GET and HEAD count as read-only.
-    #[serde(default = "get")]
+    #[serde(default = "default_method")]
     pub method: String,
     /// The request body.
     #[serde(default)]
@@ -24,21 +24,21 @@ pub struct HttpRequestAction {
     #[serde(default)]
     pub status: Vec<u16>,
     /// Use the cluster's CA and client certificate (default).
-    #[serde(default = "crate::step::yes")]
+    #[serde(default = "crate::step::default_true")]
     pub cluster_tls: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<HttpRequestAction>("http.request").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<HttpRequestAction>("http.request").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::number("status", "The HTTP status."), Output::text("body", "The body of the response.")];
 
-fn get() -> String {
+fn default_method() -> String {
     "GET".to_owned()
 }
 
 impl HttpRequestAction {
-    fn changes(&self) -> bool {
+    fn is_mutating(&self) -> bool {
         !["GET", "HEAD"].contains(&self.method.to_ascii_uppercase().as_str())
     }
 
@@ -48,13 +48,13 @@ impl HttpRequestAction {
             url: self.url.known()?.clone(),
             body: self.body.clone(),
             cluster_tls: self.cluster_tls,
-            change: self.changes(),
+            change: self.is_mutating(),
         })
     }
 }
 
 /// Whether the status is one of the expected ones, or any 2xx if there are none.
-pub fn good(response: &HttpResponse, wanted: &[u16]) -> bool {
+pub fn has_expected_status(response: &HttpResponse, wanted: &[u16]) -> bool {
     if wanted.is_empty() {
         return (200..300).contains(&response.status);
     }
@@ -63,7 +63,7 @@ pub fn good(response: &HttpResponse, wanted: &[u16]) -> bool {
 
 impl Action for HttpRequestAction {
     fn risk(&self) -> Risk {
-        if self.changes() { Risk::Change } else { Risk::ReadOnly }
+        if self.is_mutating() { Risk::Change } else { Risk::ReadOnly }
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -75,27 +75,27 @@ impl Action for HttpRequestAction {
             return not_yet("no successful response yet");
         };
         let response = observations.http(request)?;
-        if good(response, &self.status) {
+        if has_expected_status(response, &self.status) {
             return Ok(json!({ "status": response.status, "body": response.body }));
         }
         not_yet(format!("the response has status {}", response.status))
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let request = self.request().filter(|request| request.change)?;
         Some(context.call(CallTarget::Http(request)))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
         match reply {
-            Reply::Http(response) if good(response, &self.status) => {
+            Reply::Http(response) if has_expected_status(response, &self.status) => {
                 Some(json!({ "status": response.status, "body": response.body }))
             }
             _ => None,
         }
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 

@@ -16,7 +16,7 @@ pub struct MembersCompare {
     pub member: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MembersCompare>("members.compare").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<MembersCompare>("members.compare").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::bool("alarm", "A CORRUPT alarm is active, or the voters are not verified to agree."),
@@ -36,13 +36,13 @@ impl Action for MembersCompare {
 
     fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let observed = observations.cluster()?;
-        let Some(majority) = Majority::of(observations) else {
+        let Some(majority) = Majority::from_observations(observations) else {
             return Ok(
                 json!({ "alarm": false, "outsiders": [], "agreement": null, SUMMARY_KEY: "The data is not in doubt" }),
             );
         };
-        let row = self.member.as_ref().map(|word| observation::member(observed, word)).transpose()?.flatten();
-        let agreement = row.and_then(|row| row.member.as_ref()).map(|member| majority.mark(member.id));
+        let row = self.member.as_ref().map(|word| observation::find_member(observed, word)).transpose()?.flatten();
+        let agreement = row.and_then(|row| row.member.as_ref()).map(|member| majority.manifest_agreement(member.id));
         Ok(
             json!({ "alarm": true, "outsiders": majority.outsiders(), "agreement": agreement, SUMMARY_KEY: majority.summary() }),
         )

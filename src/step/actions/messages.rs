@@ -4,14 +4,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Named, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Invocation, Probe, Risk, StepContext};
 
 /// Waits for the step's `expect` conditions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Wait {}
 
-pub const WAIT: ActionKind = ActionKind::of::<Wait>("wait");
+pub const WAIT: ActionKind = ActionKind::new::<Wait>("wait");
 
 /// A sentence of a longer text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -29,7 +29,7 @@ fn always() -> Value {
 }
 
 /// The sentences that apply, with spaces between them.
-fn joined<'a>(sentences: impl IntoIterator<Item = &'a Sentence>) -> String {
+fn join_sentences<'a>(sentences: impl IntoIterator<Item = &'a Sentence>) -> String {
     let applies = |sentence: &&Sentence| match &sentence.only_if {
         Value::Null | Value::Bool(false) => false,
         Value::Bool(true) | Value::Object(_) => true,
@@ -55,12 +55,12 @@ pub struct Confirm {
     pub typed: Option<String>,
 }
 
-pub const CONFIRM: ActionKind = ActionKind::of::<Confirm>("confirm");
+pub const CONFIRM: ActionKind = ActionKind::new::<Confirm>("confirm");
 
 impl Confirm {
     /// The whole question.
     pub fn text(&self) -> String {
-        format!("{} {}", joined(&self.about), self.question).trim().to_owned()
+        format!("{} {}", join_sentences(&self.about), self.question).trim().to_owned()
     }
 }
 
@@ -75,18 +75,18 @@ pub struct Note {
     pub more: Vec<Sentence>,
 }
 
-pub const NOTE: ActionKind = ActionKind::of::<Note>("note");
+pub const NOTE: ActionKind = ActionKind::new::<Note>("note");
 
 impl Note {
     /// The whole text.
     pub fn text(&self) -> String {
-        format!("{} {}", self.text, joined(&self.more)).trim().to_owned()
+        format!("{} {}", self.text, join_sentences(&self.more)).trim().to_owned()
     }
 }
 
 /// Merges the conditional sentences of a `confirm` or `note` into one string, so that plans and records store exactly
 /// what was shown.
-pub fn fold(named: &mut Named) {
+pub fn flatten_sentences(named: &mut Invocation) {
     let folded = match named.name.as_str() {
         "confirm" => serde_json::from_value(named.with.clone()).and_then(|confirm: Confirm| {
             serde_json::to_value(Confirm { question: confirm.text(), about: Vec::new(), typed: confirm.typed })

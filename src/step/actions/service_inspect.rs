@@ -13,11 +13,11 @@ use crate::host::service::{ServiceState, cold_copy, log_level};
 use crate::host::settings::manifest;
 use crate::op::host::LogState;
 use crate::op::{Observations, QueryResult};
-use crate::step::restoring::tool;
+use crate::step::snapshot_restore::find_restore_tool;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
 
-pub(crate) use member::name;
-use member::{as_member, is_configured};
+pub(crate) use member::member_name;
+use member::{initial_cluster_entry, is_configured};
 
 /// Inspects the unit, its settings, its process and its data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -37,7 +37,7 @@ pub struct ServiceInspect {
     pub required: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceInspect>("service.inspect").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceInspect>("service.inspect").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::bool("exists", "The host has the unit."),
@@ -90,7 +90,7 @@ impl Action for ServiceInspect {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let (service, log) = (
             observations.service(context.host_name()),
-            self.log_level.then(|| crate::step::log_level::log(context, observations)),
+            self.log_level.then(|| crate::step::log_level::read_level_changes(context, observations)),
         );
         let service = service?;
         if let Some(reason) = service.process_unread.as_ref().filter(|_| self.process) {
@@ -106,10 +106,10 @@ impl Action for ServiceInspect {
             }
             // A unit that is stopping still has its process.
             if service.main_pid.is_none() && !service.is_active() && !service.ports_open.is_empty() {
-                return conflict(outside_the_unit(service, context));
+                return conflict(describe_foreign_listener(service, context));
             }
         }
-        let level = level(service, log);
+        let level = effective_log_level(service, log);
         Ok(json!({
             "exists": service.exists,
             "masked": service.masked.is_some(),
@@ -128,10 +128,10 @@ impl Action for ServiceInspect {
             "wal_dir": service.wal_dir,
             "wal_dir_is_mount": service.wal_dir_is_mount,
             "wal_inside": service.log_inside(),
-            "restore_into": restore_into(service, context),
-            "restore_wal_into": restore_wal_into(service, context),
-            "name": name(service, context),
-            "as_member": as_member(service, context),
+            "restore_into": restore_path(service, context),
+            "restore_wal_into": wal_restore_path(service, context),
+            "name": member_name(service, context),
+            "as_member": initial_cluster_entry(service, context),
             "configured": is_configured(service, context),
             "unit_file": service.unit_file,
             "fenced": service.fenced,
@@ -141,9 +141,9 @@ impl Action for ServiceInspect {
             "leases_given_up": service.abandoned_revert_timers,
             "max_learners": max_learners(service),
             "log_level": level,
-            "debug_until_restart": debug_until_restart(service),
-            "can_restore": tool(service, context.host_name()).is_ok(),
-            "can_bump": tool(service, context.host_name()).is_ok_and(|(_, version)| version.restore_can_bump()),
+            "debug_until_restart": is_debug_until_restart(service),
+            "can_restore": find_restore_tool(service, context.host_name()).is_ok(),
+            "can_bump": find_restore_tool(service, context.host_name()).is_ok_and(|(_, version)| version.restore_can_bump()),
             "kind": service.kind.name(),
             "ready_within": service.config.manifest().and_then(|file| manifest::ready_within(file.text.as_deref()?)),
             SUMMARY_KEY: summary(service, context.host_name(), &level),
@@ -152,19 +152,19 @@ impl Action for ServiceInspect {
 }
 
 /// The path for a data directory that this run restores: next to the present one, or inside it if it is a mount point.
-fn restore_into(service: &ServiceState, context: &StepContext<'_>) -> Option<String> {
-    Some(new_place(service.data_dir.as_deref()?, service.data_dir_is_mount, context))
+fn restore_path(service: &ServiceState, context: &StepContext<'_>) -> Option<String> {
+    Some(staging_path(service.data_dir.as_deref()?, service.data_dir_is_mount, context))
 }
 
 /// The path for a restored WAL directory, or `None` for the default location.
-fn restore_wal_into(service: &ServiceState, context: &StepContext<'_>) -> Option<String> {
+fn wal_restore_path(service: &ServiceState, context: &StepContext<'_>) -> Option<String> {
     match service.log_inside() {
-        Some(inside) => Some(format!("{}/{inside}", restore_into(service, context)?)),
-        None => Some(new_place(service.wal_dir.as_deref()?, service.wal_dir_is_mount, context)),
+        Some(inside) => Some(format!("{}/{inside}", restore_path(service, context)?)),
+        None => Some(staging_path(service.wal_dir.as_deref()?, service.wal_dir_is_mount, context)),
     }
 }
 
-fn new_place(path: &str, is_mount: bool, context: &StepContext<'_>) -> String {
+fn staging_path(path: &str, is_mount: bool, context: &StepContext<'_>) -> String {
     let inside = if is_mount { "/restored" } else { "" };
     format!("{path}{inside}.etcdops-{}.new", context.run)
 }
@@ -176,7 +176,7 @@ fn max_learners(service: &ServiceState) -> u64 {
 }
 
 /// The message about a process that listens on etcd's ports but does not belong to the unit.
-fn outside_the_unit(service: &ServiceState, context: &StepContext<'_>) -> String {
+fn describe_foreign_listener(service: &ServiceState, context: &StepContext<'_>) -> String {
     let ports: Vec<String> = service.ports_open.iter().map(u16::to_string).collect();
     let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
     let state = if service.exists {
@@ -193,7 +193,7 @@ fn outside_the_unit(service: &ServiceState, context: &StepContext<'_>) -> String
 }
 
 /// The current log level. `log` holds the log lines about level changes, if they were queried.
-pub(crate) fn level(service: &ServiceState, log: Option<QueryResult<'_, LogState>>) -> String {
+pub(crate) fn effective_log_level(service: &ServiceState, log: Option<QueryResult<'_, LogState>>) -> String {
     let configured = match service.process_unread {
         Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
         None => log_level::configured(service).to_lowercase(),
@@ -204,13 +204,13 @@ pub(crate) fn level(service: &ServiceState, log: Option<QueryResult<'_, LogState
     match log.map(|log| crate::step::log_level::current(service, log)) {
         Ok(crate::step::log_level::Level::Known(level)) => level.to_lowercase(),
         _ if service.process_unread.is_some() => configured,
-        Ok(crate::step::log_level::Level::Doubtful(reason)) => format!("not known ({reason})"),
+        Ok(crate::step::log_level::Level::Unknown(reason)) => format!("not known ({reason})"),
         Err(_) => format!("{configured}, if none was set since its start (its log cannot be read)"),
     }
 }
 
 /// Whether etcd keeps the debug level of an override that is already removed: the host's timer removes it long before it may restart etcd.
-pub(crate) fn debug_until_restart(service: &ServiceState) -> bool {
+pub(crate) fn is_debug_until_restart(service: &ServiceState) -> bool {
     // The override's copy of a config file was removed with the settings in it.
     let by_copy = service.setting("config-file").is_some_and(|path| path.starts_with("/run/etcdops/"));
     let outdated = service.outdated("log-level") == Some(true);
@@ -218,7 +218,7 @@ pub(crate) fn debug_until_restart(service: &ServiceState) -> bool {
 }
 
 /// The message for a revert that the host abandoned after retrying for six hours.
-pub fn gave_up(name: &str, due: &str, since: &str) -> String {
+pub fn describe_failed_revert(name: &str, due: &str, since: &str) -> String {
     format!("the host should have reverted {name} at {due}, but gave up at {since}: it must be reverted by hand")
 }
 
@@ -229,11 +229,13 @@ fn summary(service: &ServiceState, host: &str, level: &str) -> String {
         return masked.unwrap_or_else(|| "no such unit".to_owned());
     }
     let version = service.version.map(|version| format!("etcd {version}, ")).unwrap_or_default();
-    let until = if debug_until_restart(service) { " until etcd restarts: debug logging has ended" } else { "" };
+    let until = if is_debug_until_restart(service) { " until etcd restarts: debug logging has ended" } else { "" };
     let mut text = format!("{version}{}, log level {level}{until}", service.active);
     for (name, ends) in &service.revert_timers {
         text.push_str(&match service.abandoned_revert_timers.get(name) {
-            Some(since) => format!("; {} (etcdops debug-log off {})", gave_up(name, ends, since), quote(host)),
+            Some(since) => {
+                format!("; {} (etcdops debug-log off {})", describe_failed_revert(name, ends, since), quote(host))
+            }
             None => format!("; the host reverts {name} at {ends}"),
         });
     }

@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Named, Output, Probe, ReleaseWhen, StepContext, conflict, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Invocation, Output, Probe, ReleaseWhen, StepContext, conflict, not_yet, observation,
+};
 
 /// Writes temporary etcd settings to `/run`. It does not restart etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -28,21 +30,21 @@ pub struct ServiceOverride {
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceOverride>("service.override")
-    .held()
-    .gives(&[Output::text("lease_ends", "When the host removes the override, or none without `lease`.")]);
+    .holdable()
+    .with_outputs(&[Output::text("lease_ends", "When the host removes the override, or none without `lease`.")]);
 
 /// Each host gets a time slot in which its revert timer may restart etcd. `lease.sh` uses the first two thirds.
-const TURN: u64 = 15;
+const RESTART_SLOT_SECS: u64 = 15;
 
 /// Arms the host's timer that reverts `name`. Hosts take turns in the order of the inventory.
 pub(crate) fn arm_revert_timer(context: &StepContext<'_>, name: &str, after: Span) -> HostOp {
     let hosts = &context.cluster.hosts;
-    let place = hosts.iter().position(|host| host.name == context.host_name());
+    let index = hosts.iter().position(|host| host.name == context.host_name());
     op::ArmRevertTimer {
         name: name.to_owned(),
         after,
-        turn: Span::seconds(place.unwrap_or(0) as u64 * TURN),
-        round: Span::seconds(hosts.len().max(1) as u64 * TURN),
+        turn: Span::seconds(index.unwrap_or(0) as u64 * RESTART_SLOT_SECS),
+        round: Span::seconds(hosts.len().max(1) as u64 * RESTART_SLOT_SECS),
     }
     .into()
 }
@@ -81,7 +83,7 @@ impl Action for ServiceOverride {
         Ok(json!({ "lease_ends": revert_timer }))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         let name = self.name.clone();
         let armed = service.is_revert_timer_armed(&self.name);
@@ -92,23 +94,23 @@ impl Action for ServiceOverride {
             (false, Some(after)) if !armed || context.attempts == 0 => arm_revert_timer(context, &name, after),
             (false, _) => op::SetOverride { name, settings: self.settings.clone() }.into(),
         };
-        Some(observation::on_host(context, op))
+        Some(observation::host_call(context, op))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let name = self.name.clone();
         let settings = self.settings.clone();
         let op: HostOp =
             if self.off { op::DropOverride { name }.into() } else { op::SetOverride { name, settings }.into() };
-        vec![observation::on_host(context, op)]
+        vec![observation::host_call(context, op)]
     }
 
-    fn release(&self) -> Option<(ReleaseWhen, Named)> {
-        let off = Named { name: "service.override".to_owned(), with: json!({ "name": self.name, "off": true }) };
+    fn release_action(&self) -> Option<(ReleaseWhen, Invocation)> {
+        let off = Invocation { name: "service.override".to_owned(), with: json!({ "name": self.name, "off": true }) };
         Some((ReleaseWhen::Always, off))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

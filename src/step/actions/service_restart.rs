@@ -17,7 +17,7 @@ pub struct ServiceRestart {}
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceRestart>("service.restart")
     .starts_member()
-    .gives(&[Output::text("invocation", "The ID of this start of the service.")]);
+    .with_outputs(&[Output::text("invocation", "The ID of this start of the service.")]);
 
 /// The old process is exiting, or the new one is about to start.
 fn is_between_processes(service: &ServiceState) -> bool {
@@ -38,7 +38,7 @@ impl Action for ServiceRestart {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let service = observation::unit(context, observations)?;
+        let service = observation::require_unit(context, observations)?;
         if service.fenced {
             return conflict("etcd is fenced on this host, so a restart would leave it stopped");
         }
@@ -52,7 +52,7 @@ impl Action for ServiceRestart {
             return Ok(json!({ "invocation": service.invocation }));
         }
         if !is_between_processes(service) {
-            service_start::check_not_ended(context, observations, service, before)?;
+            service_start::check_start_failure(context, observations, service, before)?;
         }
         not_yet(service.pod_state().unwrap_or_else(|| format!("unit is {} ({})", service.active, service.sub)))
     }
@@ -62,19 +62,19 @@ impl Action for ServiceRestart {
         is_being_restarted(context, observations)
     }
 
-    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         observations
             .service(context.host_name())
             .map_or(Value::Null, |service| json!({ "invocation": service.invocation }))
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         // An abandoned upgrade may have left this override, and nothing else removes it.
-        Some(observation::on_host(context, op::RestartWithout { name: SNAPSHOT_OVERRIDE.to_owned() }))
+        Some(observation::host_call(context, op::RestartWithout { name: SNAPSHOT_OVERRIDE.to_owned() }))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        vec![observation::on_host(context, op::Restart)]
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![observation::host_call(context, op::Restart)]
     }
 
     fn takes_member_down(&self) -> bool {
@@ -87,7 +87,7 @@ mod tests {
     use super::*;
     use crate::op::Observation;
     use crate::op::host::HostResponse;
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn unit(active: &str, sub: &str, invocation: &str) -> [Observation; 1] {
@@ -114,7 +114,7 @@ mod tests {
             ] {
                 let context = StepContext { attempts, ..*context };
                 let observations: Observations =
-                    restart.asks(&context).into_iter().zip(unit(active, sub, "old")).collect();
+                    restart.queries(&context).into_iter().zip(unit(active, sub, "old")).collect();
                 assert_eq!(
                     restart.is_in_progress(&context, &observations),
                     waits,
@@ -137,9 +137,9 @@ mod tests {
     fn a_new_process_has_failed_only_once_its_unit_has_stopped() {
         let before = json!({ "invocation": "old" });
         with_context(|context| {
-            let probe = |active, sub| ServiceRestart {}.probed(context, Some(&before), &unit(active, sub, "new"));
-            assert!(matches!(probe("deactivating", "stop-sigterm"), Err(Undone::NotYet(_))));
-            assert!(matches!(probe("failed", "failed"), Err(Undone::Conflict(_))));
+            let probe = |active, sub| ServiceRestart {}.probe_with(context, Some(&before), &unit(active, sub, "new"));
+            assert!(matches!(probe("deactivating", "stop-sigterm"), Err(NotDone::NotYet(_))));
+            assert!(matches!(probe("failed", "failed"), Err(NotDone::Conflict(_))));
         });
     }
 }

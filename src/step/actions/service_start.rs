@@ -8,9 +8,9 @@ use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::{self, Call, Observations};
-use crate::step::condition::progress::Watch;
-use crate::step::explain::{for_member, how_it_ended, specific_cause};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, conflict, not_yet, observation};
+use crate::step::condition::progress::WaitContext;
+use crate::step::explain::{describe_exit, fill_member_hint, specific_cause};
+use crate::step::{Action, ActionKind, NotDone, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// The step fails after this many restarts, even if the cause is unknown.
 const MAX_RESTARTS: u32 = 3;
@@ -28,12 +28,12 @@ pub struct ServiceStart {
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStart>("service.start")
     .starts_member()
-    .gives(&[Output::text("invocation", "The ID of this start of the service.")]);
+    .with_outputs(&[Output::text("invocation", "The ID of this start of the service.")]);
 
 impl ServiceStart {
     fn start(&self, context: &StepContext<'_>, unfence: bool) -> Call {
         let enable = self.enable;
-        observation::on_host(context, op::Start { enable, unfence })
+        observation::host_call(context, op::Start { enable, unfence })
     }
 }
 
@@ -49,7 +49,7 @@ impl Action for ServiceStart {
         text
     }
 
-    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         if let Some(member) = model.on_host_mut(context.host_name()) {
             member.up = true;
         }
@@ -58,7 +58,7 @@ impl Action for ServiceStart {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let service = observation::unit(context, observations)?;
+        let service = observation::require_unit(context, observations)?;
         if service.fenced && !self.unfence {
             return conflict(
                 "etcd is fenced by an unfinished or abandoned run. To unfence it if no data would be lost: etcdops recover --start",
@@ -73,11 +73,11 @@ impl Action for ServiceStart {
         if service.is_active() && service.main_pid.is_some() && service.directories.to_create().is_empty() {
             return Ok(json!({ "invocation": service.invocation }));
         }
-        check_not_ended(context, observations, service, before)?;
-        not_yet(state_of(context, service))
+        check_start_failure(context, observations, service, before)?;
+        not_yet(describe_pending_start(context, service))
     }
 
-    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         let Ok(service) = observations.service(context.host_name()) else { return Value::Null };
         if service.directories.to_create().is_empty() {
             json!({ "invocation": service.invocation })
@@ -86,30 +86,30 @@ impl Action for ServiceStart {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         (self.unfence || !service.fenced).then(|| match op::MakeDirectories::for_service(service, |_| true) {
-            Some(create) => observation::on_host(context, create),
+            Some(create) => observation::host_call(context, create),
             None => self.start(context, service.fenced),
         })
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         vec![self.start(context, self.unfence)]
     }
 }
 
 /// The state of a service that has not started yet, with the reason if it is in a restart loop.
-pub(crate) fn state_of(context: &StepContext<'_>, service: &ServiceState) -> String {
+pub(crate) fn describe_pending_start(context: &StepContext<'_>, service: &ServiceState) -> String {
     match service.pod_state() {
         Some(state) => state,
-        None if service.is_restarting() => format!("etcd keeps exiting{}", how_it_ended(service, context.host_name())),
+        None if service.is_restarting() => format!("etcd keeps exiting{}", describe_exit(service, context.host_name())),
         None => format!("unit is {}", service.active),
     }
 }
 
 /// Whether systemd keeps restarting an etcd that is not expected to recover.
-fn is_hopeless_loop(service: &ServiceState) -> bool {
+fn is_permanent_crash_loop(service: &ServiceState) -> bool {
     let by_systemd = matches!(service.kind, ServiceKind::Systemd | ServiceKind::Container);
     let is_permanent = || specific_cause(service, false).is_some_and(|cause| cause.is_permanent);
     by_systemd
@@ -119,12 +119,12 @@ fn is_hopeless_loop(service: &ServiceState) -> bool {
 }
 
 /// Refuses to continue if this step has requested a start, but systemd has dropped it or etcd has exited again.
-pub(crate) fn check_not_ended(
+pub(crate) fn check_start_failure(
     context: &StepContext<'_>,
     latest: &Observations,
     service: &ServiceState,
     before: Option<&Value>,
-) -> Result<(), Undone> {
+) -> Result<(), NotDone> {
     let creates_directories = before.is_some_and(|before| before["creates_directories"] == true);
     if creates_directories && context.attempts < 2 {
         return Ok(());
@@ -136,19 +136,20 @@ pub(crate) fn check_not_ended(
         // A resumed run has no earlier observation until it repeats the start.
         let dropped = service.start_not_attempted().filter(|_| context.attempts > 0 && before.is_some());
         return match dropped.filter(|_| observation::last_call_succeeded(context, latest)) {
-            Some(line) => Err(Undone::Conflict(format!(
+            Some(line) => Err(NotDone::Conflict(format!(
                 "systemd did not start etcd. Log: {}\nTo fix it: on {host}, meet the dependencies and conditions of the unit",
                 escape_line(line)
             ))),
             None => Ok(()),
         };
     }
-    if service.is_active() && !is_hopeless_loop(service) {
+    if service.is_active() && !is_permanent_crash_loop(service) {
         return Ok(());
     }
-    let (ending, cause) = Watch { context, latest, watched: latest }.exit(host, service);
-    let cure = cause.map(|cause| format!("\nTo fix it: {}", for_member(&cause.hint, host, host))).unwrap_or_default();
-    Err(Undone::Conflict(format!("etcd exited after it started{ending}{cure}")))
+    let (ending, cause) = WaitContext { context, latest, periodic: latest }.explain_exit(host, service);
+    let remedy =
+        cause.map(|cause| format!("\nTo fix it: {}", fill_member_hint(&cause.hint, host, host))).unwrap_or_default();
+    Err(NotDone::Conflict(format!("etcd exited after it started{ending}{remedy}")))
 }
 
 #[cfg(test)]
@@ -163,7 +164,7 @@ mod tests {
         let observations = [Observation::Host(HostResponse::Service(Box::new(service.clone())))];
         let mut probe = None;
         with_host_context("etcd-1", |context| {
-            probe = Some(ServiceStart::default().probed(
+            probe = Some(ServiceStart::default().probe_with(
                 &StepContext { attempts, ..*context },
                 Some(before),
                 &observations,
@@ -193,8 +194,8 @@ mod tests {
             [(CHDIR, 0, true, "200/CHDIR"), ("odd", 1, false, "odd"), ("odd", MAX_RESTARTS, true, "odd")]
         {
             match probed(&looping(line, restarts), &before, 1) {
-                Err(Undone::Conflict(reason)) if fails => assert!(reason.contains(expected), "{reason}"),
-                Err(Undone::NotYet(reason)) if !fails => assert!(reason.contains(expected), "{reason}"),
+                Err(NotDone::Conflict(reason)) if fails => assert!(reason.contains(expected), "{reason}"),
+                Err(NotDone::NotYet(reason)) if !fails => assert!(reason.contains(expected), "{reason}"),
                 other => panic!("{line}: {other:?}"),
             }
         }
@@ -203,10 +204,10 @@ mod tests {
     #[test]
     fn a_failure_from_before_the_directories_existed_does_not_count() {
         let before = json!({ "invocation": "old", "creates_directories": true });
-        assert!(matches!(probed(&looping(CHDIR, 9), &before, 1), Err(Undone::NotYet(_))));
+        assert!(matches!(probed(&looping(CHDIR, 9), &before, 1), Err(NotDone::NotYet(_))));
         let missing = vec![NewDirectory { path: "/data".to_owned(), is_private: true }];
         let directories = Directories { missing, ..Directories::default() };
         let doomed = ServiceState { main_pid: Some(7), sub: "start".to_owned(), directories, ..looping(CHDIR, 9) };
-        assert!(matches!(probed(&doomed, &before, 0), Err(Undone::NotYet(_))));
+        assert!(matches!(probed(&doomed, &before, 0), Err(NotDone::NotYet(_))));
     }
 }

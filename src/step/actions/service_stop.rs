@@ -8,9 +8,9 @@ use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
-use crate::step::explain::killed;
+use crate::step::explain::describe_kill;
 use crate::step::{
-    Action, ActionKind, Named, Output, Probe, ReleaseWhen, SUMMARY_KEY, StepContext, not_yet, observation,
+    Action, ActionKind, Invocation, Output, Probe, ReleaseWhen, SUMMARY_KEY, StepContext, not_yet, observation,
 };
 
 /// Stops etcd and verifies that the unit is inactive, its directories are unused and its ports are closed.
@@ -31,19 +31,19 @@ pub struct ServiceStop {
     pub keep_stopped: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStop>("service.stop").held().gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStop>("service.stop").holdable().with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::text("data_dir", "The data directory."), Output::bool("fenced", "The host is fenced."), Output::SUMMARY];
 
 impl ServiceStop {
     /// The time after which the host starts etcd again.
-    fn timer(&self) -> Option<Span> {
+    fn restart_delay(&self) -> Option<Span> {
         self.start_again_after.filter(|_| !self.keep_stopped)
     }
 
     fn stop(&self) -> HostOp {
-        op::Stop { disable: self.disable, start_again: self.timer() }.into()
+        op::Stop { disable: self.disable, start_again: self.restart_delay() }.into()
     }
 
     /// A masked unit can be stopped and fenced, but not started again.
@@ -57,12 +57,12 @@ impl ServiceStop {
 
     /// Whether the timer of an earlier temporary stop would undo this permanent stop. A fence blocks such a timer.
     fn would_restart(&self, service: &ServiceState) -> bool {
-        service.starts_again && self.timer().is_none() && !self.fence
+        service.starts_again && self.restart_delay().is_none() && !self.fence
     }
 
     /// This step has not armed its own timer yet. The timer of an earlier stop could start etcd too early.
     fn must_arm_timer(&self, context: &StepContext<'_>) -> bool {
-        self.timer().is_some() && !self.fence && context.attempts == 0
+        self.restart_delay().is_some() && !self.fence && context.attempts == 0
     }
 
     fn fence(&self) -> HostOp {
@@ -72,7 +72,7 @@ impl ServiceStop {
 
 impl Action for ServiceStop {
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        if let Some(after) = self.timer().filter(|_| !self.fence) {
+        if let Some(after) = self.restart_delay().filter(|_| !self.fence) {
             return format!("stop etcd (if this machine is lost, the host starts it again after {after})");
         }
         match (self.fence, self.disable) {
@@ -84,18 +84,18 @@ impl Action for ServiceStop {
         }
     }
 
-    fn loses(&self, context: &StepContext<'_>) -> Option<String> {
+    fn describe_loss(&self, context: &StepContext<'_>) -> Option<String> {
         Some(format!("etcd on {} no longer serves", context.host_name()))
     }
 
     /// An etcd that was stopped before stays stopped: the end of this hold must not start it.
-    fn already_holds(&self, service: &ServiceState) -> Option<&'static str> {
+    fn hold_skip_reason(&self, service: &ServiceState) -> Option<&'static str> {
         let stays = if self.fence { service.fenced } else { !service.starts_again };
         let has_unit = service.exists || self.accepts_mask(service);
         (has_unit && service.is_verified_stopped() && stays).then_some("etcd is already stopped and stays stopped")
     }
 
-    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         if let Some(member) = model.on_host_mut(context.host_name()) {
             member.up = false;
         }
@@ -106,7 +106,7 @@ impl Action for ServiceStop {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observations.service(context.host_name())?;
         if !self.accepts_mask(service) {
-            observation::unit(context, observations)?;
+            observation::require_unit(context, observations)?;
         }
         if let Some(reason) = service.not_stopped_reason() {
             return not_yet(reason);
@@ -123,12 +123,12 @@ impl Action for ServiceStop {
         if self.must_arm_timer(context) {
             return not_yet("stopped, but not yet for as long as this step needs");
         }
-        let killed = killed(service).filter(|_| context.attempts > 0);
+        let killed = describe_kill(service).filter(|_| context.attempts > 0);
         Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SUMMARY_KEY: killed }))
     }
 
     /// The state to which a reverted stop returns.
-    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         let service =
             observations.service(context.host_name()).ok().filter(|service| self.fence || self.must_disable(service));
         service.map_or(
@@ -137,27 +137,27 @@ impl Action for ServiceStop {
         )
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         // The fence is in place before the stop: otherwise a tool that ignores the freeze could start etcd in between.
         if service.is_active() && (!self.fence || self.disable) {
-            return Some(observation::on_host(context, self.stop()));
+            return Some(observation::host_call(context, self.stop()));
         }
         if self.fence && (!service.fenced || service.is_active()) {
-            return Some(observation::on_host(context, self.fence()));
+            return Some(observation::host_call(context, self.fence()));
         }
         // etcd is stopped already: a removed member exits on its own, and an earlier step or another tool may have stopped it temporarily.
         let must_stop = self.must_disable(service) || self.would_restart(service) || self.must_arm_timer(context);
-        must_stop.then(|| observation::on_host(context, self.stop()))
+        must_stop.then(|| observation::host_call(context, self.stop()))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let stop = observation::on_host(context, self.stop());
-        let fence = observation::on_host(context, self.fence());
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let stop = observation::host_call(context, self.stop());
+        let fence = observation::host_call(context, self.fence());
         if self.fence { vec![stop, fence] } else { vec![stop] }
     }
 
-    fn release(&self) -> Option<(ReleaseWhen, Named)> {
+    fn release_action(&self) -> Option<(ReleaseWhen, Invocation)> {
         let (name, with) = if self.keep_stopped {
             ("note", json!({ "text": "etcd is left stopped, because it would fail to start" }))
         } else {
@@ -165,7 +165,7 @@ impl Action for ServiceStop {
         };
         // Lifting the fence after a failure would let a stale member return.
         let when = if self.fence { ReleaseWhen::OnSuccess } else { ReleaseWhen::Always };
-        Some((when, Named { name: name.to_owned(), with }))
+        Some((when, Invocation { name: name.to_owned(), with }))
     }
 
     fn takes_member_down(&self) -> bool {
@@ -187,10 +187,10 @@ mod tests {
 
     use crate::op::{self, CallTarget, Observation};
     use crate::step::membership::tests::{ActionTestExt, with_context};
-    use crate::step::{StepContext, Undone};
+    use crate::step::{NotDone, StepContext};
 
     #[test]
-    fn what_stopped_by_itself_is_disabled_all_the_same() {
+    fn already_stopped_unit_is_still_disabled() {
         let stop = ServiceStop { fence: true, disable: true, ..ServiceStop::default() };
         let seen = |enabled| {
             [Observation::Host(HostResponse::Service(Box::new(ServiceState {
@@ -203,21 +203,21 @@ mod tests {
         };
         with_context(|context| {
             let enabled = seen(Some(true));
-            assert!(matches!(stop.probed(context, None, &enabled), Err(Undone::NotYet(_))));
-            let call = stop.called(context, &enabled).map(|call| call.to);
+            assert!(matches!(stop.probe_with(context, None, &enabled), Err(NotDone::NotYet(_))));
+            let call = stop.call_with(context, &enabled).map(|call| call.to);
             let disables = |to: &CallTarget| {
                 matches!(to, CallTarget::Host { op: HostOp::Stop(op::Stop { disable: true, .. }), .. })
             };
             assert!(call.as_ref().is_some_and(disables), "{call:?}");
             // A disabled unit, or one that cannot be enabled, needs no further call.
             for enabled in [Some(false), None] {
-                assert!(stop.probed(context, None, &seen(enabled)).is_ok());
+                assert!(stop.probe_with(context, None, &seen(enabled)).is_ok());
             }
         });
     }
 
     #[test]
-    fn what_the_host_is_about_to_start_again_is_not_stopped_for_good() {
+    fn pending_restart_timer_requires_another_stop() {
         let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
             exists: true,
             active: "inactive".to_owned(),
@@ -226,28 +226,28 @@ mod tests {
         })))];
         let lasting = ServiceStop::default();
         with_context(|context| {
-            assert!(matches!(lasting.probed(context, None, &observations), Err(Undone::NotYet(_))));
-            assert!(lasting.called(context, &observations).is_some());
+            assert!(matches!(lasting.probe_with(context, None, &observations), Err(NotDone::NotYet(_))));
+            assert!(lasting.call_with(context, &observations).is_some());
         });
     }
 
     #[test]
     fn a_temporary_stop_always_arms_its_own_timer() {
         let stop = ServiceStop { start_again_after: Some(Span::seconds(60)), ..ServiceStop::default() };
-        for starts_again in [true, false] {
+        for restart_timer_armed in [true, false] {
             let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
                 exists: true,
                 active: "inactive".to_owned(),
-                starts_again,
+                starts_again: restart_timer_armed,
                 ..ServiceState::default()
             })))];
             with_context(|context| {
-                assert!(matches!(stop.probed(context, None, &observations), Err(Undone::NotYet(_))));
-                let call = stop.called(context, &observations).map(|call| call.to);
+                assert!(matches!(stop.probe_with(context, None, &observations), Err(NotDone::NotYet(_))));
+                let call = stop.call_with(context, &observations).map(|call| call.to);
                 let arms = |to: &CallTarget| matches!(to, CallTarget::Host { op, .. } if *op == stop.stop());
                 assert!(call.as_ref().is_some_and(arms), "{call:?}");
                 let called = StepContext { attempts: 1, ..*context };
-                assert!(stop.probed(&called, None, &observations).is_ok());
+                assert!(stop.probe_with(&called, None, &observations).is_ok());
             });
         }
     }

@@ -5,10 +5,10 @@ use serde::{Deserialize, Serialize};
 use crate::base::duration::Span;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
-use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts_or_default, refuse};
 
 /// A larger difference is reported, even if the condition holds.
-const WORTH_SAYING_MS: f64 = 1000.0;
+const MIN_REPORTED_SKEW_MS: f64 = 1000.0;
 
 /// The hosts' clocks match the clock of this machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -19,23 +19,23 @@ pub struct ClocksAgree {
     #[schemars(extend("x-host" = true))]
     pub of: Vec<String>,
     /// The maximum skew. Default: 60s.
-    #[serde(default = "minute")]
+    #[serde(default = "default_max_skew")]
     pub within: Span,
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<ClocksAgree>("clock").acceptable().asks_steps_host(HostParameter::List("of"));
+    ConditionKind::new::<ClocksAgree>("clock").overridable().defaults_to_step_host(HostParameter::List("of"));
 
-fn minute() -> Span {
+fn default_max_skew() -> Span {
     Span::seconds(60)
 }
 
 impl Condition for ClocksAgree {
-    fn text(&self, context: &StepContext<'_>) -> String {
-        format!("the clock of {} is accurate to within {}", hosts(&self.of, context).join(", "), self.within)
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        format!("the clock of {} is accurate to within {}", hosts_or_default(&self.of, context).join(", "), self.within)
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -44,7 +44,7 @@ impl Condition for ClocksAgree {
         let allowed = self.within.0.as_secs_f64() * 1000.0;
         let mut messages = Vec::new();
         let mut worst = 0.0_f64;
-        for (host, clock) in observations.query_hosts(hosts(&self.of, context), &op::Clock) {
+        for (host, clock) in observations.query_hosts(hosts_or_default(&self.of, context), &op::Clock) {
             let clock = clock?;
             let (off, error) = (clock.offset_ms.abs(), clock.round_trip_ms / 2.0);
             worst = worst.max(off);
@@ -53,7 +53,7 @@ impl Condition for ClocksAgree {
             if off - error > allowed {
                 return refuse(text, "synchronize the clocks of the host and this machine, for example with chrony");
             }
-            if off > WORTH_SAYING_MS {
+            if off > MIN_REPORTED_SKEW_MS {
                 messages.push(text);
             }
         }
@@ -76,14 +76,14 @@ mod tests {
     #[test]
     fn a_clock_is_refused_only_beyond_the_measurement_error() {
         with_context(|context| {
-            let clock = ClocksAgree { of: vec!["etcd-1".to_owned()], within: minute() };
+            let clock = ClocksAgree { of: vec!["etcd-1".to_owned()], within: default_max_skew() };
             let judge = |offset_ms, round_trip_ms| {
                 let observation = Observation::Host(HostResponse::Clock(ClockState { round_trip_ms, offset_ms }));
-                clock.judged(context, &[observation])
+                clock.evaluate_with(context, &[observation])
             };
             assert!(judge(-5.0, 10.0).is_ok());
             assert!(matches!(judge(5000.0, 10.0), Ok(saw) if saw.contains("5.0 s")));
-            assert!(matches!(judge(-61_000.0, 10.0), Err(Unmet::No { .. })));
+            assert!(matches!(judge(-61_000.0, 10.0), Err(Unmet::Failed { .. })));
             assert!(judge(61_000.0, 4000.0).is_ok());
         });
     }

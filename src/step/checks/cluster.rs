@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::op::Observations;
-use crate::step::condition::progress::{WaitProgress, Watch};
+use crate::step::condition::progress::{WaitContext, WaitProgress};
 use crate::step::condition::{Condition, ConditionKind, Verdict, enabled_labels, refuse};
 use crate::step::{StepContext, observation};
 
@@ -21,10 +21,10 @@ pub struct ClusterIs {
     pub leader: bool,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<ClusterIs>("cluster");
+pub const KIND: ConditionKind = ConditionKind::new::<ClusterIs>("cluster");
 
 impl Condition for ClusterIs {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let parts = enabled_labels(&[
             (self.healthy, "every voter is healthy"),
             (self.quorum, "the cluster has quorum"),
@@ -33,15 +33,19 @@ impl Condition for ClusterIs {
         if parts.is_empty() { "the cluster responds".to_owned() } else { parts.join(", ") }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let observed = observations.cluster()?;
-        let unhealthy: Vec<String> =
-            observed.members.iter().filter(|state| is_unhealthy_voter(state)).map(observation::name).collect();
+        let unhealthy: Vec<String> = observed
+            .members
+            .iter()
+            .filter(|state| is_unhealthy_voter(state))
+            .map(observation::describe_member)
+            .collect();
         if self.healthy && !unhealthy.is_empty() {
             return refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health");
         }
@@ -58,16 +62,18 @@ impl Condition for ClusterIs {
         &self,
         context: &StepContext<'_>,
         latest: &Observations,
-        watched: &Observations,
+        periodic: &Observations,
     ) -> Option<WaitProgress> {
-        Some(WaitProgress::of_cluster(Watch { context, latest, watched }, latest.cluster().ok()?, &|_| self.healthy))
+        Some(WaitProgress::for_cluster(WaitContext { context, latest, periodic }, latest.cluster().ok()?, &|_| {
+            self.healthy
+        }))
     }
 
     fn awaited_hosts(&self, _context: &StepContext<'_>, model: &Model) -> Vec<String> {
         model.voters().filter(|voter| self.healthy && voter.up).filter_map(|voter| voter.host.clone()).collect()
     }
 
-    fn on_model(&self, _context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
+    fn evaluate_on_model(&self, _context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
         if model.has_quorum() {
             return None;
         }

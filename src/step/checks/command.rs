@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::op::{self, Observations};
 use crate::step::StepContext;
-use crate::step::actions::host_run::{SecretValue, command, with_secrets};
+use crate::step::actions::host_run::{SecretValue, build_command, describe_secrets};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
 
 /// A read-only command on a host exits with the expected status and output.
@@ -27,7 +27,7 @@ pub struct CommandSucceeds {
     #[schemars(with = "BTreeMap<String, SecretValue>")]
     pub secrets: BTreeMap<String, String>,
     /// Run as root (default). With `false`, run as the SSH user.
-    #[serde(default = "crate::step::yes", rename = "become")]
+    #[serde(default = "crate::step::default_true", rename = "become")]
     pub as_root: bool,
     /// The exit status (default 0).
     #[serde(default)]
@@ -38,7 +38,7 @@ pub struct CommandSucceeds {
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<CommandSucceeds>("command").asks_steps_host(HostParameter::One("on"));
+    ConditionKind::new::<CommandSucceeds>("command").defaults_to_step_host(HostParameter::One("on"));
 
 impl CommandSucceeds {
     fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
@@ -47,25 +47,25 @@ impl CommandSucceeds {
 }
 
 impl Condition for CommandSucceeds {
-    fn text(&self, context: &StepContext<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let command = self.script.clone().unwrap_or_else(|| crate::base::quote::join(&self.argv));
         let with = self.contains.as_ref().map(|text| format!(" and says `{text}`")).unwrap_or_default();
         format!(
             "`{}`{} on {} ends with {}{with}",
             command.trim(),
-            with_secrets(&self.secrets),
+            describe_secrets(&self.secrets),
             self.host(context),
             self.code
         )
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let command = command(self.script.as_ref(), &self.argv, &self.secrets);
+        let command = build_command(self.script.as_ref(), &self.argv, &self.secrets);
         let ran = observations.query_host(self.host(context), op::RunQuery { command, become_root: self.as_root })?;
         let wanted = self.contains.as_ref();
         let found = wanted.is_none_or(|text| ran.stdout.contains(text.as_str()));

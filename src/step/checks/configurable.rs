@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::service::no_unit;
+use super::service::refuse_missing_unit;
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::host::settings::ConfigState;
 use crate::op::{self, Observations};
 use crate::step::actions::etcd_configure::{ClusterState, EtcdConfigure};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse, refuse_without_hint};
-use crate::step::membership::{listed, named_urls};
+use crate::step::membership::{format_initial_cluster, initial_cluster_entries};
 use crate::step::{Deferred, StepContext};
 
 /// etcdops can edit the settings that a host needs to join, bootstrap or restart. Otherwise the error lists the lines
@@ -35,7 +35,7 @@ pub struct Configurable {
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<Configurable>("configurable").asks_steps_host(HostParameter::List("of"));
+    ConditionKind::new::<Configurable>("configurable").defaults_to_step_host(HostParameter::List("of"));
 
 impl Configurable {
     fn hosts<'a>(&'a self, context: &'a StepContext<'_>) -> Vec<&'a str> {
@@ -45,7 +45,7 @@ impl Configurable {
     }
 
     /// Builds the `etcd.configure` action that would run on `host`.
-    fn configure(
+    fn build_action(
         &self,
         context: &StepContext<'_>,
         observed: Option<&Observed>,
@@ -58,7 +58,7 @@ impl Configurable {
         }
         let (members, state) = match &self.begins {
             Some(members) => (members.clone(), ClusterState::New),
-            None => (self.members(context, observed, host), ClusterState::Existing),
+            None => (self.initial_cluster(context, observed, host), ClusterState::Existing),
         };
         let own = config.known("name").value().filter(|_| self.begins.is_some());
         EtcdConfigure {
@@ -71,7 +71,7 @@ impl Configurable {
     }
 
     /// The members with which the host would join, as far as they are known: `name=url,…`.
-    fn members(&self, context: &StepContext<'_>, observed: Option<&Observed>, own: &str) -> String {
+    fn initial_cluster(&self, context: &StepContext<'_>, observed: Option<&Observed>, own: &str) -> String {
         let known = || context.cluster.host(own)?.peer_url.as_deref();
         let url = self.at.as_deref().or_else(known).map(|url| url.trim_end_matches('/'));
         let others = match &self.beside {
@@ -79,7 +79,7 @@ impl Configurable {
             None => {
                 let observed = observed.map_or(&[][..], |observed| &observed.members);
                 let members: Vec<&Member> = observed.iter().filter_map(|state| state.member.as_ref()).collect();
-                named_urls(context, &members, own)
+                initial_cluster_entries(context, &members, own)
             }
         };
         // A member that has this URL or this name now will have been removed by then.
@@ -88,31 +88,31 @@ impl Configurable {
             name == own || Some(at.trim_end_matches('/')) == url
         };
         let others = others.into_iter().filter(|part| !gone(part));
-        listed(others.chain(url.map(|url| format!("{own}={url}"))))
+        format_initial_cluster(others.chain(url.map(|url| format!("{own}={url}"))))
     }
 }
 
 impl Condition for Configurable {
-    fn text(&self, context: &StepContext<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         format!("the settings of etcd on {} can be written", self.hosts(context).join(", "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let mut holds = Vec::new();
+        let mut summaries = Vec::new();
         let (configs, observed) =
             (observations.query_hosts(self.hosts(context), &op::ReadConfig), observations.cluster().ok());
         for (host, config) in configs {
             let config = config?;
             if !config.exists {
-                return no_unit(context, host, config);
+                return refuse_missing_unit(context, host, config);
             }
-            let there = StepContext { host: context.cluster.host(host), ..*context };
-            match self.configure(context, observed, config, host).outlook(&there, config) {
+            let host_context = StepContext { host: context.cluster.host(host), ..*context };
+            match self.build_action(context, observed, config, host).preview_edits(&host_context, config) {
                 Err(reason) => {
                     let saw = format!("{host}: {reason}");
                     return match config.how_to_apply(host) {
@@ -120,13 +120,13 @@ impl Condition for Configurable {
                         None => refuse_without_hint(saw),
                     };
                 }
-                Ok(changes) => holds.push(format!("{host}: {changes}")),
+                Ok(changes) => summaries.push(format!("{host}: {changes}")),
             }
         }
-        if holds.is_empty() {
+        if summaries.is_empty() {
             return Ok("no host is to be configured".to_owned());
         }
-        Ok(holds.join("; "))
+        Ok(summaries.join("; "))
     }
 }
 
@@ -146,6 +146,8 @@ mod tests {
             urls_of_inventory: false,
             settings: BTreeMap::new(),
         };
-        with_context(|context| assert_eq!(condition.members(context, None, "etcd-4"), "etcd-4=https://10.0.0.4:2380"));
+        with_context(|context| {
+            assert_eq!(condition.initial_cluster(context, None, "etcd-4"), "etcd-4=https://10.0.0.4:2380")
+        });
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::op::Observations;
 use crate::op::http::HttpRequest;
 use crate::step::StepContext;
-use crate::step::actions::http_request::good;
+use crate::step::actions::http_request::has_expected_status;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse_without_hint};
 
 /// A URL returns the expected response.
@@ -21,19 +21,19 @@ pub struct HttpResponds {
     #[serde(default)]
     pub contains: Option<String>,
     /// Use the cluster's CA and client certificate (default).
-    #[serde(default = "crate::step::yes")]
+    #[serde(default = "crate::step::default_true")]
     pub cluster_tls: bool,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<HttpResponds>("http");
+pub const KIND: ConditionKind = ConditionKind::new::<HttpResponds>("http");
 
 impl Condition for HttpResponds {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let with = self.contains.as_ref().map(|text| format!(" with `{text}`")).unwrap_or_default();
         format!("{} answers well{with}", self.url)
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,
@@ -50,7 +50,7 @@ impl Condition for HttpResponds {
             Ok(response) => {
                 let found = self.contains.as_ref().is_none_or(|text| response.body.contains(text.as_str()));
                 let saw = format!("the response has status {}", response.status);
-                if good(response, &self.status) && found {
+                if has_expected_status(response, &self.status) && found {
                     return Ok(saw);
                 }
                 refuse_without_hint(saw)

@@ -17,28 +17,30 @@ pub struct InMajority {
     pub includes: Option<Deferred<String>>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<InMajority>("majority");
+pub const KIND: ConditionKind = ConditionKind::new::<InMajority>("majority");
 
 impl Condition for InMajority {
-    fn text(&self, _context: &StepContext<'_>) -> String {
-        let member = self.includes.as_ref().map_or_else(|| "the leader".to_owned(), |member| member.named("member"));
+    fn describe(&self, _context: &StepContext<'_>) -> String {
+        let member =
+            self.includes.as_ref().map_or_else(|| "the leader".to_owned(), |member| member.describe_as("member"));
         format!("{member} holds the majority's data, if the data is in doubt")
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let observed = observations.cluster()?;
-        let Some(majority) = Majority::of(observations) else {
+        let Some(majority) = Majority::from_observations(observations) else {
             return Ok("the data is not in doubt".to_owned());
         };
         let checked = match self.includes.as_ref().map(Deferred::known_text) {
             None => majority.check_leader(observed.leader),
             Some(word) => {
-                let member = observation::member_to_change(observed, word).map_err(|twice| twice.to_string())?;
+                let member =
+                    observation::member_to_change(observed, word).map_err(|ambiguous| ambiguous.to_string())?;
                 let member = member.ok_or_else(|| Unmet::Unknown(format!("{word} is not in the member list")))?;
                 majority.check_member(member.id)
             }

@@ -7,7 +7,7 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 use crate::cluster::upgrade::WantedVersion;
 use crate::op::Observations;
-use crate::step::condition::progress::Watch;
+use crate::step::condition::progress::WaitContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, WaitProgress, enabled_labels, refuse};
 use crate::step::{Deferred, StepContext, observation};
 
@@ -42,7 +42,7 @@ pub struct MemberIs {
     pub gone: bool,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<MemberIs>("member");
+pub const KIND: ConditionKind = ConditionKind::new::<MemberIs>("member");
 
 impl MemberIs {
     /// The host on which etcd must run, if it is known without a query.
@@ -54,7 +54,7 @@ impl MemberIs {
 }
 
 impl Condition for MemberIs {
-    fn text(&self, context: &StepContext<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let mut parts = enabled_labels(&[
             (self.gone, "is no longer a member"),
             (self.started, "has started"),
@@ -71,12 +71,12 @@ impl Condition for MemberIs {
         let who = match (self.is.known(), host) {
             (Some(word), _) => word.clone(),
             (None, Some(host)) => format!("the new member on {host}"),
-            (None, None) => self.is.named("member"),
+            (None, None) => self.is.describe_as("member"),
         };
         format!("{who} {}", parts.join(" and "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,
@@ -86,7 +86,8 @@ impl Condition for MemberIs {
         if !observed.member_list_known {
             return Err(Unmet::Unknown("no member returned the member list".to_owned()));
         }
-        let found = observation::member(observed, self.is.known_text()).map_err(|twice| twice.to_string())?;
+        let found =
+            observation::find_member(observed, self.is.known_text()).map_err(|ambiguous| ambiguous.to_string())?;
         let Some(found) = found else {
             let saw = format!("{} is not in the member list", self.is.known_text());
             return if self.gone { Ok(saw) } else { refuse(saw, "etcdops members") };
@@ -97,7 +98,7 @@ impl Condition for MemberIs {
             return refuse(format!("{who} is still a member"), "etcdops members");
         }
         let leader_before = earlier.and_then(|earlier| leader_index(earlier.cluster().ok()?));
-        match self.missing(who, found, leader_before) {
+        match self.unmet_requirement(who, found, leader_before) {
             Some(saw) => refuse(saw, "check it with etcdops health, then try again"),
             None => Ok(format!("{who} {}", describe(found))),
         }
@@ -109,7 +110,7 @@ impl Condition for MemberIs {
         host.filter(|_| self.started || self.healthy || self.caught_up).map(str::to_owned).into_iter().collect()
     }
 
-    fn polls(&self) -> u32 {
+    fn required_polls(&self) -> u32 {
         if self.caught_up { 3 } else { 1 }
     }
 
@@ -117,27 +118,27 @@ impl Condition for MemberIs {
         &self,
         context: &StepContext<'_>,
         latest: &Observations,
-        watched: &Observations,
+        periodic: &Observations,
     ) -> Option<WaitProgress> {
         if !self.started && !self.caught_up {
             return None;
         }
         let observed = latest.cluster().ok();
-        let found = observed.and_then(|observed| observation::member(observed, self.is.known_text()).ok()?);
+        let found = observed.and_then(|observed| observation::find_member(observed, self.is.known_text()).ok()?);
         let elsewhere =
             found.and_then(|found| found.host.as_deref()).is_some_and(|host| self.host(context) != Some(host));
         let entries = found.and_then(|found| found.raft_applied_index.or(found.raft_index));
         let numbers = [entries, found.and_then(|found| found.db_size)];
-        let unit = self.host(context).and_then(|host| watched.service(host).ok());
+        let unit = self.host(context).and_then(|host| periodic.service(host).ok());
         let Some(host) = self.host(context).filter(|_| !elsewhere) else {
-            return Some(WaitProgress::unwatched(numbers));
+            return Some(WaitProgress::from_counters(numbers));
         };
-        Some(WaitProgress::of_member(Watch { context, latest, watched }, host, numbers, unit))
+        Some(WaitProgress::for_member(WaitContext { context, latest, periodic }, host, numbers, unit))
     }
 }
 
 impl MemberIs {
-    fn missing(&self, who: &str, found: &MemberState, leader_before: Option<u64>) -> Option<String> {
+    fn unmet_requirement(&self, who: &str, found: &MemberState, leader_before: Option<u64>) -> Option<String> {
         if self.started && !found.member.as_ref().is_some_and(crate::cluster::member::Member::started) {
             return Some(format!("{who} has not started"));
         }

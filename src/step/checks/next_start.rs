@@ -11,7 +11,7 @@ use crate::host::settings::next_start::needs::PathFault;
 use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
 use crate::op::{self, Observations};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
-use crate::step::{Named, StepContext};
+use crate::step::{Invocation, StepContext};
 
 /// The name of the condition, and of the refusal that it gives.
 pub const NEXT_START: &str = "next_start";
@@ -20,7 +20,7 @@ pub const NEXT_START: &str = "next_start";
 /// starts etcd checks this automatically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct NextStartContinues {
+pub struct NextStartIsSafe {
     /// The hosts.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
@@ -29,10 +29,10 @@ pub struct NextStartContinues {
     pub prepared: bool,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<NextStartContinues>("next_start").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<NextStartIsSafe>("next_start").overridable();
 
 /// The known state of the cluster, as seen from the member on a host.
-pub fn around(observed: Option<&Observed>, host: &str) -> KnownCluster {
+pub fn known_cluster(observed: Option<&Observed>, host: &str) -> KnownCluster {
     let Some(observed) = observed.filter(|observed| observed.member_list_known) else {
         return KnownCluster::default();
     };
@@ -60,20 +60,20 @@ pub fn around(observed: Option<&Observed>, host: &str) -> KnownCluster {
 }
 
 /// Whether an action writes settings or data, or removes an override. How etcd will start is known only after such a step.
-pub fn prepares(action: &Named) -> bool {
+pub fn affects_next_start(action: &Invocation) -> bool {
     let name = action.name.as_str();
     matches!(name, "etcd.configure" | "etcd.swap" | "host.run" | "service.override") || name.starts_with("file.")
 }
 
 /// Returns the first fault that forbids starting etcd. `prepared` means that earlier steps rewrite the settings or
 /// data.
-pub fn refused(service: &ServiceState, around: &KnownCluster, prepared: bool) -> Option<StartFault> {
+pub fn find_start_blocker(service: &ServiceState, cluster: &KnownCluster, prepared: bool) -> Option<StartFault> {
     // Lost data files are a separate finding, which already blocks the stop.
-    let mut faults = service.next_start(around).faults.into_iter().filter(|one| one.code != Code::DataFilesLost);
+    let mut faults = service.next_start(cluster).faults.into_iter().filter(|one| one.code != Code::DataFilesLost);
     // Overrides of etcdops are removed before the start.
     let ours = |fault: &StartFault| {
         let mut names = service.overrides.keys();
-        names.any(|name| is_by(name, fault.place.as_ref()))
+        names.any(|name| is_from_override(name, fault.place.as_ref()))
     };
     let is_read_only = service.ground.needs.unusable.iter().any(|path| path.fault == PathFault::ReadOnly);
     // A stopped host without data may be a new member, so leave that case to `bootstrap`.
@@ -88,7 +88,7 @@ pub fn refused(service: &ServiceState, around: &KnownCluster, prepared: bool) ->
 
 /// Whether a setting comes from the etcdops override `name`. `place` is `None` for the flags of a process without a
 /// unit.
-fn is_by(name: &str, place: Option<&Place>) -> bool {
+fn is_from_override(name: &str, place: Option<&Place>) -> bool {
     let Some(place) = place else { return true };
     let file = place.path.rsplit('/').next().unwrap_or_default();
     let own =
@@ -102,12 +102,12 @@ pub(super) fn refuse_directories(host: &str, service: &ServiceState, obstacle: &
     refuse(format!("{host}: {}", obstacle.text()), format!("on {host}: {remedy}"))
 }
 
-impl Condition for NextStartContinues {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+impl Condition for NextStartIsSafe {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("etcd on {} continues with its data when it starts", self.on.join(", "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,
@@ -120,7 +120,7 @@ impl Condition for NextStartContinues {
             if let Some(obstacle) = service.directories.obstacle.as_ref().filter(|_| self.prepared) {
                 return refuse_directories(host, service, obstacle);
             }
-            if let Some(fault) = refused(service, &around(observed, host), self.prepared) {
+            if let Some(fault) = find_start_blocker(service, &known_cluster(observed, host), self.prepared) {
                 return refuse(
                     format!("{host}: {fault}"),
                     format!("on {host}: {}; then run the command again", fault.remedy),
@@ -131,7 +131,7 @@ impl Condition for NextStartContinues {
     }
 
     /// A start that removes the other members by accident is never allowed.
-    fn may_accept(&self, _context: &StepContext<'_>, observations: &Observations) -> bool {
+    fn can_override(&self, _context: &StepContext<'_>, observations: &Observations) -> bool {
         let services = self.on.iter().filter_map(|host| observations.service(host).ok());
         let mut faults = services.flat_map(|service| service.next_start(&KnownCluster::default()).faults);
         !faults.any(|fault| fault.outcome == StartOutcome::Forces)
@@ -177,9 +177,9 @@ mod tests {
             ("/etc/default/etcd", true),
         ] {
             let service = forced_by(path);
-            let prepared = refused(&service, &KnownCluster::default(), true);
+            let prepared = find_start_blocker(&service, &KnownCluster::default(), true);
             assert_eq!(prepared.is_some(), refuses, "{path}");
-            let plain = refused(&service, &KnownCluster::default(), false);
+            let plain = find_start_blocker(&service, &KnownCluster::default(), false);
             assert!(plain.is_some(), "a plain start: {path}");
         }
     }

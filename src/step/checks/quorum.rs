@@ -22,7 +22,7 @@ pub struct QuorumSurvives {
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<QuorumSurvives>("quorum").acceptable().asks_steps_host(HostParameter::One("of"));
+    ConditionKind::new::<QuorumSurvives>("quorum").overridable().defaults_to_step_host(HostParameter::One("of"));
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -35,7 +35,7 @@ pub enum Change {
 }
 
 /// Advice if etcd's ports cannot be reached from here.
-pub const ELSEWHERE: &str =
+pub const UNREACHABLE_HINT: &str =
     "etcdops config check; if only the hosts can reach etcd's ports: `api: ssh` in the inventory";
 
 impl QuorumSurvives {
@@ -44,11 +44,11 @@ impl QuorumSurvives {
     }
 
     /// Applies the change and reports whether there is a quorum before and after.
-    fn on(&self, context: &StepContext<'_>, model: &Model) -> Verdict {
+    fn simulate(&self, context: &StepContext<'_>, model: &Model) -> Verdict {
         if model.is_out_of_sight() {
             return refuse(
                 format!("the cluster has quorum, but some of its members are unreachable from here: {}", model.strip()),
-                ELSEWHERE,
+                UNREACHABLE_HINT,
             );
         }
         if !model.has_quorum() {
@@ -57,24 +57,24 @@ impl QuorumSurvives {
         }
         let mut after = model.clone();
         let word = if self.survives == Change::Add { "" } else { self.target_member(context) };
-        let meant = match model.find_at(word) {
-            Ok(meant) => meant,
-            Err(twice) => return refuse(twice.to_string(), twice.hint()),
+        let target = match model.find_at(word) {
+            Ok(target) => target,
+            Err(ambiguous) => return refuse(ambiguous.to_string(), ambiguous.hint()),
         };
-        let is = |member: &ModelMember| meant == Some(member);
+        let is_target = |member: &ModelMember| target == Some(member);
         match self.survives {
             Change::Stop | Change::Restart => {
-                for member in after.members.iter_mut().filter(|member| is(member)) {
+                for member in after.members.iter_mut().filter(|member| is_target(member)) {
                     member.up = false;
                 }
             }
-            Change::Remove => after.members.retain(|member| !is(member)),
+            Change::Remove => after.members.retain(|member| !is_target(member)),
             Change::Promote => {
-                for member in after.members.iter_mut().filter(|member| is(member)) {
+                for member in after.members.iter_mut().filter(|member| is_target(member)) {
                     member.learner = false;
                 }
             }
-            Change::Add => after.members.push(membership::unstarted(self.learner)),
+            Change::Add => after.members.push(membership::unstarted_member(self.learner)),
         }
         if self.survives == Change::Add && !self.learner && model.voter_count() == 1 {
             // This outage is inevitable: etcd allows it, and the plan asks the operator about it.
@@ -89,7 +89,7 @@ impl QuorumSurvives {
 }
 
 impl Condition for QuorumSurvives {
-    fn text(&self, context: &StepContext<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let change = match self.survives {
             Change::Stop => "the stop",
             Change::Restart => "the restart",
@@ -102,16 +102,16 @@ impl Condition for QuorumSurvives {
         format!("quorum survives {change}{of}")
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        self.on(context, &observations.cluster()?.model())
+        self.simulate(context, &observations.cluster()?.model())
     }
 
-    fn on_model(&self, context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
-        Some(self.on(context, model))
+    fn evaluate_on_model(&self, context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
+        Some(self.simulate(context, model))
     }
 }

@@ -8,7 +8,7 @@ use crate::findings::Outcome;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
-use crate::step::peer_links::{Broken, Tested, diagnose, distinct, name, peer_urls};
+use crate::step::peer_links::{BrokenLink, LinkTests, diagnose, distinct_values, member_label, peer_urls};
 
 /// The other healthy members can open new connections to a member's peer URL. Members that are down are skipped. The
 /// result names the members from whose hosts no test is possible.
@@ -20,14 +20,14 @@ pub struct Reached {
     pub on: String,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Reached>("reached");
+pub const KIND: ConditionKind = ConditionKind::new::<Reached>("reached");
 
 impl Condition for Reached {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("the other members reach {} on its peer URL", self.on)
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,
@@ -42,7 +42,7 @@ impl Condition for Reached {
         };
         let is_source = |other: &&MemberState| other.standing == Standing::Healthy && other.member.is_some();
         let sources: Vec<&MemberState> =
-            observed.members.iter().filter(is_source).filter(|other| name(other) != on).collect();
+            observed.members.iter().filter(is_source).filter(|other| member_label(other) != on).collect();
         if sources.is_empty() {
             return Ok("no other member is up".to_owned());
         }
@@ -50,22 +50,22 @@ impl Condition for Reached {
         let inspect = |host: &String| Some((host.clone(), observations.query_host(host, query.clone()).ok()?.clone()));
         let mut hosts: Vec<_> = sources.iter().filter_map(|source| inspect(source.host.as_ref()?)).collect();
         hosts.extend(observations.service(on).ok().map(|service| (on.clone(), service.clone())));
-        let tested = Tested { observed, hosts: &hosts };
+        let tested = LinkTests { observed, hosts: &hosts };
         let (mut results, mut broken) = (Vec::new(), Vec::new());
         for source in sources {
-            match tested.link(source, target) {
-                Outcome::Passed => results.push(format!("{} reaches {on}", name(source))),
+            match tested.check_link(source, target) {
+                Outcome::Passed => results.push(format!("{} reaches {on}", member_label(source))),
                 Outcome::Failed(link) => broken.push(link),
                 // The guard of the next stop decides whether the quorum depends on this link.
                 Outcome::NotChecked(gap) => {
-                    results.push(format!("not checked from {} ({})", name(source), gap.reason()));
+                    results.push(format!("not checked from {} ({})", member_label(source), gap.reason()));
                 }
             }
         }
-        let broken: Vec<&Broken> = broken.iter().collect();
+        let broken: Vec<&BrokenLink> = broken.iter().collect();
         let Some(first) = broken.first() else { return Ok(results.join(", ")) };
         let (cause, hint) = diagnose(&broken);
-        let from = and_list(&distinct(&broken, |link| &link.from));
+        let from = and_list(&distinct_values(&broken, |link| &link.from));
         let failed = format!("{from} cannot reach {on} at {}", first.url);
         let saw = match cause {
             Some(cause) => format!("{failed}. {}", cause.trim_end_matches('.')),

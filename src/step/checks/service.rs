@@ -12,9 +12,9 @@ use crate::host::settings::ConfigState;
 use crate::host::settings::next_start::needs::UnitFault;
 use crate::op::Observations;
 use crate::step::StepContext;
-use crate::step::condition::progress::{WaitProgress, Watch};
+use crate::step::condition::progress::{WaitContext, WaitProgress};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
-use crate::step::explain::for_member;
+use crate::step::explain::fill_member_hint;
 
 /// Checks the state of etcd's unit on a host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -48,7 +48,8 @@ pub struct ServiceIs {
     pub may_override: Option<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<ServiceIs>("service").asks_steps_host(HostParameter::One("on"));
+pub const KIND: ConditionKind =
+    ConditionKind::new::<ServiceIs>("service").defaults_to_step_host(HostParameter::One("on"));
 
 impl ServiceIs {
     fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
@@ -57,7 +58,7 @@ impl ServiceIs {
 }
 
 impl Condition for ServiceIs {
-    fn text(&self, context: &StepContext<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let mut parts = Vec::new();
         for (wanted, yes, no) in [
             (self.exists, "has the unit", "has no such unit"),
@@ -80,7 +81,7 @@ impl Condition for ServiceIs {
         format!("{} {}", self.host(context), parts.join(", "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -88,58 +89,59 @@ impl Condition for ServiceIs {
     ) -> Verdict {
         let service = observations.service(self.host(context))?;
         let host = self.host(context);
-        let not = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
+        let fail = |saw: String| refuse_without_hint(format!("{host}: {saw}"));
         let hides_data = self.data_dir_empty == Some(false) && service.data_dir.is_none();
         if let Some(reason) =
             service.masked_unit_error().filter(|_| self.exists == Some(true) || self.may_begin || hides_data)
         {
-            return not(reason);
+            return fail(reason);
         }
         match self.exists {
             Some(true) if !service.exists => {
-                let unnamed = || with_kubeadm(no_unit(context, host, &service.config), host, &service.config);
-                return not_installed(host, observations).unwrap_or_else(unnamed);
+                let unnamed =
+                    || add_kubeadm_hint(refuse_missing_unit(context, host, &service.config), host, &service.config);
+                return refuse_not_installed(host, observations).unwrap_or_else(unnamed);
             }
-            Some(false) if service.exists => return not("the unit is there".to_owned()),
-            _ if self.may_begin && !service.exists => return no_unit(context, host, &service.config),
+            Some(false) if service.exists => return fail("the unit is there".to_owned()),
+            _ if self.may_begin && !service.exists => return refuse_missing_unit(context, host, &service.config),
             _ => {}
         }
         match (self.running, service.not_stopped_reason()) {
-            (Some(true), _) if !service.is_active() => return not(format!("unit is {}", service.active)),
+            (Some(true), _) if !service.is_active() => return fail(format!("unit is {}", service.active)),
             (Some(false), Some(reason))
                 if service.is_active() && observations.cluster().is_ok_and(|now| now.is_new_on(host)) =>
             {
                 return refuse(format!("{host}: may still be running: {reason}"), format!("etcdops stop {host}"));
             }
-            (Some(false), Some(reason)) => return not(format!("may still be running: {reason}")),
+            (Some(false), Some(reason)) => return fail(format!("may still be running: {reason}")),
             _ => {}
         }
         let empty = service.data_dir_empty || !service.data_dir_exists;
         if self.data_dir_empty.is_some_and(|wanted| wanted != empty) {
             let directory = service.data_dir.clone().unwrap_or_default();
-            return not(format!("{directory} is {}", if empty { "empty" } else { "not empty" }));
+            return fail(format!("{directory} is {}", if empty { "empty" } else { "not empty" }));
         }
-        if let Some(refusal) = self.may_begin.then(|| cannot_begin(host, service)).flatten() {
+        if let Some(refusal) = self.may_begin.then(|| refuse_fresh_start(host, service)).flatten() {
             return refusal;
         }
         if self.fenced.is_some_and(|wanted| wanted != service.fenced) {
-            return not(if service.fenced { "it is fenced".to_owned() } else { "it is not fenced".to_owned() });
+            return fail(if service.fenced { "it is fenced".to_owned() } else { "it is not fenced".to_owned() });
         }
-        if let Some(saw) = self.wrong_settings(service) {
-            return not(saw);
+        if let Some(saw) = self.find_settings_mismatch(service) {
+            return fail(saw);
         }
         let reason = |name: &String| override_conflict(&service.overrides, name);
         if let Some(reason) = self.may_override.as_ref().and_then(reason) {
             return refuse(format!("{host}: {reason}"), "resume or abandon the run that fenced it: etcdops runs list");
         }
-        if let Some(reason) = service.process_unread.as_ref().filter(|_| self.is_about_process()) {
+        if let Some(reason) = service.process_unread.as_ref().filter(|_| self.checks_process_settings()) {
             return Err(Unmet::Unknown(format!("{host}: {reason}")));
         }
         Ok(format!("{host}: unit is {}", service.active))
     }
 
     fn causes_other_refusals(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
-        self.exists == Some(true) && not_installed(self.host(context), observations).is_some()
+        self.exists == Some(true) && refuse_not_installed(self.host(context), observations).is_some()
     }
 
     /// If the unit has ended and systemd does not start it again, the wait ends early.
@@ -147,17 +149,22 @@ impl Condition for ServiceIs {
         &self,
         context: &StepContext<'_>,
         latest: &Observations,
-        watched: &Observations,
+        periodic: &Observations,
     ) -> Option<WaitProgress> {
         let unit = latest.service(self.host(context)).ok().filter(|_| self.running == Some(true))?;
-        Some(WaitProgress::of_member(Watch { context, latest, watched }, self.host(context), [None, None], Some(unit)))
+        Some(WaitProgress::for_member(
+            WaitContext { context, latest, periodic },
+            self.host(context),
+            [None, None],
+            Some(unit),
+        ))
     }
 
     fn awaited_hosts(&self, context: &StepContext<'_>, _model: &Model) -> Vec<String> {
         (self.running == Some(true)).then(|| self.host(context).to_owned()).into_iter().collect()
     }
 
-    fn on_model(&self, context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
+    fn evaluate_on_model(&self, context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
         let host = self.host(context);
         let only_whether_it_runs =
             Self { on: self.on.clone(), exists: self.exists, running: self.running, ..Self::default() };
@@ -168,14 +175,14 @@ impl Condition for ServiceIs {
 }
 
 /// The refusal for a host whose data directory is unknown.
-pub(crate) fn unknown_data_dir(host: &str, service: &ServiceState) -> Option<Verdict> {
+pub(crate) fn refuse_unknown_data_dir(host: &str, service: &ServiceState) -> Option<Verdict> {
     let doubt = service.data_dir_doubt()?;
     Some(refuse(format!("{host}: {}", doubt.message), format!("on {host}: {}", doubt.remedy)))
 }
 
 /// The refusal for a host on which etcd could not start with new data.
-fn cannot_begin(host: &str, service: &ServiceState) -> Option<Verdict> {
-    if let Some(refusal) = unknown_data_dir(host, service) {
+fn refuse_fresh_start(host: &str, service: &ServiceState) -> Option<Verdict> {
+    if let Some(refusal) = refuse_unknown_data_dir(host, service) {
         return Some(refusal);
     }
     if let Some(obstacle) = &service.directories.obstacle {
@@ -203,13 +210,13 @@ fn cannot_begin(host: &str, service: &ServiceState) -> Option<Verdict> {
 
 /// How to prepare a kubeadm control plane node, even without an API server. The commands only write the manifest, and
 /// etcdops starts etcd.
-const KUBEADM: &str = "while the API server works, `kubeadm join … --control-plane` adds the host, its etcd included (remove a dead member first); otherwise copy ca.crt \
+const KUBEADM_HINT: &str = "while the API server works, `kubeadm join … --control-plane` adds the host, its etcd included (remove a dead member first); otherwise copy ca.crt \
     and ca.key from /etc/kubernetes/pki/etcd of a member to the same directory there, and run on HOST: kubeadm init phase certs etcd-server && \
     kubeadm init phase certs etcd-peer && kubeadm init phase certs etcd-healthcheck-client && \
     KUBEADM_INIT_DRYRUN_DIR=FOLDER.etcdops kubeadm init phase etcd local --dry-run";
 
 /// The refusal for a host without etcd, if installing a unit is not the remedy: it is a kubeadm node, or still has a member.
-fn not_installed(host: &str, observations: &Observations) -> Option<Verdict> {
+fn refuse_not_installed(host: &str, observations: &Observations) -> Option<Verdict> {
     let service = observations.service(host).ok()?;
     let absence = service.absence()?;
     let observed = observations.cluster().ok().filter(|observed| observed.quorum_verified)?;
@@ -218,25 +225,25 @@ fn not_installed(host: &str, observations: &Observations) -> Option<Verdict> {
         (Absence::NotInstalled, false) => return None,
         (Absence::Reset, false) => {
             let directory = service.config.lacks.first().and_then(|manifest| Some(manifest.rsplit_once('/')?.0));
-            KUBEADM.replace("HOST", host).replace("FOLDER", directory.unwrap_or("/etc/kubernetes/manifests"))
+            KUBEADM_HINT.replace("HOST", host).replace("FOLDER", directory.unwrap_or("/etc/kubernetes/manifests"))
         }
-        _ => for_member(&absence.hint(), host, host).to_string(),
+        _ => fill_member_hint(&absence.hint(), host, host).to_string(),
     };
     Some(refuse(format!("{host}: {}", absence.text()), hint))
 }
 
 /// Adds the kubeadm commands to a refusal. Only `exists` does this, because other conditions refuse the same host as well.
-fn with_kubeadm(verdict: Verdict, host: &str, config: &ConfigState) -> Verdict {
+fn add_kubeadm_hint(verdict: Verdict, host: &str, config: &ConfigState) -> Verdict {
     match (verdict, config.lacks.first().and_then(|manifest| manifest.rsplit_once('/'))) {
-        (Err(Unmet::No { saw, .. }), Some((dir, _))) => {
-            refuse(saw, KUBEADM.replace("HOST", host).replace("FOLDER", dir))
+        (Err(Unmet::Failed { detail, .. }), Some((dir, _))) => {
+            refuse(detail, KUBEADM_HINT.replace("HOST", host).replace("FOLDER", dir))
         }
         (verdict, _) => verdict,
     }
 }
 
 /// Refuses a host without the unit. Nothing else is checked then, because etcd may be there under another name.
-pub(crate) fn no_unit(context: &StepContext<'_>, host: &str, config: &ConfigState) -> Verdict {
+pub(crate) fn refuse_missing_unit(context: &StepContext<'_>, host: &str, config: &ConfigState) -> Verdict {
     if let Some(manifest) = config.lacks.first() {
         let saw = format!("{host}: kubelet has no manifest of etcd ({manifest})");
         return refuse_without_hint(saw);
@@ -253,18 +260,18 @@ pub(crate) fn no_unit(context: &StepContext<'_>, host: &str, config: &ConfigStat
 }
 
 impl ServiceIs {
-    fn is_about_process(&self) -> bool {
+    fn checks_process_settings(&self) -> bool {
         !(self.runs_with.is_empty() && self.runs_without.is_empty() && self.runs_as_configured.is_empty())
     }
 
-    fn wrong_settings(&self, service: &ServiceState) -> Option<String> {
+    fn find_settings_mismatch(&self, service: &ServiceState) -> Option<String> {
         if let Some(name) = self.with_override.as_ref().filter(|name| !service.overrides.contains_key(*name)) {
             return Some(format!("the override {name} is not in place"));
         }
         if let Some(name) = self.no_override.as_ref().filter(|name| service.overrides.contains_key(*name)) {
             return Some(format!("the override {name} is still in place"));
         }
-        if self.is_about_process() && service.main_pid.is_none() {
+        if self.checks_process_settings() && service.main_pid.is_none() {
             return Some("etcd is not running".to_owned());
         }
         if service.process_unread.is_some() {
@@ -296,11 +303,11 @@ mod tests {
     use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::with_context;
 
-    fn judged(condition: &ServiceIs, service: &ServiceState) -> Verdict {
+    fn evaluate(condition: &ServiceIs, service: &ServiceState) -> Verdict {
         let condition = ServiceIs { on: Some("etcd-1".to_owned()), ..condition.clone() };
         let observations = [Observation::Host(HostResponse::Service(Box::new(service.clone())))];
         let mut verdict = None;
-        with_context(|context| verdict = Some(condition.judged(context, &observations)));
+        with_context(|context| verdict = Some(condition.evaluate_with(context, &observations)));
         verdict.unwrap()
     }
 
@@ -316,15 +323,15 @@ mod tests {
             overrides: BTreeMap::from([(name.to_owned(), BTreeMap::new())]),
             ..ServiceState::default()
         };
-        assert!(judged(&forces, &beside("debug-log")).is_ok());
-        let Err(Unmet::No { saw, hint }) = judged(&forces, &beside("tuning")) else {
+        assert!(evaluate(&forces, &beside("debug-log")).is_ok());
+        let Err(Unmet::Failed { detail, hint }) = evaluate(&forces, &beside("tuning")) else {
             panic!("it is read after ours");
         };
-        assert!(saw.contains("`tuning` is in place") && hint.is_some(), "{saw}");
+        assert!(detail.contains("`tuning` is in place") && hint.is_some(), "{detail}");
     }
 
     #[test]
-    fn an_unreadable_process_proves_no_settings() {
+    fn unreadable_process_has_unknown_settings() {
         let set = |value: &str| Setting { value: value.to_owned(), from: SettingFrom::Process };
         let level = || BTreeMap::from([("log-level".to_owned(), "debug".to_owned())]);
         let conditions = [
@@ -339,17 +346,17 @@ mod tests {
             ..ServiceState::default()
         };
         for condition in &conditions {
-            assert!(judged(condition, &service).is_ok(), "{condition:?}");
+            assert!(evaluate(condition, &service).is_ok(), "{condition:?}");
         }
         service.process_unread = Some("it cannot be read: become: sudo".to_owned());
         for condition in &conditions {
-            let verdict = judged(condition, &service);
+            let verdict = evaluate(condition, &service);
             let Err(Unmet::Unknown(reason)) = &verdict else {
                 panic!("{condition:?}: {verdict:?}");
             };
             assert_eq!(reason, "etcd-1: it cannot be read: become: sudo");
         }
         let runs = ServiceIs { running: Some(true), ..ServiceIs::default() };
-        assert!(judged(&runs, &service).is_ok(), "systemd reports it");
+        assert!(evaluate(&runs, &service).is_ok(), "systemd reports it");
     }
 }

@@ -5,13 +5,13 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::Condition;
-use crate::step::kind::{build, description};
+use crate::step::kind::{description, parse_parameters};
 
 /// The declaration of a condition that runbooks can use.
 pub struct ConditionKind {
     pub name: &'static str,
     pub schema: fn() -> Schema,
-    pub(crate) acceptable: bool,
+    pub(crate) overridable: bool,
     pub(crate) host_parameter: Option<HostParameter>,
     pub(crate) build: fn(&Value) -> Result<Box<dyn Condition>, String>,
 }
@@ -31,25 +31,25 @@ impl HostParameter {
 }
 
 impl ConditionKind {
-    pub const fn of<T: Condition + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
+    pub const fn new<T: Condition + DeserializeOwned + JsonSchema + 'static>(name: &'static str) -> Self {
         Self {
             name,
             schema: || schema_for!(T),
-            acceptable: false,
+            overridable: false,
             host_parameter: None,
-            build: |with| build::<T>(with).map(|condition| Box::new(condition) as Box<dyn Condition>),
+            build: |with| parse_parameters::<T>(with).map(|condition| Box::new(condition) as Box<dyn Condition>),
         }
     }
 
     /// Lets `--accept` override the condition, unless [`Condition::can_override`] forbids that.
     #[must_use]
-    pub const fn acceptable(self) -> Self {
-        Self { acceptable: true, ..self }
+    pub const fn overridable(self) -> Self {
+        Self { overridable: true, ..self }
     }
 
     /// Declares a host parameter that defaults to the step's host.
     #[must_use]
-    pub const fn asks_steps_host(self, parameter: HostParameter) -> Self {
+    pub const fn defaults_to_step_host(self, parameter: HostParameter) -> Self {
         Self { host_parameter: Some(parameter), ..self }
     }
 

@@ -17,7 +17,7 @@ pub type Verdict = Result<String, Unmet>;
 #[derive(Clone, Debug, PartialEq)]
 pub enum Unmet {
     /// The condition is false. `detail` describes the observed state.
-    No { saw: String, hint: Option<String> },
+    Failed { detail: String, hint: Option<String> },
     /// The condition could not be evaluated, for this reason.
     Unknown(String),
 }
@@ -34,16 +34,16 @@ impl From<&CallError> for Unmet {
     }
 }
 
-pub(crate) fn refuse(saw: impl Into<String>, hint: impl Into<String>) -> Verdict {
-    Err(Unmet::No { saw: saw.into(), hint: Some(hint.into()) })
+pub(crate) fn refuse(detail: impl Into<String>, hint: impl Into<String>) -> Verdict {
+    Err(Unmet::Failed { detail: detail.into(), hint: Some(hint.into()) })
 }
 
-pub(crate) fn refuse_without_hint(saw: impl Into<String>) -> Verdict {
-    Err(Unmet::No { saw: saw.into(), hint: None })
+pub(crate) fn refuse_without_hint(detail: impl Into<String>) -> Verdict {
+    Err(Unmet::Failed { detail: detail.into(), hint: None })
 }
 
 /// The named hosts, or the step's own.
-pub(crate) fn hosts<'a>(named: &'a [String], context: &'a StepContext<'_>) -> Vec<&'a str> {
+pub(crate) fn hosts_or_default<'a>(named: &'a [String], context: &'a StepContext<'_>) -> Vec<&'a str> {
     if named.is_empty() {
         return vec![context.host_name()];
     }
@@ -57,16 +57,21 @@ pub(crate) fn enabled_labels<'w>(parameters: &[(bool, &'w str)]) -> Vec<&'w str>
 
 pub trait Condition: Send + Sync {
     /// The description in the plan, such as `etcd-2 is healthy and has caught up`.
-    fn text(&self, context: &StepContext<'_>) -> String;
+    fn describe(&self, context: &StepContext<'_>) -> String;
     /// Evaluates the condition, making all queries through `observations`. During a wait, `earlier` is the previous
     /// poll.
-    fn judge(&self, context: &StepContext<'_>, observations: &Observations, earlier: Option<&Observations>) -> Verdict;
+    fn evaluate(
+        &self,
+        context: &StepContext<'_>,
+        observations: &Observations,
+        earlier: Option<&Observations>,
+    ) -> Verdict;
     /// Whether its failure is the reason for the plan's other refusals, which are then left out.
     fn causes_other_refusals(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
         false
     }
     /// The number of consecutive polls that must hold during a wait.
-    fn polls(&self) -> u32 {
+    fn required_polls(&self) -> u32 {
         1
     }
     /// Reports the progress of a wait. Queries made through `watched` are refreshed less often than each poll. With
@@ -84,7 +89,7 @@ pub trait Condition: Send + Sync {
         Vec::new()
     }
     /// Evaluates the condition against the plan's model. Returns `None` if it needs observations.
-    fn on_model(&self, _context: &StepContext<'_>, _model: &Model) -> Option<Verdict> {
+    fn evaluate_on_model(&self, _context: &StepContext<'_>, _model: &Model) -> Option<Verdict> {
         None
     }
     /// A host whose peer URL is required but unknown. The plan then reports only this cause.
@@ -93,7 +98,7 @@ pub trait Condition: Send + Sync {
     }
     /// Whether `--accept` may override this particular failure of an overridable condition. The observations are empty
     /// before the first query.
-    fn may_accept(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
+    fn can_override(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
         true
     }
 }
@@ -102,16 +107,16 @@ pub trait Condition: Send + Sync {
 pub(crate) mod tests {
     use super::{Condition, Observations, StepContext, Verdict};
     use crate::op::{Observation, Query};
-    use crate::step::membership::tests::answering;
+    use crate::step::membership::tests::mock_observations;
 
     /// Evaluates a condition against canned responses, given in query order.
     pub(crate) trait ConditionTestExt: Condition {
-        fn asks(&self, context: &StepContext<'_>) -> Vec<Query> {
-            Observations::required_queries(|observations| self.judge(context, observations, None))
+        fn queries(&self, context: &StepContext<'_>) -> Vec<Query> {
+            Observations::required_queries(|observations| self.evaluate(context, observations, None))
         }
 
-        fn judged(&self, context: &StepContext<'_>, responses: &[Observation]) -> Verdict {
-            self.judge(context, &answering(self.asks(context), responses), None)
+        fn evaluate_with(&self, context: &StepContext<'_>, responses: &[Observation]) -> Verdict {
+            self.evaluate(context, &mock_observations(self.queries(context), responses), None)
         }
     }
 

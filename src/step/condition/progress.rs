@@ -9,21 +9,21 @@ use crate::cluster::observed::{MemberState, Observed, Standing, Symptom};
 use crate::host::service::{self, ServiceState};
 use crate::op::{Observations, Query};
 use crate::step::StepContext;
-use crate::step::explain::{self, Case, Explanation, HOST, how_it_ended};
+use crate::step::explain::{self, Explanation, HOST, Investigation, describe_exit};
 
 /// How long a wait may last without any counter increasing.
-const SILENCE: Span = Span::seconds(120);
+const STALL_TIMEOUT: Span = Span::seconds(120);
 /// The stall timeout while etcd runs but does not respond. It may be loading a large database, which no counter
 /// reflects.
-const READING: Span = Span::seconds(300);
+const LOADING_STALL_TIMEOUT: Span = Span::seconds(300);
 
 /// The progress of a wait at one poll.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct WaitProgress {
     /// Values that increase with progress, such as applied entries and bytes. `None` means unavailable in this poll.
-    pub measures: Vec<Option<u64>>,
+    pub counters: Vec<Option<u64>>,
     /// How long the counters may stand still. With `None`, only the step's timeout applies.
-    pub silence: Option<Span>,
+    pub stall_timeout: Option<Span>,
     /// What blocks progress, if known.
     pub obstacle: Option<Obstacle>,
     /// Extra detail to append to the reported state.
@@ -44,7 +44,7 @@ pub enum Outlook {
     /// No cause was found. The text has only the evidence.
     Unknown,
     /// The cause may end by itself.
-    MayPass,
+    Transient,
     /// etcd runs, but the cause stays until someone repairs it.
     Stuck,
     /// etcd has exited. systemd may start it again.
@@ -55,43 +55,43 @@ pub enum Outlook {
 
 /// The observations of a wait.
 #[derive(Clone, Copy)]
-pub(crate) struct Watch<'a> {
+pub(crate) struct WaitContext<'a> {
     pub(crate) context: &'a StepContext<'a>,
     /// The observations from the latest poll.
     pub(crate) latest: &'a Observations,
     /// The observations that are refreshed less often.
-    pub(crate) watched: &'a Observations,
+    pub(crate) periodic: &'a Observations,
 }
 
 impl WaitProgress {
     /// The progress of a member whose host cannot be inspected.
-    pub(crate) fn unwatched(numbers: [Option<u64>; 2]) -> Self {
-        Self { measures: numbers.to_vec(), ..Self::default() }
+    pub(crate) fn from_counters(counters: [Option<u64>; 2]) -> Self {
+        Self { counters: counters.to_vec(), ..Self::default() }
     }
 
     /// The progress of a member that is starting or catching up. `counters` holds its applied index and database size.
-    pub(crate) fn of_member(
-        watch: Watch<'_>,
+    pub(crate) fn for_member(
+        watch: WaitContext<'_>,
         host: &str,
-        numbers: [Option<u64>; 2],
+        counters: [Option<u64>; 2],
         unit: Option<&ServiceState>,
     ) -> Self {
-        let responds = numbers.iter().any(Option::is_some);
+        let responds = counters.iter().any(Option::is_some);
         let on_disk = unit.and_then(|unit| unit.data_size);
         Self {
-            measures: numbers.into_iter().chain([on_disk]).collect(),
-            silence: Some(match unit {
-                Some(unit) if unit.is_active() && !responds => READING,
-                _ => SILENCE,
+            counters: counters.into_iter().chain([on_disk]).collect(),
+            stall_timeout: Some(match unit {
+                Some(unit) if unit.is_active() && !responds => LOADING_STALL_TIMEOUT,
+                _ => STALL_TIMEOUT,
             }),
-            obstacle: unit.and_then(|unit| watch.obstacle(host, unit)),
+            obstacle: unit.and_then(|unit| watch.find_obstacle(host, unit)),
             message: on_disk.filter(|_| !responds).map(|size| format!("{} in its data directory", format_bytes(size))),
         }
     }
 
     /// For a wait until the cluster has quorum, and the voters on the hosts that `is_needed` accepts are healthy. Other voters may be stopped
     /// on purpose, so only known causes count.
-    pub(crate) fn of_cluster(watch: Watch<'_>, observed: &Observed, is_needed: &dyn Fn(&str) -> bool) -> Self {
+    pub(crate) fn for_cluster(watch: WaitContext<'_>, observed: &Observed, is_needed: &dyn Fn(&str) -> bool) -> Self {
         if let Some(obstacle) = invalid_certificates(observed) {
             return Self { obstacle: Some(obstacle), ..Self::default() };
         }
@@ -107,14 +107,14 @@ impl WaitProgress {
                 .host
                 .as_deref()
                 .filter(|_| is_on)
-                .and_then(|host| Some((host, watch.watched.service(host).ok()?)));
+                .and_then(|host| Some((host, watch.periodic.service(host).ok()?)));
             if !observed.member_list_known && unit.is_some_and(|(_, unit)| unit.fenced) {
                 continue;
             }
             voters += 1;
             let Some((host, unit)) = unit else { continue };
             let is_known = |obstacle: &Obstacle| !matches!(obstacle.outlook, Outlook::Unknown | Outlook::Exited);
-            let obstacle = watch.obstacle(host, unit).filter(is_known);
+            let obstacle = watch.find_obstacle(host, unit).filter(is_known);
             found.extend(obstacle.map(|obstacle| (is_needed(host), obstacle, unit.data_size)));
         }
         let blocked = found.iter().filter(|(_, obstacle, _)| obstacle.outlook >= Outlook::Stuck).count();
@@ -126,18 +126,18 @@ impl WaitProgress {
         };
         // Without a member list, a host may have no member at all.
         let is_hopeless = lacks_quorum || is_needed && observed.member_list_known;
-        let outlook = if is_hopeless { obstacle.outlook } else { Outlook::MayPass };
-        Self { measures: vec![on_disk], obstacle: Some(Obstacle { outlook, ..obstacle }), ..Self::default() }
+        let outlook = if is_hopeless { obstacle.outlook } else { Outlook::Transient };
+        Self { counters: vec![on_disk], obstacle: Some(Obstacle { outlook, ..obstacle }), ..Self::default() }
     }
 }
 
-impl Watch<'_> {
+impl WaitContext<'_> {
     /// Why etcd on this host does not work.
-    fn obstacle(&self, host: &str, unit: &ServiceState) -> Option<Obstacle> {
+    fn find_obstacle(&self, host: &str, unit: &ServiceState) -> Option<Obstacle> {
         if !unit.is_active() || unit.is_restarting() || unit.has_just_crashed() {
-            return Some(self.exited(host, unit));
+            return Some(self.exit_obstacle(host, unit));
         }
-        let case = Case::ask(self.context.cluster, self.observed()?, (host, unit), self.watched);
+        let case = Investigation::gather(self.context.cluster, self.observed()?, (host, unit), self.periodic);
         let Some(found) = case.cause() else {
             let text = format!("The cause on {host} is unknown. {}", case.evidence()?);
             return Some(Obstacle { text, hint: etcdops("logs").arg(host).to_string(), outlook: Outlook::Unknown });
@@ -145,17 +145,17 @@ impl Watch<'_> {
         Some(Obstacle {
             text: format!("{host} is blocked: {}", with_evidence(&found, host)),
             hint: hint(&found, host),
-            outlook: if found.is_permanent { Outlook::Stuck } else { Outlook::MayPass },
+            outlook: if found.is_permanent { Outlook::Stuck } else { Outlook::Transient },
         })
     }
 
     fn observed(&self) -> Option<&Observed> {
-        self.latest.peek::<Observed>(&Query::Cluster).or_else(|| self.watched.cluster().ok())
+        self.latest.peek::<Observed>(&Query::Cluster).or_else(|| self.periodic.cluster().ok())
     }
 
     /// How etcd on this host has exited, as the end of a sentence, and the cause if it is known.
-    pub(crate) fn exit(&self, host: &str, unit: &ServiceState) -> (String, Option<Explanation>) {
-        let (ending, logged) = (how_it_ended(unit, host), explain::specific_cause(unit, false));
+    pub(crate) fn explain_exit(&self, host: &str, unit: &ServiceState) -> (String, Option<Explanation>) {
+        let (ending, logged) = (describe_exit(unit, host), explain::specific_cause(unit, false));
         let Some(observed) = logged.as_ref().and_then(|_| self.observed()) else {
             return (ending, logged);
         };
@@ -164,7 +164,7 @@ impl Watch<'_> {
         if let Some(cause) = logged.as_mut().filter(|cause| cause.reason.is_lost() && observed.members.len() == 1) {
             cause.hint = etcdops("recover").into();
         }
-        let in_cluster = || Case::ask(self.context.cluster, observed, (host, unit), self.watched).cause();
+        let in_cluster = || Investigation::gather(self.context.cluster, observed, (host, unit), self.periodic).cause();
         match unit.could_not_join().then(in_cluster).flatten() {
             Some(found) if logged.as_ref() != Some(&found) => {
                 (format!(": {}", with_evidence(&found, host)), Some(found))
@@ -173,9 +173,9 @@ impl Watch<'_> {
         }
     }
 
-    pub(crate) fn exited(&self, host: &str, unit: &ServiceState) -> Obstacle {
+    pub(crate) fn exit_obstacle(&self, host: &str, unit: &ServiceState) -> Obstacle {
         let state = if unit.is_active() { "crash-looping" } else { unit.active.as_str() };
-        let (ending, cause) = self.exit(host, unit);
+        let (ending, cause) = self.explain_exit(host, unit);
         let by_hand = || match self.context.cluster.host(host) {
             Some(host) => service::of_kind(unit.kind).how_to_start(host),
             None => etcdops("logs").arg(host).to_string(),
@@ -211,5 +211,5 @@ fn with_evidence(cause: &Explanation, host: &str) -> String {
 }
 
 fn hint(cause: &Explanation, host: &str) -> String {
-    explain::for_member(&cause.hint, host, host).to_string()
+    explain::fill_member_hint(&cause.hint, host, host).to_string()
 }

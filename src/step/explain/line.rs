@@ -7,7 +7,7 @@ use crate::host::service::signs::{SIGNS, Side, Sign, When, contains_all};
 const MAX_QUOTE_CHARS: usize = 400;
 
 /// Identifies log lines about client requests. They contain arbitrary keys, which could match any error pattern.
-const ABOUT_REQUESTS: [&str; 7] = [
+const CLIENT_REQUEST_PATTERNS: [&str; 7] = [
     "auth: permission denied",
     "etcdserver: permission denied",
     "took too long",
@@ -18,12 +18,12 @@ const ABOUT_REQUESTS: [&str; 7] = [
 ];
 
 pub(super) fn is_about_request(line: &str) -> bool {
-    ABOUT_REQUESTS.iter().any(|pattern| line.contains(pattern))
+    CLIENT_REQUEST_PATTERNS.iter().any(|pattern| line.contains(pattern))
 }
 
 /// Matches a line against the known faults of the member itself. While `is_starting`, incoming connections are from
 /// peers and not clients.
-pub(super) fn sign_in(line: &str, is_starting: bool) -> Option<&'static Sign> {
+pub(super) fn match_sign(line: &str, is_starting: bool) -> Option<&'static Sign> {
     if is_about_request(line) {
         return None;
     }
@@ -54,7 +54,7 @@ pub(super) fn is_warning(line: &str) -> bool {
 }
 
 /// The message of a line, safe to print.
-pub(super) fn plain(line: &str) -> String {
+pub(super) fn extract_message(line: &str) -> String {
     let message = escape_line(&message_in_json(line).unwrap_or_else(|| line.replace('\t', " ")));
     match message.char_indices().nth(MAX_QUOTE_CHARS) {
         Some((end, _)) => format!("{}…", &message[..end]),

@@ -1,19 +1,19 @@
 //! Finds a failed connection between a member and one of its peers, in the log of either.
 
-use super::case::FRESH;
-use super::line::{is_about_request, plain};
-use super::{Case, Explanation, HOST, Party, Reason};
+use super::investigation::MAX_FRESH_AGE_SECS;
+use super::line::{extract_message, is_about_request};
+use super::{Explanation, HOST, Investigation, MemberEvidence, Reason};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::host::service::signs::{CLIENT, LINK_SIGNS, PEER_ACTIVE, SERVER, Side, contains_all, start};
 use crate::op::host::search_log::RecentLine;
 
 /// A member retries many times a second. Fewer rejected connections than this may be those of a health check or a port scan.
-const REJECTIONS: usize = 3;
+const MIN_REJECTIONS: usize = 3;
 
 /// A known message about a connection between the subject and a peer.
 struct Failure<'a> {
     /// An index into `LINK_SIGNS`.
-    sign: usize,
+    sign_index: usize,
     line: &'a RecentLine,
     /// Whether the peer has logged it.
     is_from_peer: bool,
@@ -21,40 +21,46 @@ struct Failure<'a> {
 }
 
 /// The most specific failure. Among equals, the subject's own log comes first.
-pub(super) fn failed_link(case: &Case<'_>) -> Option<Explanation> {
-    let witnesses = || case.others.iter().filter(|other| other.is_witness(case.observed));
+pub(super) fn explain_failed_link(case: &Investigation<'_>) -> Option<Explanation> {
+    let working_peers = || case.others.iter().filter(|other| other.is_working_peer(case.observed));
     let mut failures = Vec::new();
-    let own: Vec<&RecentLine> = case.unresolved().collect();
-    for peer in witnesses() {
-        failures.extend(about(case, &own, peer, REJECTIONS).map(|(sign, line)| Failure {
-            sign,
+    let own: Vec<&RecentLine> = case.unresolved_lines().collect();
+    for peer in working_peers() {
+        failures.extend(find_link_failure(case, &own, peer, MIN_REJECTIONS).map(|(sign_index, line)| Failure {
+            sign_index,
             line,
             is_from_peer: false,
             peer: peer.host,
         }));
     }
-    for peer in witnesses() {
-        let lines: Vec<&RecentLine> = case.since_start(peer.log).rev().collect();
-        let found = about(case, &lines, &case.subject, REJECTIONS);
-        failures.extend(found.map(|(sign, line)| Failure { sign, line, is_from_peer: true, peer: peer.host }));
+    for peer in working_peers() {
+        let lines: Vec<&RecentLine> = case.lines_since_start(peer.log).rev().collect();
+        let found = find_link_failure(case, &lines, &case.subject, MIN_REJECTIONS);
+        failures.extend(found.map(|(sign_index, line)| Failure {
+            sign_index,
+            line,
+            is_from_peer: true,
+            peer: peer.host,
+        }));
     }
     // A member that has just started does not listen yet, and one that is still loading its database does not accept connections.
-    let is_loading = case.subject.service.is_some_and(|service| service.age.is_some_and(|age| age < FRESH));
+    let is_loading =
+        case.subject.service.is_some_and(|service| service.age.is_some_and(|age| age < MAX_FRESH_AGE_SECS));
     let counts =
-        |failure: &&Failure<'_>| LINK_SIGNS[failure.sign].is_permanent || !(failure.is_from_peer && is_loading);
-    failures.iter().filter(counts).min_by_key(|failure| failure.sign).map(explanation)
+        |failure: &&Failure<'_>| LINK_SIGNS[failure.sign_index].is_permanent || !(failure.is_from_peer && is_loading);
+    failures.iter().filter(counts).min_by_key(|failure| failure.sign_index).map(explain_failure)
 }
 
 /// Why the peers rejected a new member, which has tried each of them once and exited.
-pub(super) fn rejected_join(case: &Case<'_>) -> Option<Explanation> {
-    let witnesses = case.others.iter().filter(|other| other.is_witness(case.observed));
-    let failures = witnesses.filter_map(|peer| {
+pub(super) fn explain_rejected_join(case: &Investigation<'_>) -> Option<Explanation> {
+    let working_peers = case.others.iter().filter(|other| other.is_working_peer(case.observed));
+    let failures = working_peers.filter_map(|peer| {
         let mut lines = peer.log?.lines.iter().rev().filter(|line| Side::of(&line.text) == Some(Side::Server));
         // Older rejections belong to earlier starts.
-        let newest = lines.find_map(|line| about(case, &[line], &case.subject, 1));
-        newest.map(|(sign, line)| Failure { sign, line, is_from_peer: true, peer: peer.host })
+        let newest = lines.find_map(|line| find_link_failure(case, &[line], &case.subject, 1));
+        newest.map(|(sign_index, line)| Failure { sign_index, line, is_from_peer: true, peer: peer.host })
     });
-    let found = explanation(&failures.min_by_key(|failure| failure.line.age)?);
+    let found = explain_failure(&failures.min_by_key(|failure| failure.line.age)?);
     let (health, restart) = (etcdops("health"), etcdops("restart").arg(HOST));
     let is_last_step = |command: &Command| *command == health || *command == restart;
     let hint = if found.hint.commands().any(is_last_step) {
@@ -65,8 +71,8 @@ pub(super) fn rejected_join(case: &Case<'_>) -> Option<Explanation> {
     Some(Explanation { hint, reason: Reason::PeersUnreachable, is_permanent: true, ..found })
 }
 
-fn explanation(failure: &Failure<'_>) -> Explanation {
-    let sign = &LINK_SIGNS[failure.sign];
+fn explain_failure(failure: &Failure<'_>) -> Explanation {
+    let sign = &LINK_SIGNS[failure.sign_index];
     let is_client = (sign.side == Side::Client) != failure.is_from_peer;
     let (own, other) = if is_client { (CLIENT, SERVER) } else { (SERVER, CLIENT) };
     let hint = (sign.hint)().fill(other, &[failure.peer]);
@@ -75,20 +81,20 @@ fn explanation(failure: &Failure<'_>) -> Explanation {
         text: sign.text.replace(own, HOST).replace(other, failure.peer),
         hint: hint.fill_text(own, HOST).fill(own, &[HOST]),
         reason: Reason::LinkFails,
-        is_permanent: sign.is_permanent && failure.line.age <= FRESH,
-        evidence: Some(format!("Log{source}: {}", plain(&failure.line.text))),
+        is_permanent: sign.is_permanent && failure.line.age <= MAX_FRESH_AGE_SECS,
+        evidence: Some(format!("Log{source}: {}", extract_message(&failure.line.text))),
     }
 }
 
 /// The most specific sign about `other` in these lines (newest first), since the connection to it last worked. A rejected connection
 /// counts only if there are `rejections` of its kind.
-fn about<'l>(
-    case: &Case<'_>,
+fn find_link_failure<'l>(
+    case: &Investigation<'_>,
     lines: &[&'l RecentLine],
-    other: &Party<'_>,
+    other: &MemberEvidence<'_>,
     rejections: usize,
 ) -> Option<(usize, &'l RecentLine)> {
-    let names = names(case, other);
+    let names = unique_addresses(case, other);
     let id = other.member.map(|member| member.id.to_string());
     let has_id = |line: &RecentLine| id.as_ref().is_some_and(|id| has_name(&line.text, id));
     let is_about = |line: &RecentLine| has_id(line) || names.iter().any(|name| has_name(&line.text, name));
@@ -109,8 +115,8 @@ fn about<'l>(
 }
 
 /// The host names and addresses that belong to this member and to no other. Members on one machine share theirs.
-fn names(case: &Case<'_>, party: &Party<'_>) -> Vec<String> {
-    let all_of = |party: &Party<'_>| {
+fn unique_addresses(case: &Investigation<'_>, party: &MemberEvidence<'_>) -> Vec<String> {
+    let all_of = |party: &MemberEvidence<'_>| {
         let listeners = party.service.and_then(|service| service.setting("listen-peer-urls")).unwrap_or_default();
         let urls = party.peer_urls(case.cluster).into_iter().chain(listeners.split(','));
         let mut names = Vec::new();

@@ -2,33 +2,33 @@
 
 use url::Url;
 
-use super::{Case, Explanation, Reason, because};
+use super::{Explanation, Investigation, Reason, new_explanation};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::Standing;
 use crate::host::service::signs::then_restart;
 
 /// A client endpoint mismatch takes precedence, because it hides the member's health.
-pub(super) fn mismatch(case: &Case<'_>) -> Option<Explanation> {
+pub(super) fn explain_mismatch(case: &Investigation<'_>) -> Option<Explanation> {
     let service =
         case.subject.service.filter(|service| service.main_pid.is_some() && service.process_unread.is_none())?;
     let silent = case.subject.state.filter(|state| state.standing != Standing::Healthy && state.raft_term.is_none());
-    let client =
-        silent.and_then(|state| other_scheme(&[state.endpoint.as_str()], service.setting("listen-client-urls")?));
+    let client = silent
+        .and_then(|state| find_scheme_mismatch(&[state.endpoint.as_str()], service.setting("listen-client-urls")?));
     // The inventory's peer URL may be outdated, so only a registered one counts.
     let registered = case.subject.member.map(|_| case.subject.peer_urls(case.cluster)).unwrap_or_default();
-    let peer = service.setting("listen-peer-urls").and_then(|listeners| other_scheme(&registered, listeners));
+    let peer = service.setting("listen-peer-urls").and_then(|listeners| find_scheme_mismatch(&registered, listeners));
     let peer =
         peer.map(|(used, served)| format!("serves its peers over {served}, but its registered peer URL uses {used}"));
     let found = match (client, peer) {
         (Some((used, served)), peer) => {
             let peer = peer.map(|peer| format!(". It also {peer}")).unwrap_or_default();
-            because(
+            new_explanation(
                 Reason::EndpointWrong,
                 format!("etcd is running and serves clients over {served}, but its endpoint uses {used}{peer}"),
                 Hint::when(format!("Use {served} in the inventory or in --endpoints, then run"), etcdops("health")),
             )
         }
-        (None, Some(peer)) => because(
+        (None, Some(peer)) => new_explanation(
             Reason::PeerUrlWrong,
             format!("etcd {peer}"),
             then_restart("Set listen-peer-urls on {host} to the scheme of the registered peer URL"),
@@ -40,7 +40,7 @@ pub(super) fn mismatch(case: &Case<'_>) -> Option<Explanation> {
 
 /// Returns the schemes of the first URL and of the listener on its port. Returns `None` if any URL matches its
 /// listener, or has no listener and so may be a proxy.
-fn other_scheme(urls: &[&str], listeners: &str) -> Option<(String, String)> {
+fn find_scheme_mismatch(urls: &[&str], listeners: &str) -> Option<(String, String)> {
     let listeners: Vec<Url> = listeners.split(',').filter_map(|url| Url::parse(url.trim()).ok()).collect();
     let mut first = None;
     for url in urls {

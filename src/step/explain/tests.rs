@@ -8,10 +8,10 @@ use crate::host::settings::{ConfigState, Setting, SettingFrom};
 mod cases;
 
 /// Calls `explain` and fills in the host and member names.
-fn explained(service: &ServiceState, host: &str, member: &str, is_new: bool) -> Option<Explanation> {
+fn explain_for_member(service: &ServiceState, host: &str, member: &str, is_new: bool) -> Option<Explanation> {
     explain(service, is_new).map(|found| Explanation {
         text: found.text.replace(HOST, host),
-        hint: for_member(&found.hint, host, member),
+        hint: fill_member_hint(&found.hint, host, member),
         ..found
     })
 }
@@ -138,7 +138,7 @@ fn every_known_log_message_has_a_hint() {
     let mut understood: BTreeSet<&[&str]> = BTreeSet::new();
     for (line, command) in LINES {
         let starting = ServiceState { active: "activating".to_owned(), ..with_log(&["starting", line]) };
-        let found = explained(&starting, "etcd-2", "e2", false).unwrap();
+        let found = explain_for_member(&starting, "etcd-2", "e2", false).unwrap();
         assert!(found.hint.to_string().contains(command), "{line}: {}", found.hint);
         let means = |sign: &&Sign| sign.fragments.iter().all(|word| line.contains(word));
         understood.extend(SIGNS.iter().find(means).map(|sign| sign.fragments));
@@ -149,7 +149,7 @@ fn every_known_log_message_has_a_hint() {
 }
 
 #[test]
-fn the_reason_of_systemd_is_shown_with_its_path_and_the_start_limit() {
+fn systemd_failure_shows_path_and_start_limit() {
     let service = with_log(&[
         "etcd.service: Failed to set up mount namespacing: /run/systemd/unit-root/gone: No such file or directory",
         "etcd.service: Failed at step NAMESPACE spawning /usr/bin/etcd: No such file or directory",
@@ -158,7 +158,7 @@ fn the_reason_of_systemd_is_shown_with_its_path_and_the_start_limit() {
         // From etcd's own log file.
         "received signal; shutting down",
     ]);
-    let text = how_it_ended(&service, "etcd-2");
+    let text = describe_exit(&service, "etcd-2");
     for part in ["226/NAMESPACE", "/gone", "start limit"] {
         assert!(text.contains(part), "{text}");
     }
@@ -180,34 +180,34 @@ fn a_port_that_etcd_itself_needs_twice_is_not_blamed_on_another_process() {
     let config = ConfigState { settings: settings.into(), ..ConfigState::default() };
     let line = "listen tcp 10.0.0.2:2379: bind: address already in use";
     let service = ServiceState { config: config.into(), ..with_log(&[line]) };
-    let found = explained(&service, "etcd-2", "e2", false).unwrap();
+    let found = explain_for_member(&service, "etcd-2", "e2", false).unwrap();
     let text = "the configuration has a port conflict (listen-peer-urls and listen-client-urls both need port 2379)";
     assert_eq!(found.text, text);
     assert_eq!(
         found.hint.to_string(),
         "Use a separate port for each setting on etcd-2, then run: etcdops start etcd-2"
     );
-    assert_eq!(for_member(&logged_cause(&service, false).unwrap().hint, "etcd-2", "e2"), found.hint);
-    assert_eq!(how_it_ended(&service, "etcd-2"), format!(" with status 2: {text}. Log: {line}"));
+    assert_eq!(fill_member_hint(&logged_cause(&service, false).unwrap().hint, "etcd-2", "e2"), found.hint);
+    assert_eq!(describe_exit(&service, "etcd-2"), format!(" with status 2: {text}. Log: {line}"));
 }
 
 #[test]
-fn a_panic_counts_and_not_the_last_line_of_its_stack() {
+fn panic_message_is_preferred_to_its_stack_trace() {
     let stack = ["goroutine 1 [running]:", "go.etcd.io/etcd/server/v3@v3.5.35/etcdserver/backend.go:75 +0x18e"];
     let known = with_log(&["panic: assertion failed: Page expected to be: 45", stack[0], stack[1]]);
-    let found = explained(&known, "etcd-2", "e2", false).unwrap();
+    let found = explain_for_member(&known, "etcd-2", "e2", false).unwrap();
     assert!(found.reason.is_lost() && found.text.contains("corrupt"), "{found:?}");
     for line in ["panic: an unknown message", r#"{"level":"fatal","msg":"an unknown message"}"#] {
-        let unknown = explained(&with_log(&[line, stack[0], stack[1]]), "etcd-2", "e2", false).unwrap();
+        let unknown = explain_for_member(&with_log(&[line, stack[0], stack[1]]), "etcd-2", "e2", false).unwrap();
         assert!(unknown.text.ends_with("an unknown message"), "{unknown:?}");
     }
 }
 
 #[test]
-fn what_systemd_had_to_kill_is_called_killed() {
+fn sigkill_is_reported_with_its_cause() {
     let said = |status, line: &str| {
         let service = ServiceState { exit_status: Some(status), ..with_log(&[line]) };
-        explained(&service, "etcd-2", "e2", false).unwrap().text
+        explain_for_member(&service, "etcd-2", "e2", false).unwrap().text
     };
     let text = said(137, "etcd.service: State 'stop-sigterm' timed out. Killing.");
     assert!(text.contains("systemd had to kill etcd"), "{text}");
@@ -223,37 +223,37 @@ fn peer_errors_do_not_explain_a_stopped_member() {
         r#"{"level":"warn","msg":"rejected connection","error":"x509: certificate has expired or is not yet valid"}"#;
     let denied = r#"{"level":"warn","msg":"failed to apply request","error":"auth: permission denied"}"#;
     let stopped = with_log(&[mismatch, refused, denied]);
-    let found = explained(&stopped, "etcd-1", "e1", false).unwrap();
+    let found = explain_for_member(&stopped, "etcd-1", "e1", false).unwrap();
     assert_eq!(found.hint.to_string(), "etcdops start etcd-1");
     // A member that never finishes its start may be the foreign one; the log does not show which one it is.
     let waiting = ServiceState { active: "activating".to_owned(), ..stopped };
-    let found = explained(&waiting, "etcd-1", "e1", false).unwrap();
+    let found = explain_for_member(&waiting, "etcd-1", "e1", false).unwrap();
     assert!(found.text.contains("cluster ID mismatch") && !found.reason.is_lost(), "{found:?}");
     // If the peers reject this member, its own certificate is at fault.
     let refused_by_others = ServiceState {
         last_log: vec![r#"{"msg":"rejected connection","error":"remote error: tls: bad certificate"}"#.to_owned()],
         ..waiting
     };
-    let found = explained(&refused_by_others, "etcd-1", "e1", false).unwrap();
+    let found = explain_for_member(&refused_by_others, "etcd-1", "e1", false).unwrap();
     assert!(found.text.contains("reject the peer certificate"), "{found:?}");
 }
 
 #[test]
-fn what_ended_it_is_told_with_its_meaning_and_without_a_stack_trace() {
+fn exit_description_has_the_cause_but_no_stack_trace() {
     let json = r#"{"level":"fatal","msg":"discovery failed","error":"listen tcp 10.0.0.2:2380: bind: address already in use","stacktrace":"a\nb"}"#;
     assert_eq!(
-        how_it_ended(&with_log(&["older", json]), "etcd-2"),
+        describe_exit(&with_log(&["older", json]), "etcd-2"),
         " with status 2: another process is using an etcd port. Log: discovery failed: listen tcp 10.0.0.2:2380: bind: \
          address already in use"
     );
     assert_eq!(
-        how_it_ended(&with_log(&["panic: what"]), "etcd-2"),
+        describe_exit(&with_log(&["panic: what"]), "etcd-2"),
         " with status 2. The cause is unknown. Last log line: panic: what"
     );
-    assert_eq!(how_it_ended(&with_log(&[]), "etcd-2"), " with status 2");
+    assert_eq!(describe_exit(&with_log(&[]), "etcd-2"), " with status 2");
     let closing = "Failed to start etcd.service - etcd - highly-available key value store.";
     let message =
-        how_it_ended(&with_log(&["panic: what", "etcd.service: Failed with result 'exit-code'.", closing]), "h");
+        describe_exit(&with_log(&["panic: what", "etcd.service: Failed with result 'exit-code'.", closing]), "h");
     assert_eq!(message, " with status 2. The cause is unknown. Last log line: panic: what");
 }
 
@@ -265,7 +265,7 @@ fn crash_loop_quotes_the_log() {
         sub: "auto-restart".to_owned(),
         ..with_log(&["panic: what", "goroutine 1 [running]:", "main.main()"])
     };
-    let found = explained(&looping, "etcd-2", "e2", false).unwrap();
+    let found = explain_for_member(&looping, "etcd-2", "e2", false).unwrap();
     assert!(
         found.text.ends_with("keeps crashing with status 2. The cause is unknown. Last log line: panic: what"),
         "{found:?}"
@@ -275,36 +275,36 @@ fn crash_loop_quotes_the_log() {
 }
 
 #[test]
-fn a_fence_is_lifted_by_what_brings_the_member_there() {
+fn fence_hint_depends_on_membership() {
     let fenced = ServiceState { fenced: true, ..with_log(&[]) };
-    let hint = |is_new| explained(&fenced, "etcd-4", "1a", is_new).unwrap().hint.to_string();
+    let hint = |is_new| explain_for_member(&fenced, "etcd-4", "1a", is_new).unwrap().hint.to_string();
     assert_eq!(hint(true), "etcdops add-member etcd-4");
     assert!(hint(false).ends_with("etcdops recover --start"));
 }
 
 #[test]
-fn a_stopped_unit_is_told_and_a_running_one_is_left_alone() {
-    let found = explained(&with_log(&["bye"]), "etcd-2", "e2", false).unwrap();
+fn only_a_stopped_unit_is_explained() {
+    let found = explain_for_member(&with_log(&["bye"]), "etcd-2", "e2", false).unwrap();
     assert_eq!(found.text, "etcd exited with status 2. The cause is unknown. Last log line: bye");
     assert_eq!(found.hint.to_string(), "etcdops start etcd-2");
     let running = ServiceState { exists: true, active: "active".to_owned(), ..ServiceState::default() };
-    assert_eq!(explained(&running, "etcd-2", "e2", false), None);
+    assert_eq!(explain_for_member(&running, "etcd-2", "e2", false), None);
     let lost = ServiceState { data_dir: Some("/d".to_owned()), last_log: Vec::new(), ..with_log(&[]) };
-    let found = explained(&lost, "etcd-2", "e2", false).unwrap();
+    let found = explain_for_member(&lost, "etcd-2", "e2", false).unwrap();
     assert_eq!(found.text, "etcd is not running, and the data directory /d holds no data");
     assert!(found.reason.is_lost(), "{found:?}");
 }
 
 #[test]
-fn a_removed_id_is_cured_by_what_the_member_list_needs() {
+fn removed_id_hint_depends_on_membership() {
     let log = ["data-dir used by this member must be removed", READY, "listener failed: server is stopping"];
-    let hint = |is_new| explained(&with_log(&log), "etcd-3", "e3", is_new).unwrap().hint.to_string();
+    let hint = |is_new| explain_for_member(&with_log(&log), "etcd-3", "e3", is_new).unwrap().hint.to_string();
     assert_eq!(hint(false), "etcdops replace-member e3");
     assert_eq!(hint(true), "etcdops add-member etcd-3");
 }
 
 #[test]
-fn a_message_that_etcd_has_outlived_is_not_a_cause() {
+fn non_fatal_errors_are_ignored() {
     let sign = "open /d/member/snap/x: permission denied";
     for later in [READY, "received signal; shutting down"] {
         assert_eq!(logged_cause(&with_log(&[sign, later]), false), None, "{later}");
@@ -320,7 +320,7 @@ fn error_text_in_a_key_is_ignored() {
 }
 
 #[test]
-fn a_crash_loop_is_explained_by_the_previous_start_until_one_lasts() {
+fn recent_restart_uses_the_previous_log() {
     let restarted = |age| ServiceState {
         active: "activating".to_owned(),
         main_pid: Some(7),
@@ -335,16 +335,16 @@ fn a_crash_loop_is_explained_by_the_previous_start_until_one_lasts() {
 #[test]
 fn a_quoted_line_is_short_and_cannot_add_lines() {
     let line = format!(r#"{{"level":"fatal","msg":"a\nhint: {}"}}"#, "é".repeat(2000));
-    let message = how_it_ended(&with_log(&[&line]), "etcd-2");
+    let message = describe_exit(&with_log(&[&line]), "etcd-2");
     assert!(!message.contains('\n') && message.chars().count() < 500, "{message}");
 }
 
 #[test]
-fn a_data_directory_that_etcd_may_not_create_is_lost_and_needs_no_chown() {
+fn denied_mkdir_is_reported_as_data_loss() {
     let mut service = with_log(&["cannot access data directory: mkdir /var/lib/etcd: permission denied"]);
     service.data_dir = Some("/var/lib/etcd".to_owned());
     service.directories.missing.push(NewDirectory { path: "/var/lib/etcd".to_owned(), is_private: true });
-    let found = explained(&service, "etcd-2", "e2", false).unwrap();
+    let found = explain_for_member(&service, "etcd-2", "e2", false).unwrap();
     assert_eq!(found.reason, Reason::DataLost);
     assert!(found.hint.to_string().contains("etcdops replace-member e2"), "{}", found.hint);
 }

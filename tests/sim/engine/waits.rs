@@ -3,7 +3,7 @@
 use super::meanwhile::{At, is_done, told};
 use super::*;
 use etcdops::op::{CallError, EtcdOp, EtcdResponse, Fault, Reply};
-use etcdops::step::Named;
+use etcdops::step::Invocation;
 
 /// Here the joiner receives the database.
 const RECEIVES: At = At::Waits("new/join/joined/start");
@@ -22,7 +22,7 @@ fn an_expectation_reads_the_output_of_its_own_call() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
     let mut plan = planned(&world, &cluster, "backup", &BTreeMap::new()).unwrap();
     let with = json!({ "is": { "$late": "${{ take#name }}" } });
-    plan.steps[0].calls[0].expect = vec![Named { name: "backup".to_owned(), with }];
+    plan.steps[0].calls[0].expect = vec![Invocation { name: "backup".to_owned(), with }];
     let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
 }

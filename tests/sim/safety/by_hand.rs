@@ -23,12 +23,12 @@ fn lines(plan: &Plan, step: &PlannedStep, call: &PlannedCall) -> Vec<String> {
         host: call.host.as_deref().and_then(|name| plan.cluster.host(name)),
         run: &plan.run,
         step: &step.path,
-        dead: &plan.dead,
+        dead_hosts: &plan.dead,
         timeout: Span::seconds(5),
         attempts: 0,
         last_attempt: 0,
     };
-    let typed = action.by_hand(&context);
+    let typed = action.manual_calls(&context);
     let typed = typed.iter().map(|call| manual(call, &plan.cluster, None));
     typed.flat_map(|text| text.lines().map(str::to_owned).collect::<Vec<_>>()).collect()
 }

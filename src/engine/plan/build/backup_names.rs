@@ -5,11 +5,11 @@ use serde_json::{Value, json};
 use super::Builder;
 use crate::engine::plan::types::PlannedCall;
 use crate::procedures::backup::naming;
-use crate::step::Named;
+use crate::step::Invocation;
 
 impl Builder<'_> {
     /// Returns the action unchanged unless it creates a backup. `earlier` holds the calls of the current step so far.
-    pub(super) fn name_backup(&self, mut named: Named, host: Option<&str>, earlier: &[PlannedCall]) -> Named {
+    pub(super) fn name_backup(&self, mut named: Invocation, host: Option<&str>, earlier: &[PlannedCall]) -> Invocation {
         let Some(default) = naming::default_purpose(&named, host) else { return named };
         let calls = self.steps.iter().flat_map(|step| &step.calls).chain(earlier);
         let rivals = calls.filter(|call| naming::share_names(&call.action.name, &named.name));
@@ -22,6 +22,6 @@ impl Builder<'_> {
     }
 }
 
-fn purpose(action: &Named) -> Option<&str> {
+fn purpose(action: &Invocation) -> Option<&str> {
     action.with.get("purpose")?.as_str()
 }

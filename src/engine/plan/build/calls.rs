@@ -8,8 +8,8 @@ use crate::engine::plan::scope;
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
 use crate::engine::registry::{action, asks_steps_host, condition, name_steps_host};
 use crate::engine::runbook::types::{Allow, Keyed, Step};
-use crate::step::checks::quorum::ELSEWHERE;
-use crate::step::{Action, Named, Risk};
+use crate::step::checks::quorum::UNREACHABLE_HINT;
+use crate::step::{Action, Invocation, Risk};
 
 use super::Builder;
 use super::steps::runs_on_hosts;
@@ -48,7 +48,7 @@ impl Builder<'_> {
         &mut self,
         step: &Step,
         path: &str,
-        calls: Vec<(Option<String>, Named)>,
+        calls: Vec<(Option<String>, Invocation)>,
         scope: &Scope,
     ) -> Result<(), String> {
         let mut planned = PlannedStep {
@@ -74,7 +74,7 @@ impl Builder<'_> {
             let named = self.name_deletions(action(&named)?.as_ref(), named, path);
             let named = self.name_backup(named, host.as_deref(), &planned.calls);
             let action = action(&named)?;
-            let is_idle = action.nothing_to_do(&self.context(host.as_deref(), path)).is_some();
+            let is_idle = action.skip_reason(&self.context(host.as_deref(), path)).is_some();
             planned.risk = planned.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
             let call = self.call(step, path, host.as_deref(), named, (action.as_ref(), scope))?;
             self.guards(path, host.as_deref(), &call.guard)?;
@@ -92,7 +92,7 @@ impl Builder<'_> {
         self.check_starts(&planned);
         self.check_removed(&planned);
         for (action, _) in &actions {
-            if let Some(remark) = action.remark(&self.model) {
+            if let Some(remark) = action.plan_note(&self.model) {
                 self.note_once(&remark);
             }
         }
@@ -106,11 +106,11 @@ impl Builder<'_> {
         step: &Step,
         path: &str,
         host: Option<&str>,
-        named: Named,
+        named: Invocation,
         (action, scope): (&dyn Action, &Scope),
     ) -> Result<PlannedCall, String> {
         let here = host.map_or_else(|| scope.clone(), |host| self.on_host(scope, host));
-        let bind = |list: &[Keyed]| -> Result<Vec<Named>, String> {
+        let bind = |list: &[Keyed]| -> Result<Vec<Invocation>, String> {
             list.iter()
                 .map(|keyed| {
                     let mut named = self.named(keyed, &here)?;
@@ -131,7 +131,7 @@ impl Builder<'_> {
             host: host.map(str::to_owned),
             describe: self.in_names(&action.describe(&context)),
             takes_member_down: action.takes_member_down(),
-            loses: action.loses(&context).map(|loses| self.in_names(&loses)),
+            loses: action.describe_loss(&context).map(|loses| self.in_names(&loses)),
             guard: bind(&step.guard)?,
             done_when: bind(&step.done_when)?,
             expect: bind(&step.expect)?,
@@ -248,19 +248,19 @@ impl Builder<'_> {
         let Some(host) = going.find(|host| runs(host) && (!carries_member(host) || out_of_sight && votes(host))) else {
             return;
         };
-        let condition = Named { name: QUORUM.to_owned(), with: json!({ "survives": "stop", "of": host }) };
+        let condition = Invocation { name: QUORUM.to_owned(), with: json!({ "survives": "stop", "of": host }) };
         if self.accepted.contains(&condition.name) {
             return;
         }
         let (saw, hint) = if no_list {
-            ("no member returned the member list".to_owned(), ELSEWHERE)
+            ("no member returned the member list".to_owned(), UNREACHABLE_HINT)
         } else if out_of_sight {
             let saw = format!(
                 "only {} of {} voters are reachable from this machine",
                 self.model.healthy_voters(),
                 self.model.voter_count()
             );
-            (saw, ELSEWHERE)
+            (saw, UNREACHABLE_HINT)
         } else {
             (
                 format!("it could be any of the members without a known host: {}", homeless.join(", ")),

@@ -7,7 +7,7 @@ use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::member::Id;
 use crate::step::condition::Unmet;
-use crate::step::{Action, Named, Risk};
+use crate::step::{Action, Invocation, Risk};
 
 use crate::engine::plan::guarded::not_checked_text;
 use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
@@ -16,7 +16,7 @@ use crate::findings::Check;
 use crate::host::service::{self, ServiceState};
 use crate::host::settings::next_start::uses_certificates;
 use crate::op;
-use crate::step::checks::next_start::{NEXT_START, prepares};
+use crate::step::checks::next_start::{NEXT_START, affects_next_start};
 
 use super::Builder;
 use super::conditions::not_checked;
@@ -144,25 +144,26 @@ impl Builder<'_> {
     /// Whether an earlier step writes settings or data on the host.
     fn is_prepared(&self, host: &str) -> bool {
         let mut earlier = self.steps.iter().flat_map(|step| &step.calls);
-        earlier.any(|call| call.host.as_deref() == Some(host) && prepares(&call.action))
+        earlier.any(|call| call.host.as_deref() == Some(host) && affects_next_start(&call.action))
     }
 
     /// Refuses the plan if this condition does not hold or cannot be evaluated, although no runbook names it.
     fn check(&mut self, path: &str, name: &str, with: Value) {
-        let named = Named { name: name.to_owned(), with };
+        let named = Invocation { name: name.to_owned(), with };
         let Ok(condition) = condition(&named) else {
             return;
         };
         let context = self.context(None, path);
-        let (saw, hint) = match self.known.try_evaluate(|observations| condition.judge(&context, observations, None)) {
+        let (saw, hint) = match self.known.try_evaluate(|observations| condition.evaluate(&context, observations, None))
+        {
             None | Some(Ok(_)) => return,
-            Some(Err(Unmet::No { saw, hint })) => (saw, hint),
+            Some(Err(Unmet::Failed { detail: saw, hint })) => (saw, hint),
             Some(Err(Unmet::Unknown(reason))) => {
                 (not_checked(&reason), Some("test the connection: etcdops config check".to_owned()))
             }
         };
-        let may_accept = condition.may_accept(&context, self.known);
-        let found = Checked { text: condition.text(&context), condition: named, saw, accepted: false };
+        let may_accept = condition.can_override(&context, self.known);
+        let found = Checked { text: condition.describe(&context), condition: named, saw, accepted: false };
         let is_refused = self.refusals.iter().any(|refusal| refusal.reason.contains(&found.saw));
         let is_accepted = self.requires.iter().any(|check| check.accepted && check.saw.contains(&found.saw));
         if !is_refused && !is_accepted {
@@ -207,7 +208,7 @@ impl Builder<'_> {
 }
 
 /// Whether an action finds the data directory by itself, or has a parameter with a path in the data or WAL directory.
-fn touches_data(action: &Named, service: &ServiceState) -> bool {
+fn touches_data(action: &Invocation, service: &ServiceState) -> bool {
     let is_data = |path: &str| {
         let mut rests =
             service.data_dir.iter().chain(&service.wal_dir).filter_map(|own| path.strip_prefix(own.as_str()));

@@ -8,7 +8,7 @@ use crate::engine::registry::{condition, host_fields, is_acceptable};
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::Keyed;
 use crate::op::{Observations, Query};
-use crate::step::Named;
+use crate::step::Invocation;
 use crate::step::actions::messages;
 use crate::step::condition::Unmet;
 
@@ -33,7 +33,7 @@ const HOST_CONDITIONS: [(&str, &str); 11] = [
 
 impl Builder<'_> {
     /// Evaluates the expressions in a single-entry map of the form `{name: {parameters}}`.
-    pub(super) fn named(&self, keyed: &Keyed, scope: &Scope) -> Result<Named, String> {
+    pub(super) fn named(&self, keyed: &Keyed, scope: &Scope) -> Result<Invocation, String> {
         let mut entries = keyed.iter();
         let (Some((name, with)), None) = (entries.next(), entries.next()) else {
             return Err("exactly one name is expected here".to_owned());
@@ -45,9 +45,9 @@ impl Builder<'_> {
                 self.name_hosts(value);
             }
         }
-        let mut named = Named { name: name.clone(), with };
+        let mut named = Invocation { name: name.clone(), with };
         crate::engine::registry::convert_sizes(&mut named)?;
-        messages::fold(&mut named);
+        messages::flatten_sentences(&mut named);
         Ok(named)
     }
 
@@ -67,15 +67,17 @@ impl Builder<'_> {
     }
 
     /// Refuses a step if the model already shows that one of its guards will not hold.
-    pub(super) fn guards(&mut self, path: &str, host: Option<&str>, guards: &[Named]) -> Result<(), String> {
+    pub(super) fn guards(&mut self, path: &str, host: Option<&str>, guards: &[Invocation]) -> Result<(), String> {
         for named in guards {
             let condition = condition(named)?;
             let context = self.context(host, path);
-            let Some(Err(Unmet::No { saw, hint })) = condition.on_model(&context, &self.model) else {
+            let Some(Err(Unmet::Failed { detail: saw, hint })) = condition.evaluate_on_model(&context, &self.model)
+            else {
                 continue;
             };
-            let checked = Checked { condition: named.clone(), text: condition.text(&context), saw, accepted: false };
-            let may_accept = condition.may_accept(&context, &Observations::default());
+            let checked =
+                Checked { condition: named.clone(), text: condition.describe(&context), saw, accepted: false };
+            let may_accept = condition.can_override(&context, &Observations::default());
             self.unmet(path, checked, hint, may_accept);
         }
         Ok(())
@@ -98,15 +100,17 @@ impl Builder<'_> {
     }
 
     /// Evaluates a failed condition for each of its hosts alone.
-    fn find_unfit_hosts(&self, at: &str, failed: &Named) -> Vec<HostFault> {
+    fn find_unfit_hosts(&self, at: &str, failed: &Invocation) -> Vec<HostFault> {
         let Some((_, field)) = HOST_CONDITIONS.iter().find(|(name, _)| *name == failed.name) else { return Vec::new() };
         let named = &failed.with[field];
         let judge = |host: &Value| {
             let mut alone = failed.clone();
             alone.with[field] = if named.is_array() { Value::Array(vec![host.clone()]) } else { host.clone() };
             let (host, alone) = (host.as_str()?, condition(&alone).ok()?);
-            match self.known.try_evaluate(|observations| alone.judge(&self.context(None, at), observations, None))? {
-                Err(Unmet::No { saw, hint }) => Some(HostFault::new(host, Basis::Guard, saw, hint.unwrap_or_default())),
+            match self.known.try_evaluate(|observations| alone.evaluate(&self.context(None, at), observations, None))? {
+                Err(Unmet::Failed { detail: saw, hint }) => {
+                    Some(HostFault::new(host, Basis::Guard, saw, hint.unwrap_or_default()))
+                }
                 _ => None,
             }
         };
@@ -142,20 +146,20 @@ impl Builder<'_> {
         let condition = condition(&named)?;
         let host = scope.root("host").and_then(|host| host.get("name")?.as_str());
         let context = self.context(host, at);
-        let text = self.in_names(&condition.text(&context));
+        let text = self.in_names(&condition.describe(&context));
         let untouched = self.steps.iter().all(|step| step.model_before.is_none());
         let (mut silent, mut may_accept) = (Vec::new(), true);
-        let verdict = match condition.on_model(&context, &self.model) {
+        let verdict = match condition.evaluate_on_model(&context, &self.model) {
             Some(verdict) if !untouched => verdict,
             _ => {
-                let judge = |observations: &Observations| condition.judge(&context, observations, None);
+                let judge = |observations: &Observations| condition.evaluate(&context, observations, None);
                 let Some(verdict) = self.known.try_evaluate(judge) else {
                     return Ok(());
                 };
                 if matches!(verdict, Err(Unmet::Unknown(_))) {
                     silent = self.silent_hosts(&Observations::required_queries(judge));
                 }
-                may_accept = condition.may_accept(&context, self.known);
+                may_accept = condition.can_override(&context, self.known);
                 verdict
             }
         };
@@ -168,7 +172,7 @@ impl Builder<'_> {
                 }
                 return Ok(());
             }
-            Err(Unmet::No { saw, hint }) => (saw, hint),
+            Err(Unmet::Failed { detail: saw, hint }) => (saw, hint),
             Err(Unmet::Unknown(reason)) => (not_checked(&reason), self.beyond_reach(&silent)),
         };
         let found = Checked { condition: named, text, saw, accepted: false };
@@ -233,7 +237,7 @@ pub(super) fn not_checked(reason: &str) -> String {
 }
 
 /// Whether the condition applies to no host, so that there is nothing to check.
-fn has_empty_host_lists(named: &Named) -> bool {
+fn has_empty_host_lists(named: &Invocation) -> bool {
     let fields = host_fields(&named.name);
     let none = |field: &String| matches!(named.with.get(field), Some(Value::Array(hosts)) if hosts.is_empty());
     !fields.is_empty() && fields.iter().all(none)

@@ -5,19 +5,19 @@ use jiff::{SignedDuration, Timestamp};
 use super::Builder;
 use crate::etcd_files::backup_list::Upcoming;
 use crate::procedures::backup::steps::backup_take;
-use crate::step::{Action, Named};
+use crate::step::{Action, Invocation};
 
 impl Builder<'_> {
     /// Returns the action unchanged unless it deletes backups.
-    pub(super) fn name_deletions(&mut self, action: &dyn Action, named: Named, path: &str) -> Named {
+    pub(super) fn name_deletions(&mut self, action: &dyn Action, named: Invocation, path: &str) -> Invocation {
         let context = self.context(None, path);
-        let Some(deletions) = action.name_deletions(&context, &self.upcoming_backups(), self.known) else {
+        let Some(deletions) = action.resolve_deletions(&context, &self.upcoming_backups(), self.known) else {
             return named;
         };
         for note in &deletions.notes {
             self.note_once(note);
         }
-        Named { with: deletions.with, ..named }
+        Invocation { with: deletions.with, ..named }
     }
 
     /// The backups that the steps planned so far will take.

@@ -9,7 +9,7 @@ use crate::cluster::observed::{MemberState, Standing, Symptom};
 use crate::engine::registry;
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, Keyed, Unreachable};
-use crate::step::Undone;
+use crate::step::NotDone;
 use crate::step::actions::service_inspect;
 
 use super::super::bind::{self, Scope};
@@ -148,7 +148,7 @@ impl Builder<'_> {
         let context = self.context(host, "facts");
         match self.known.try_evaluate(|observations| action.probe(&context, None, observations)).transpose() {
             Ok(value) => Ok(value),
-            Err(Undone::NotYet(reason) | Undone::Conflict(reason) | Undone::Unknown(reason)) => Err(reason),
+            Err(NotDone::NotYet(reason) | NotDone::Conflict(reason) | NotDone::Unknown(reason)) => Err(reason),
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::Checked;
 use crate::findings::{Change, Effect, Override, Report};
 use crate::op::Query;
-use crate::step::Named;
+use crate::step::Invocation;
 
 impl<'a> Builder<'a> {
     pub(super) fn check_findings(&mut self) {
@@ -93,7 +93,7 @@ impl<'a> Builder<'a> {
         };
         let name = guard.name().to_owned();
         if self.request.accept.contains(&name) {
-            let condition = Named { name: name.clone(), with: json!({}) };
+            let condition = Invocation { name: name.clone(), with: json!({}) };
             self.requires.push(Checked { condition, text: guard.requirement().to_owned(), saw: text, accepted: true });
             self.accepted.insert(name);
             return;

@@ -12,7 +12,7 @@ use crate::engine::registry::action;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE, login_hint};
 use crate::op::{self, CallError, DataDirState, EtcdResponse, Fault, Query};
 use crate::procedures::recovery::checks::content;
-use crate::step::Named;
+use crate::step::Invocation;
 use crate::step::actions::etcd_swap;
 
 /// Whether the etcd user has the root role in the running cluster.
@@ -110,7 +110,7 @@ impl<'a> Builder<'a> {
         let saw = format!("Access is denied for {}: {}", self.etcd_user(), error.message);
         let accept = is_restored.then(|| ROOT_ROLE.to_owned());
         if let Some(name) = accept.clone().filter(|name| self.request.accept.contains(name)) {
-            let condition = Named { name: name.clone(), with: json!({}) };
+            let condition = Invocation { name: name.clone(), with: json!({}) };
             self.requires.push(Checked { condition, text: HAS_ROOT_ROLE.to_owned(), saw, accepted: true });
             self.accepted.insert(name);
             return;
@@ -133,7 +133,7 @@ fn calls(steps: &[PlannedStep]) -> impl Iterator<Item = &PlannedCall> {
 }
 
 /// The conditions of a call that query the members' hashes.
-fn hash_checks(call: &PlannedCall) -> impl Iterator<Item = &Named> {
+fn hash_checks(call: &PlannedCall) -> impl Iterator<Item = &Invocation> {
     let conditions = call.guard.iter().chain(&call.done_when).chain(&call.expect);
     conditions.filter(|check| check.name == content::KIND.name && check.with["equal_on"] != json!([]))
 }

@@ -9,7 +9,7 @@ use crate::engine::plan::types::Checked;
 use crate::host::misplaced::{Homes, Misplaced, SAME_SERVICE, SERVICE_MOVED, Wrong};
 use crate::host::service::ServiceState;
 use crate::op::Query;
-use crate::step::Named;
+use crate::step::Invocation;
 
 impl Builder<'_> {
     /// `inventory` must not include the URLs that planning adds, because those may come from the wrong etcd.
@@ -37,7 +37,7 @@ impl Builder<'_> {
     pub(super) fn accept_guard(&mut self, (name, text): (&str, &str), found: &str) -> bool {
         let is_accepted = self.request.accept.iter().any(|accepted| accepted == name);
         if is_accepted {
-            let condition = Named { name: name.to_owned(), with: json!({}) };
+            let condition = Invocation { name: name.to_owned(), with: json!({}) };
             self.requires.push(Checked { condition, text: text.to_owned(), saw: found.to_owned(), accepted: true });
             self.accepted.insert(name.to_owned());
         }

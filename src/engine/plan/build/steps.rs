@@ -8,7 +8,7 @@ use crate::engine::plan::types::HoldRole;
 use crate::engine::registry;
 use crate::engine::runbook::scope::plain;
 use crate::engine::runbook::types::{Allow, Keyed, MAX_STEPS, Runbook, Step, Unreachable};
-use crate::step::{Action, Named};
+use crate::step::{Action, Invocation};
 
 use super::Builder;
 use crate::engine::plan::request::Refusal;
@@ -188,7 +188,7 @@ impl<'a> Builder<'a> {
         for call in &taken.calls {
             let action = registry::action(&call.action)?;
             let (give_back, named) =
-                action.release().ok_or_else(|| format!("`{}` cannot be held", call.action.name))?;
+                action.release_action().ok_or_else(|| format!("`{}` cannot be held", call.action.name))?;
             releases.push((call.host.clone(), give_back, named));
         }
         let Some((_, give_back, _)) = releases.first() else {
@@ -196,7 +196,8 @@ impl<'a> Builder<'a> {
         };
         let give_back = *give_back;
         taken.hold = Some(HoldRole::Take { hold: path.to_owned(), give_back });
-        let given: Vec<(Option<String>, Named)> = releases.into_iter().map(|(host, _, named)| (host, named)).collect();
+        let given: Vec<(Option<String>, Invocation)> =
+            releases.into_iter().map(|(host, _, named)| (host, named)).collect();
         let around = self.held.len();
         self.held.extend(given.iter().cloned());
         let planned = inside(self, scope);
@@ -233,13 +234,13 @@ impl<'a> Builder<'a> {
         for place in places {
             let here = self.on_only_host(scope, place.as_slice());
             let action = registry::action(&self.named(hold, &here)?)?;
-            if action.release().is_some_and(|(_, named)| self.held.contains(&(place.clone(), named))) {
+            if action.release_action().is_some_and(|(_, named)| self.held.contains(&(place.clone(), named))) {
                 continue;
             }
             match place.as_deref().and_then(|host| self.held_before(action.as_ref(), host)) {
                 Some(note) => self.note_once(&note),
                 None => {
-                    idle.extend(action.nothing_to_do(&self.context(place.as_deref(), path)));
+                    idle.extend(action.skip_reason(&self.context(place.as_deref(), path)));
                     free.push(place);
                 }
             }
@@ -259,7 +260,7 @@ impl<'a> Builder<'a> {
         if earlier.any(|call| call.host.as_deref() == Some(host) && call.action.name.starts_with("service.")) {
             return None;
         }
-        let what = hold.already_holds(self.service(host)?.ok()?)?;
+        let what = hold.hold_skip_reason(self.service(host)?.ok()?)?;
         Some(format!("{host}: {what}"))
     }
 

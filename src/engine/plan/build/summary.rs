@@ -49,7 +49,7 @@ impl<'a> Builder<'a> {
             scopes.push(scope.clone());
         }
         for here in &scopes {
-            let declaration = Declaration::of(&self.named(action, here)?)?;
+            let declaration = Declaration::parse(&self.named(action, here)?)?;
             self.add_to_summary(declaration);
         }
         Ok(())

@@ -18,7 +18,7 @@ use crate::engine::run::lock::LockLost;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
 use crate::procedures::recovery::assess::{DataMark, UpTo};
-use crate::step::{Named, Risk};
+use crate::step::{Invocation, Risk};
 
 /// The time for which an unreadable host is retried.
 const READ_TIMEOUT: Span = Span::seconds(60);
@@ -191,7 +191,7 @@ impl Driver<'_, '_> {
     }
 
     async fn start_again(&self, (step, fence): StepCall<'_>, host: &str) -> bool {
-        let action = Named { name: "service.start".to_owned(), with: json!({ "unfence": true }) };
+        let action = Invocation { name: "service.start".to_owned(), with: json!({ "unfence": true }) };
         self.observe(|observations| find_start_hazard(host, observations)).await.0.is_none()
             && give_back(self, step, &PlannedCall { action, ..fence.clone() }).await
     }

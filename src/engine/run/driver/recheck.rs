@@ -10,7 +10,7 @@ use crate::engine::run::state::{State, doubtful_holds, doubtful_services};
 use crate::observe::parallel::query_in_parallel;
 use crate::op::host::HostResponse;
 use crate::op::{Observation, Query};
-use crate::step::Undone;
+use crate::step::NotDone;
 use crate::transport::Transport;
 
 /// The steps that turn a backup into a data directory.
@@ -99,7 +99,7 @@ impl Driver<'_, '_> {
         };
         let probes = prepared(&["etcd.restore"]).into_iter().map(|(step, call)| executor::probe(self, step, call));
         let gone = join_all(probes).await.into_iter().find_map(|probe| match probe {
-            Some(Err(Undone::NotYet(saw))) => Some(saw),
+            Some(Err(NotDone::NotYet(saw))) => Some(saw),
             _ => None,
         });
         if let Some(saw) = gone {

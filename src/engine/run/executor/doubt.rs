@@ -18,7 +18,7 @@ impl CallExecutor<'_, '_, '_> {
             self.waiting(&format!("{error}; {saw}"));
             // A call that may still take effect is repeated only after some time, unless repeating it does no harm.
             self.refused = !error.maybe_done;
-            if self.refused || self.action.repeatable() {
+            if self.refused || self.action.is_repeatable() {
                 self.pause = self.next_try(error);
                 self.last_call = None;
             } else {
@@ -29,13 +29,13 @@ impl CallExecutor<'_, '_, '_> {
         if error.maybe_done {
             return Turn::End(CallEnd::InDoubt { why: error.to_string() });
         }
-        let left = self.action.left_behind(&self.context(), error, observations);
+        let left = self.action.describe_leftovers(&self.context(), error, observations);
         Turn::End(CallEnd::Failed { why: error.to_string(), hint: left.or_else(|| error.next_step()) })
     }
 
     /// If the error is known to clear at a certain time, waits until then and retries quickly afterwards.
     fn next_try(&self, error: &CallError) -> Duration {
-        let passes = self.action.passes_after_start(error).zip(self.last_start());
+        let passes = self.action.retry_delay_after_start(error).zip(self.last_start());
         let Some(due) = passes.map(|(after, started)| later(started, after.0)) else {
             return MAX_POLL_INTERVAL;
         };
@@ -55,8 +55,7 @@ impl CallExecutor<'_, '_, '_> {
     /// Allows a call whose reply was lost to be repeated, but only once it can no longer take effect.
     fn settle(&mut self) {
         let started = self.so_far().started_at;
-        let settled =
-            started.is_none_or(|at| self.driver.transport.now() >= later(at, self.action.may_take_effect_for().0));
+        let settled = started.is_none_or(|at| self.driver.transport.now() >= later(at, self.action.settle_time().0));
         if settled {
             self.last_call = None;
         } else {

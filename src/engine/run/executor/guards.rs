@@ -23,7 +23,7 @@ use crate::host::settings::next_start::StartOutcome;
 use crate::op::{Observation, Observations, Query};
 use crate::step::checks::next_start::{self, NEXT_START};
 use crate::step::explain::missing_data_dir;
-use crate::step::{Named, Probe, ReleaseWhen, Risk};
+use crate::step::{Invocation, Probe, ReleaseWhen, Risk};
 
 /// The time limit for a guard to become true, for example after a leader change or the start of a member.
 const GUARD_TIMEOUT: Span = Span::seconds(15);
@@ -143,7 +143,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
         if !is_empty || !self.had_data() {
             return Ok(None);
         }
-        let bootstrap = Named { name: BOOTSTRAP.to_owned(), with: json!({ "none_on": [self.place()] }) };
+        let bootstrap = Invocation { name: BOOTSTRAP.to_owned(), with: json!({ "none_on": [self.place()] }) };
         Ok(self.judge(&[bootstrap]).await?.err())
     }
 
@@ -194,8 +194,8 @@ impl<'d> CallExecutor<'d, '_, '_> {
         };
         // This action sets `force-new-cluster` on purpose.
         let own = self.call.action.name == "etcd.force_new_cluster";
-        let around = next_start::around(observations.peek(&Query::Cluster), &self.place());
-        let fault = next_start::refused(service, &around, own)?;
+        let around = next_start::known_cluster(observations.peek(&Query::Cluster), &self.place());
+        let fault = next_start::find_start_blocker(service, &around, own)?;
         let accepted = self.driver.plan.accepted.iter().any(|name| name == NEXT_START);
         if accepted && fault.outcome != StartOutcome::Forces {
             return None;
@@ -240,7 +240,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
     }
 
     /// Requires that an etcd which the plan has stopped is still stopped, because a reboot may have started it.
-    fn needs_stopped(&self) -> Option<Named> {
+    fn needs_stopped(&self) -> Option<Invocation> {
         let host = self.call.host.as_ref()?;
         let changes_service = self.call.starts_member() || self.call.takes_member_down || self.step.gives_back();
         let is_stopped = self.step.model_before.as_ref().is_some_and(|model| model.stopped.contains(host));
@@ -251,16 +251,16 @@ impl<'d> CallExecutor<'d, '_, '_> {
         let is_started =
             self.driver.recorder.with_state(|state| starts.any(|(step, call)| state.is_call_started(&step.path, call)));
         let with = json!({ "on": host, "running": false });
-        (is_stopped && !is_started && !changes_service).then(|| Named { name: "service".to_owned(), with })
+        (is_stopped && !is_started && !changes_service).then(|| Invocation { name: "service".to_owned(), with })
     }
 
     /// The step's guards without those that the operator accepted when the plan was made.
-    fn own_guards(&self) -> Result<Vec<Named>, Halt> {
+    fn own_guards(&self) -> Result<Vec<Invocation>, Halt> {
         let accepted = &self.driver.plan.accepted;
-        let mut kept: Vec<Named> = self.needs_stopped().into_iter().collect();
+        let mut kept: Vec<Invocation> = self.needs_stopped().into_iter().collect();
         for guard in &self.call.guard {
             let is_accepted = is_acceptable(&guard.name) && accepted.contains(&guard.name);
-            if !is_accepted || !self.condition(guard)?.may_accept(&self.context(), &Observations::default()) {
+            if !is_accepted || !self.condition(guard)?.can_override(&self.context(), &Observations::default()) {
                 kept.push(guard.clone());
             }
         }

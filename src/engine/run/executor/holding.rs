@@ -14,7 +14,7 @@ use crate::engine::run::state::field;
 use crate::op::{Observations, Query};
 use crate::step::condition::{Condition, Unmet};
 use crate::step::deferred::{self, Slot};
-use crate::step::{Named, SUMMARY_KEY, StepContext};
+use crate::step::{Invocation, SUMMARY_KEY, StepContext};
 
 /// The pause between polls while an expectation holds: some must hold several times in a row.
 const BETWEEN_POLLS: Duration = Duration::from_millis(20);
@@ -38,7 +38,7 @@ impl From<String> for Objection {
 impl From<Unmet> for Objection {
     fn from(unmet: Unmet) -> Self {
         match unmet {
-            Unmet::No { saw, hint } => Self { saw, hint },
+            Unmet::Failed { detail: saw, hint } => Self { saw, hint },
             Unmet::Unknown(reason) => reason.into(),
         }
     }
@@ -58,7 +58,7 @@ impl CallExecutor<'_, '_, '_> {
         self.pause = BETWEEN_POLLS;
         let context = self.context();
         let conditions = Conditions(self.conditions(&self.call.expect)?);
-        let needed = conditions.0.iter().map(|condition| condition.polls()).max().unwrap_or(0);
+        let needed = conditions.0.iter().map(|condition| condition.required_polls()).max().unwrap_or(0);
         let (mut in_a_row, mut earlier, mut found) = (0, None, Vec::new());
         while in_a_row < needed {
             if earlier.is_some() {
@@ -102,11 +102,11 @@ impl CallExecutor<'_, '_, '_> {
         Ok(CallEnd::Done { output, already })
     }
 
-    pub(super) fn conditions(&self, list: &[Named]) -> Result<Vec<Box<dyn Condition>>, Halt> {
+    pub(super) fn conditions(&self, list: &[Invocation]) -> Result<Vec<Box<dyn Condition>>, Halt> {
         list.iter().map(|named| self.condition(named)).collect()
     }
 
-    pub(super) fn condition(&self, named: &Named) -> Result<Box<dyn Condition>, Halt> {
+    pub(super) fn condition(&self, named: &Invocation) -> Result<Box<dyn Condition>, Halt> {
         let own = |slot: &Slot| {
             let is_own = slot.step == self.step.path && slot.host == self.call.host;
             field(&self.output, slot).filter(|_| is_own)
@@ -114,13 +114,13 @@ impl CallExecutor<'_, '_, '_> {
         let filled = self
             .driver
             .recorder
-            .with_state(|state| deferred::fill(&named.with, &|slot| own(slot).or_else(|| state.output(slot))));
+            .with_state(|state| deferred::resolve_slots(&named.with, &|slot| own(slot).or_else(|| state.output(slot))));
         let with = filled.map_err(Halt::Bug)?;
-        registry::condition(&Named { name: named.name.clone(), with }).map_err(Halt::Bug)
+        registry::condition(&Invocation { name: named.name.clone(), with }).map_err(Halt::Bug)
     }
 
     /// Evaluates the conditions with fresh observations.
-    pub(super) async fn judge(&self, list: &[Named]) -> Result<Verdicts, Halt> {
+    pub(super) async fn judge(&self, list: &[Invocation]) -> Result<Verdicts, Halt> {
         let context = self.context();
         let conditions = Conditions(self.conditions(list)?);
         Ok(self.driver.observe(|observations| conditions.judge(&context, observations, None)).await.0)
@@ -139,7 +139,8 @@ impl Conditions {
         observations: &Observations,
         earlier: Option<&Observations>,
     ) -> Verdicts {
-        let verdicts: Vec<_> = self.0.iter().map(|condition| condition.judge(context, observations, earlier)).collect();
+        let verdicts: Vec<_> =
+            self.0.iter().map(|condition| condition.evaluate(context, observations, earlier)).collect();
         verdicts.into_iter().map(|verdict| verdict.map_err(Objection::from)).collect()
     }
 }

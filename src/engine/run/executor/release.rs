@@ -3,7 +3,7 @@
 use super::{CallExecutor, MAX_POLL_INTERVAL};
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::driver::Driver;
-use crate::step::{Probe, Undone};
+use crate::step::{NotDone, Probe};
 
 /// Returns the observed state if a hold was undone and can be reacquired. A hold that stops a member is reacquired only
 /// if the cluster matches the model. Otherwise the steps inside it report the problem.
@@ -16,7 +16,7 @@ pub(in crate::engine::run) async fn hold_lost(
     if give.probe().await.is_err() {
         return None;
     }
-    let Err(Undone::NotYet(saw)) = take.probe().await else {
+    let Err(NotDone::NotYet(saw)) = take.probe().await else {
         return None;
     };
     (!taken.takes_member_down || take.model_differs().await.is_none()).then_some(saw)
@@ -42,7 +42,7 @@ pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &Pl
         if probe.is_ok() {
             return true;
         }
-        if let Some(next) = executor.action.call(&context, &observations) {
+        if let Some(next) = executor.action.next_call(&context, &observations) {
             let _replied = driver.transport.perform(&next, &executor).await;
         }
         driver.transport.pause(MAX_POLL_INTERVAL).await;

@@ -12,7 +12,7 @@ use crate::op::{self, Call, CallError, Observations};
 use crate::step::actions::service_start::ServiceStart;
 use crate::step::checks::next_start;
 use crate::step::explain::missing_data_dir;
-use crate::step::{Action, Undone, observation};
+use crate::step::{Action, NotDone, observation};
 
 /// Long enough for several elections, even with an election timeout of 5 s.
 pub(in crate::engine::run) const ELECTION: Span = Span::seconds(15);
@@ -110,16 +110,16 @@ impl CallExecutor<'_, '_, '_> {
                 self.driver.observe(|observations| start.probe(&context, before.as_ref(), observations)).await;
             let mut reason = match probe {
                 Ok(_) => return Ok(None),
-                Err(Undone::Conflict(reason)) => return Ok(Some(failed(format!("{lost}: {reason}")))),
-                Err(Undone::NotYet(reason) | Undone::Unknown(reason)) => reason,
+                Err(NotDone::Conflict(reason)) => return Ok(Some(failed(format!("{lost}: {reason}")))),
+                Err(NotDone::NotYet(reason) | NotDone::Unknown(reason)) => reason,
             };
             if self.driver.transport.now() >= until {
                 return Ok(Some(CallEnd::InDoubt { why: format!("{lost}: {reason}") }));
             }
-            if let Some(call) = start.call(&context, &observations).filter(|_| before.is_none()) {
+            if let Some(call) = start.next_call(&context, &observations).filter(|_| before.is_none()) {
                 match self.perform_revert(call).await? {
                     Ok(()) => {
-                        before = Some(start.before(&context, &observations));
+                        before = Some(start.capture_before(&context, &observations));
                         continue;
                     }
                     Err(error) => reason = error.to_string(),
@@ -134,7 +134,7 @@ impl CallExecutor<'_, '_, '_> {
         let mut result = Ok(());
         if reverted::lasting_freeze(self.driver.plan, &self.step.path, self.call.host.as_deref()).is_some() {
             for _ in 0..THAW_ATTEMPTS {
-                result = self.perform_revert(observation::on_host(&self.context(), op::Thaw)).await?;
+                result = self.perform_revert(observation::host_call(&self.context(), op::Thaw)).await?;
                 if result.is_ok() {
                     break;
                 }
@@ -166,7 +166,7 @@ pub(in crate::engine::run) fn find_start_hazard(host: &str, observations: &Obser
         Ok(service) => service,
         Err(error) => return Some(format!("its configuration was not checked ({error})")),
     };
-    let fault = next_start::refused(service, &next_start::around(observed.ok(), host), false);
+    let fault = next_start::find_start_blocker(service, &next_start::known_cluster(observed.ok(), host), false);
     let empty = || missing_data_dir(service, false).map(|directory| format!("it has no data in {directory}"));
     fault.map(|fault| fault.to_string()).or_else(empty)
 }

@@ -109,7 +109,7 @@ impl WaitTracker {
         let within = self.within;
         // If a condition reports no progress, the whole time limit applies.
         let mut all = reports.iter().map(|(_, progress)| progress.as_ref());
-        let silence = all.try_fold(Span::default(), |most, one| Some(most.max(one?.silence?)));
+        let silence = all.try_fold(Span::default(), |most, one| Some(most.max(one?.stall_timeout?)));
         let no_growth_for = |length: Span| now >= later(self.last_growth, length.0);
         if now < later(self.began, within.0) {
             silence.filter(|silence| no_growth_for(*silence)).map(End::NoProgress)
@@ -122,7 +122,7 @@ impl WaitTracker {
 
     fn measure(&mut self, now: Timestamp, reports: &UnmetConditions) {
         for (condition, progress) in reports {
-            let measures = progress.iter().flat_map(|progress| &progress.measures);
+            let measures = progress.iter().flat_map(|progress| &progress.counters);
             for (place, measure) in measures.enumerate() {
                 let highest = self.highest.entry((*condition, place)).or_default();
                 if let Some(measure) = measure.filter(|measure| measure > highest) {
@@ -155,7 +155,7 @@ impl CallExecutor<'_, '_, '_> {
             tracker.watched = (self.driver.observe(watch).await.1, now);
         }
         let unmet =
-            conditions.0.iter().enumerate().filter(|(_, one)| one.judge(&context, observations, earlier).is_err());
+            conditions.0.iter().enumerate().filter(|(_, one)| one.evaluate(&context, observations, earlier).is_err());
         let reports: UnmetConditions =
             unmet.map(|(place, one)| (place, one.progress(&context, observations, &tracker.watched.0))).collect();
         let needs = |model: &Model| Needs {
@@ -174,7 +174,7 @@ impl CallExecutor<'_, '_, '_> {
         if let Some(end) = end {
             // Use the plan's wording, which names a new member by its host rather than its ID.
             let planned = |place: usize| registry::condition(self.call.expect.get(place)?).ok();
-            let goal = |place: usize| planned(place).as_ref().unwrap_or(&conditions.0[place]).text(&context);
+            let goal = |place: usize| planned(place).as_ref().unwrap_or(&conditions.0[place]).describe(&context);
             let goals: Vec<String> = reports.iter().map(|(place, _)| goal(*place)).collect();
             return Err(end.objection(&goals.join(" and "), saw, obstacle));
         }

@@ -95,7 +95,7 @@ impl Driver<'_, '_> {
                 Err(_) => Readiness::Unverified("the query failed"),
             };
             observations.service(host).ok()?;
-            Some((ApiServer::on(cluster, host, observations)?, readiness))
+            Some((ApiServer::find_on_host(cluster, host, observations)?, readiness))
         });
         found.collect()
     }

@@ -43,7 +43,7 @@ impl Driver<'_, '_> {
             "service.start" if others_serve && blocks_writes => {
                 let request = op::Stop { disable: call.action.with["enable"] == true, start_again: None };
                 let text = format!("Stopping etcd on {host} again, because it blocks all writes.");
-                (observation::slow_on_host(&context, request, STOP_WITHIN), text)
+                (observation::slow_host_call(&context, request, STOP_WITHIN), text)
             }
             "settings.apply" if others_serve || step.outage.is_some() => {
                 let rollback = settings_apply::rollback(&context, "The new settings broke a promise of the plan");

@@ -12,15 +12,15 @@ use crate::engine::registry::{
 use crate::engine::runbook::place::child;
 use crate::engine::runbook::shape::misfits;
 use crate::engine::runbook::types::Keyed;
-use crate::step::Named;
+use crate::step::Invocation;
 use crate::step::kind::ActionKind;
 
 /// Actions and conditions that require exactly one of two parameters.
 const EITHER: [(&str, [&str; 2]); 2] = [("host.run", ["argv", "script"]), ("command", ["argv", "script"])];
 
 /// Converts sizes to bytes, as the planner does.
-fn with_sizes(name: &str, with: &Value) -> Result<Named, String> {
-    let mut named = Named { name: name.to_owned(), with: with.clone() };
+fn with_sizes(name: &str, with: &Value) -> Result<Invocation, String> {
+    let mut named = Invocation { name: name.to_owned(), with: with.clone() };
     convert_sizes(&mut named)?;
     Ok(named)
 }

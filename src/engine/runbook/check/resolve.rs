@@ -261,7 +261,7 @@ fn output_field(kind: &'static ActionKind, rest: &[&str], path: &str) -> Result<
         };
         return Err(NoReference::new(message).near(field, &names));
     };
-    fields(Type::of_output(output.of), below, format!("`{field}`"))
+    fields(Type::of_output(output.value_type), below, format!("`{field}`"))
 }
 
 /// Follows a path of fields and returns its type. `owner` names the starting value in errors.

@@ -212,8 +212,8 @@ impl<'a> Checker<'a> {
         let Some(kind) = self.action(hold, pointer, scope, Timing::Early) else {
             return;
         };
-        if !kind.holds {
-            let others: Vec<&str> = ACTIONS.iter().filter(|kind| kind.holds).map(|kind| kind.name).collect();
+        if !kind.is_holdable {
+            let others: Vec<&str> = ACTIONS.iter().filter(|kind| kind.is_holdable).map(|kind| kind.name).collect();
             let message = format!("`{}` cannot be used under `hold` because it cannot be reverted", kind.name);
             self.wrong_key(&child(pointer, kind.name), message, format!("expected one of: {}", others.join(", ")));
         }

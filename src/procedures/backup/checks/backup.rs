@@ -41,7 +41,7 @@ pub struct BackupIs {
     pub known: Option<Remembered>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<BackupIs>("backup").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<BackupIs>("backup").overridable();
 
 impl BackupIs {
     /// Only the cluster of the backup is checked.
@@ -94,7 +94,7 @@ impl BackupIs {
 }
 
 impl Condition for BackupIs {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let mut text = format!("backup {}", self.is);
         text.push_str(if self.verified { " is verified" } else { " is there" });
         if self.restorable {
@@ -112,7 +112,7 @@ impl Condition for BackupIs {
         text
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -165,7 +165,7 @@ impl Condition for BackupIs {
     }
 
     /// A backup of another cluster may be accepted, but never a damaged or unverified one.
-    fn may_accept(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
+    fn can_override(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
         self.asks_only_whose()
     }
 }
@@ -199,7 +199,7 @@ mod tests {
         let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept))))];
         with_context(|context| {
             let acceptable =
-                [&verified, &ours, &both].map(|condition| condition.may_accept(context, &Observations::default()));
+                [&verified, &ours, &both].map(|condition| condition.can_override(context, &Observations::default()));
             assert_eq!(acceptable, [false, true, false]);
             let earlier = BackupList {
                 backups: vec![sample("a", jiff::Timestamp::from_second(-9).unwrap())],
@@ -207,12 +207,12 @@ mod tests {
             };
             let seen_all =
                 [observations[0].clone(), Observation::BackupStore(BackupStoreResponse::BackupList(earlier))];
-            let Err(Unmet::No { saw, hint }) = verified.judged(context, &seen_all) else {
+            let Err(Unmet::Failed { detail: saw, hint }) = verified.evaluate_with(context, &seen_all) else {
                 panic!("damaged");
             };
             assert_eq!(saw, "backup b is damaged: page 3");
             assert!(format!("{hint:?}").contains("etcdops recover --from-backup a"), "{hint:?}");
-            let Err(Unmet::No { saw, .. }) = ours.judged(context, &observations) else {
+            let Err(Unmet::Failed { detail: saw, .. }) = ours.evaluate_with(context, &observations) else {
                 panic!("another cluster's");
             };
             assert!(saw.contains("is of cluster 1a"), "{saw}");
@@ -235,8 +235,8 @@ mod tests {
         kept.manifest.source.cluster_id = None;
         let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept))))];
         with_context(|context| {
-            assert!(whose.may_accept(context, &Observations::default()));
-            let Err(Unmet::No { saw, .. }) = whose.judged(context, &observations) else {
+            assert!(whose.can_override(context, &Observations::default()));
+            let Err(Unmet::Failed { detail: saw, .. }) = whose.evaluate_with(context, &observations) else {
                 panic!("a stranger's");
             };
             assert!(saw.contains("does not name its cluster"), "{saw}");

@@ -18,7 +18,7 @@ pub struct BackupCopy {
     pub purpose: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<BackupCopy>("backup.copy").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<BackupCopy>("backup.copy").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("path", "The archive's path on the host."),
@@ -28,7 +28,7 @@ const OUTPUT: &[Output] = &[
 
 impl BackupCopy {
     fn archive(&self, context: &StepContext<'_>) -> String {
-        context.own_file(&format!("{}.tar", name(context, self.purpose.as_deref()))).unwrap_or_default()
+        context.run_file_path(&format!("{}.tar", name(context, self.purpose.as_deref()))).unwrap_or_default()
     }
 
     fn archive_call(
@@ -38,7 +38,7 @@ impl BackupCopy {
         wal_dir: Option<String>,
         v2: Option<String>,
     ) -> Call {
-        observation::on_host(context, op::ArchiveDataDir { data_dir, wal_dir, to: self.archive(context), v2 })
+        observation::host_call(context, op::ArchiveDataDir { data_dir, wal_dir, to: self.archive(context), v2 })
     }
 }
 
@@ -65,14 +65,14 @@ impl Action for BackupCopy {
         not_yet("not copied yet")
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         let data_dir = service.data_dir.clone()?;
         let v2 = copies_v2_data(service).then(|| service.tool_command("etcdctl").to_owned());
         Some(self.archive_call(context, data_dir, service.wal_dir.clone(), v2))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let host = context.host;
         let data_dir = host.and_then(|host| host.data_dir.clone());
         let wal_dir = host.and_then(|host| host.wal_dir.clone());
@@ -91,7 +91,7 @@ mod tests {
     use crate::procedures::backup::steps::backup_salvage::BackupSalvage;
     use crate::step::actions::service_stop::ServiceStop;
     use crate::step::membership::tests::{ActionTestExt, with_host_context};
-    use crate::step::{Deferred, Undone};
+    use crate::step::{Deferred, NotDone};
 
     #[test]
     fn whoever_needs_a_stopped_etcd_names_the_process_that_holds_its_data() {
@@ -113,14 +113,14 @@ mod tests {
         let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None, replay: false, purpose: None };
         let observed = "unit is inactive, but data directory held by 4711 rsync";
         with_host_context("etcd-1", |context| {
-            let stop = ServiceStop::default().probed(context, None, std::slice::from_ref(&service));
-            assert!(matches!(&stop, Err(Undone::NotYet(reason)) if reason == observed), "{stop:?}");
+            let stop = ServiceStop::default().probe_with(context, None, std::slice::from_ref(&service));
+            assert!(matches!(&stop, Err(NotDone::NotYet(reason)) if reason == observed), "{stop:?}");
             for probe in [
-                BackupCopy::default().probed(context, None, &[service.clone(), no_file.clone()]),
-                fetch.probed(context, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
-                salvage.probed(context, None, &[no_backup.clone(), service.clone()]),
+                BackupCopy::default().probe_with(context, None, &[service.clone(), no_file.clone()]),
+                fetch.probe_with(context, None, &[no_file.clone(), service.clone(), no_backup.clone()]),
+                salvage.probe_with(context, None, &[no_backup.clone(), service.clone()]),
             ] {
-                assert!(matches!(&probe, Err(Undone::Conflict(reason)) if reason.ends_with(observed)), "{probe:?}");
+                assert!(matches!(&probe, Err(NotDone::Conflict(reason)) if reason.ends_with(observed)), "{probe:?}");
             }
         });
     }

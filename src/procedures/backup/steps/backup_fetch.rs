@@ -32,7 +32,8 @@ pub struct BackupFetch {
     pub purpose: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<BackupFetch>("backup.fetch").changes(Change::Backup).gives(OUTPUT);
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<BackupFetch>("backup.fetch").with_change(Change::Backup).with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
@@ -49,7 +50,7 @@ impl Action for BackupFetch {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         match self.path.known() {
             Some(path) => format!("fetch {path} into the backup store"),
-            None => format!("fetch {} into the backup store", self.path.named("copy")),
+            None => format!("fetch {} into the backup store", self.path.describe_as("copy")),
         }
     }
 
@@ -72,7 +73,7 @@ impl Action for BackupFetch {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok();
         let stat = observations.stat(context.host_name(), self.path.known_text()).ok()?;
         let version = observations.service(context.host_name()).ok().and_then(|service| service.version);

@@ -20,7 +20,7 @@ pub struct BackupPrune {
     pub only: Option<Vec<String>>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<BackupPrune>("backup.prune").backup_store_only().gives(&[
+pub const KIND: ActionKind = ActionKind::new::<BackupPrune>("backup.prune").backup_store_only().with_outputs(&[
     Output::number("kept", "How many backups are left."),
     Output::list("deleted", "The names of the deleted backups."),
 ]);
@@ -35,7 +35,7 @@ impl Action for BackupPrune {
         }
     }
 
-    fn name_deletions(
+    fn resolve_deletions(
         &self,
         context: &StepContext<'_>,
         upcoming: &Upcoming,
@@ -65,11 +65,11 @@ impl Action for BackupPrune {
         Ok(json!({ "kept": kept, "deleted": deleted, SUMMARY_KEY: message }))
     }
 
-    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         json!(self.expired(context, observations))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let names = self.expired(context, observations);
         Some(context.call(CallTarget::BackupStore(BackupStoreOp::Remove { names })))
     }

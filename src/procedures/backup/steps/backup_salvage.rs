@@ -29,7 +29,7 @@ pub struct BackupSalvage {
     pub purpose: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<BackupSalvage>("backup.salvage").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<BackupSalvage>("backup.salvage").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
@@ -67,7 +67,7 @@ impl Action for BackupSalvage {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let services = services(&self.from, observations).ok()?;
         let from = services.iter().filter_map(|(host, service)| {
             Some(DamagedData {
@@ -92,7 +92,7 @@ impl Action for BackupSalvage {
         Some(context.call(CallTarget::BackupStore(BackupStoreOp::Salvage(salvage))))
     }
 
-    fn by_hand(&self, _context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, _context: &StepContext<'_>) -> Vec<Call> {
         Vec::new()
     }
 

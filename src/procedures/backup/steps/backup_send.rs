@@ -20,7 +20,7 @@ pub struct BackupSend {
     pub only: Option<Deletions>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<BackupSend>("backup.send").backup_store_only().gives(&[
+pub const KIND: ActionKind = ActionKind::new::<BackupSend>("backup.send").backup_store_only().with_outputs(&[
     Output::number("copies", "The total number of off-site copies."),
     Output::object("deleted", "The names of the deleted copies, by destination."),
 ]);
@@ -35,7 +35,7 @@ impl Action for BackupSend {
         format!("{copy}{}", deletions.collect::<String>())
     }
 
-    fn name_deletions(
+    fn resolve_deletions(
         &self,
         context: &StepContext<'_>,
         upcoming: &Upcoming,
@@ -99,7 +99,7 @@ impl Action for BackupSend {
         )
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         Some(context.call(CallTarget::BackupStore(BackupStoreOp::SyncOffSite { only: self.only.clone() })))
     }
 }

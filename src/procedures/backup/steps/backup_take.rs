@@ -35,7 +35,7 @@ pub struct BackupTake {
 }
 
 pub const KIND: ActionKind =
-    ActionKind::of::<BackupTake>("backup.take").changes(Change::Backup).backup_store_only().gives(OUTPUT);
+    ActionKind::new::<BackupTake>("backup.take").with_change(Change::Backup).backup_store_only().with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
@@ -96,7 +96,7 @@ impl BackupTake {
     fn candidates<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberState> {
         let mut found = candidates(observed);
         if let Some(word) = &self.member {
-            let named = observation::member(observed, word).ok().flatten();
+            let named = observation::find_member(observed, word).ok().flatten();
             found.retain(|state| Some(*state) == named);
         }
         found
@@ -123,15 +123,15 @@ impl Action for BackupTake {
         }
         let observed = observed?;
         if self.candidates(observed).is_empty() {
-            let each: Vec<String> = observed.members.iter().map(observation::name).collect();
+            let each: Vec<String> = observed.members.iter().map(observation::describe_member).collect();
             return unknown(format!("no member is healthy enough for a snapshot: {}", each.join(", ")));
         }
         not_yet(format!("backup {} is not there", name(context, self.purpose.as_deref())))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok()?;
-        let majority = Majority::of(observations);
+        let majority = Majority::from_observations(observations);
         let agreement = |state: &MemberState| Some(majority.as_ref()?.agreement(state.member.as_ref()?.id));
         let agrees = |state: &&MemberState| agreement(state) == Some(Agreement::Majority);
         let mut candidates = self.candidates(observed);
@@ -140,12 +140,15 @@ impl Action for BackupTake {
         }
         // Each attempt uses another member.
         let member = candidates.get(context.attempts as usize % candidates.len().max(1))?;
-        let compared = majority.as_ref().zip(member.member.as_ref()).map(|(majority, member)| majority.mark(member.id));
+        let compared = majority
+            .as_ref()
+            .zip(member.member.as_ref())
+            .map(|(majority, member)| majority.manifest_agreement(member.id));
         let mark = compared.or(self.suspect.then_some(Agreement::Disputed));
         Some(take(context, name(context, self.purpose.as_deref()), &member.endpoint, member.host.as_deref(), mark))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let endpoint = context.cluster.endpoints.first().map_or("ENDPOINT", String::as_str);
         vec![take(context, name(context, self.purpose.as_deref()), endpoint, None, None)]
     }
@@ -157,7 +160,7 @@ impl Action for BackupTake {
     }
 
     /// A cold copy needs no quorum.
-    fn instead(&self, observations: &Observations) -> Option<String> {
+    fn unknown_state_hint(&self, observations: &Observations) -> Option<String> {
         // It would go to the same backup store.
         if observations
             .all()
@@ -214,7 +217,7 @@ fn candidates(observed: &Observed) -> Vec<&MemberState> {
 mod tests {
     use super::*;
     use crate::op::Query;
-    use crate::step::membership::tests::{answering, cluster_observations, member};
+    use crate::step::membership::tests::{cluster_observations, member, mock_observations};
 
     /// A wrong password was once tried ten times, for half a minute.
     #[test]
@@ -232,7 +235,9 @@ mod tests {
         let mut gone = member(1, "etcd-1", false);
         gone.standing = Standing::Unreachable;
         let hint = |members| {
-            BackupTake::default().instead(&answering(vec![Query::Cluster], &cluster_observations(members))).unwrap()
+            BackupTake::default()
+                .unknown_state_hint(&mock_observations(vec![Query::Cluster], &cluster_observations(members)))
+                .unwrap()
         };
         assert!(hint(vec![gone.clone(), lonely]).ends_with("etcdops backup --offline etcd-2"));
         assert!(hint(vec![gone]).ends_with("etcdops backup --offline HOST"));

@@ -20,7 +20,7 @@ pub struct BackupVerify {
     pub boot: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<BackupVerify>("backup.verify").backup_store_only().gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<BackupVerify>("backup.verify").backup_store_only().with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
@@ -36,7 +36,7 @@ impl Action for BackupVerify {
 
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let how = if self.boot { ", also by starting etcd from it" } else { "" };
-        format!("verify {}{how}", self.backup.named("backup"))
+        format!("verify {}{how}", self.backup.describe_as("backup"))
     }
 
     /// Any verification by this run counts, also the one when the backup was taken.
@@ -61,7 +61,7 @@ impl Action for BackupVerify {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         Some(context.call(CallTarget::BackupStore(BackupStoreOp::Verify {
             name: self.backup.known_text().to_owned(),
             boot: self.boot,
@@ -69,9 +69,9 @@ impl Action for BackupVerify {
         })))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let named = Self { backup: Deferred::Known(self.backup.to_string()), ..self.clone() };
-        named.call(context, &Observations::default()).into_iter().collect()
+        named.next_call(context, &Observations::default()).into_iter().collect()
     }
 
     fn default_timeout(&self) -> Span {

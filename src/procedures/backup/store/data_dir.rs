@@ -8,7 +8,7 @@ use crate::etcd_files::restore::{Restoration, build};
 use crate::etcd_files::source::FileSource;
 use crate::op::host::restore::Build;
 use crate::op::{CallError, Restore};
-use crate::step::restoring::parse_initial_cluster;
+use crate::step::snapshot_restore::parse_initial_cluster;
 
 impl BackupStore {
     /// The operation, with the archive that the host needs for it.

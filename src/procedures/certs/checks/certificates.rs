@@ -7,7 +7,7 @@ use crate::cluster::host::Host;
 use crate::op::host::{CertificateState, CertificatesState};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
-use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts_or_default, refuse};
 
 /// etcd's certificates are valid according to each host's clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,8 +20,9 @@ pub struct CertificatesValid {
     pub needed: bool,
 }
 
-pub const KIND: ConditionKind =
-    ConditionKind::of::<CertificatesValid>("certificates").acceptable().asks_steps_host(HostParameter::List("of"));
+pub const KIND: ConditionKind = ConditionKind::new::<CertificatesValid>("certificates")
+    .overridable()
+    .defaults_to_step_host(HostParameter::List("of"));
 
 /// Why etcd cannot use the certificate.
 fn why_not(host: &str, one: &CertificateState, state: &CertificatesState) -> Option<String> {
@@ -43,18 +44,18 @@ fn why_not(host: &str, one: &CertificateState, state: &CertificatesState) -> Opt
 }
 
 impl Condition for CertificatesValid {
-    fn text(&self, context: &StepContext<'_>) -> String {
-        format!("the certificates of etcd on {} are valid there", hosts(&self.of, context).join(", "))
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        format!("the certificates of etcd on {} are valid there", hosts_or_default(&self.of, context).join(", "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let (mut wrong, mut ends) = (Vec::new(), Vec::new());
-        for (host, state) in observations.query_hosts(hosts(&self.of, context), &op::Certificates) {
+        for (host, state) in observations.query_hosts(hosts_or_default(&self.of, context), &op::Certificates) {
             let state = state?;
             let is_secure = |host: &Host| {
                 [&host.peer_url, &host.client_url].into_iter().flatten().any(|url| url.starts_with("https:"))
@@ -108,7 +109,7 @@ mod tests {
         }));
         let condition = CertificatesValid { of: vec!["etcd-1".to_owned()], needed: false };
         let mut verdict = None;
-        with_context(|context| verdict = Some(condition.judged(context, &[observation])));
+        with_context(|context| verdict = Some(condition.evaluate_with(context, &[observation])));
         verdict.unwrap()
     }
 
@@ -127,7 +128,7 @@ mod tests {
             ),
             ("2025-06-01T00:00:00Z", Some("does not exist"), "does not exist"),
         ] {
-            let Err(Unmet::No { saw, hint }) = judged(now, fault) else {
+            let Err(Unmet::Failed { detail: saw, hint }) = judged(now, fault) else {
                 panic!("{now}: it passed");
             };
             assert_eq!(saw, format!("etcd-1: /etc/etcd/peer.pem, its peer-cert-file, {expected}"));

@@ -6,9 +6,9 @@ use crate::cluster::model::needed;
 use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::host::service::ServiceState;
 use crate::op::Observations;
-use crate::step::condition::progress::{WaitProgress, Watch};
+use crate::step::condition::progress::{WaitContext, WaitProgress};
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
-use crate::step::explain::how_it_ended;
+use crate::step::explain::describe_exit;
 use crate::step::{StepContext, observation};
 
 /// A linearizable read succeeds, and every running member on these hosts is healthy. If too few members are running
@@ -21,7 +21,7 @@ pub struct Served {
     pub by: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Served>("served");
+pub const KIND: ConditionKind = ConditionKind::new::<Served>("served");
 
 /// An etcd that has run for this many seconds has read its data.
 const SETTLED: u64 = 3;
@@ -61,7 +61,7 @@ fn too_few(observed: &Observed, units: &HostUnits<'_>) -> Option<String> {
 }
 
 impl Condition for Served {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let by = self.by.join(", ");
         format!("{by}: healthy, with quorum once enough members are running")
     }
@@ -74,16 +74,16 @@ impl Condition for Served {
     ) -> Option<WaitProgress> {
         let ours = units(context, latest).into_iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
         let mut units = ours.filter_map(|(host, unit)| Some((host, unit?)));
-        let watch = Watch { context, latest, watched };
+        let watch = WaitContext { context, latest, periodic: watched };
         match units.find(|(_, unit)| !unit.is_active() || unit.is_restarting()) {
-            Some((host, unit)) => Some(WaitProgress::of_member(watch, host, [None, None], Some(unit))),
-            None => Some(WaitProgress::of_cluster(watch, latest.cluster().ok()?, &|host| {
+            Some((host, unit)) => Some(WaitProgress::for_member(watch, host, [None, None], Some(unit))),
+            None => Some(WaitProgress::for_cluster(watch, latest.cluster().ok()?, &|host| {
                 self.by.iter().any(|by| by == host)
             })),
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -104,7 +104,7 @@ impl Condition for Served {
             |state: &&MemberState| units.iter().any(|(host, unit)| state.host.as_deref() == Some(host) && runs(*unit));
         let unhealthy = observed.members.iter().filter(ours).filter(still_runs);
         let unhealthy: Vec<String> =
-            unhealthy.filter(|state| state.standing != Standing::Healthy).map(observation::name).collect();
+            unhealthy.filter(|state| state.standing != Standing::Healthy).map(observation::describe_member).collect();
         match (observed.quorum_verified, unhealthy.is_empty()) {
             (true, true) => Ok("they serve".to_owned()),
             (true, false) => refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health"),
@@ -128,7 +128,7 @@ impl Served {
         let known = ours.filter_map(|(host, unit)| Some((*host, (*unit)?)));
         let mut found = known.filter_map(|(host, unit)| {
             if !unit.is_active() || unit.is_restarting() {
-                return Some(format!("etcd on {host} has exited{}", how_it_ended(unit, host)));
+                return Some(format!("etcd on {host} has exited{}", describe_exit(unit, host)));
             }
             let proves_nothing = unit.sub != "running" || may_be_removed(host);
             let is_new = proves_nothing && unit.age.is_some_and(|age| age < SETTLED);
@@ -168,9 +168,9 @@ mod tests {
         let by = vec!["etcd-1".to_owned(), "etcd-2".to_owned()];
         let mut message = String::new();
         with_context(|context| {
-            message = match (Served { by }).judged(context, &observations) {
+            message = match (Served { by }).evaluate_with(context, &observations) {
                 Ok(saw) => format!("holds: {saw}"),
-                Err(Unmet::No { saw, .. }) => format!("not: {saw}"),
+                Err(Unmet::Failed { detail: saw, .. }) => format!("not: {saw}"),
                 Err(Unmet::Unknown(reason)) => format!("unknown: {reason}"),
             }
         });

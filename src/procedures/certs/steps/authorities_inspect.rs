@@ -25,7 +25,7 @@ pub struct AuthoritiesInspect {
     pub spare: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<AuthoritiesInspect>("authorities.inspect").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<AuthoritiesInspect>("authorities.inspect").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("changes", "The files to write, for `authorities.trust`."),
@@ -229,7 +229,7 @@ mod tests {
     use crate::cluster::host::Host;
     use crate::op::Observation;
     use crate::op::host::{CertificatesState, HostResponse};
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     struct CertificateAuthority(rcgen::CertifiedIssuer<'static, rcgen::KeyPair>);
@@ -277,7 +277,7 @@ mod tests {
             let mut cluster = context.cluster.clone();
             cluster.hosts = (1..=hosts.len()).map(|number| Host::named(&format!("etcd-{number}"))).collect();
             let there = StepContext { cluster: &cluster, host: cluster.hosts.first(), ..*context };
-            found = Some(action.probed(&there, None, &observations));
+            found = Some(action.probe_with(&there, None, &observations));
         });
         found.unwrap()
     }
@@ -311,7 +311,7 @@ mod tests {
             let bundle = file("trusted-ca-file", &(old.0.pem() + &new.0.pem()));
             [vec![file("cert-file", &new.issue("etcd-1")), bundle, file("client", &client)]]
         };
-        let Err(Undone::Conflict(reason)) = probed(&action, &host(old.issue("admin"))) else { panic!("it is in use") };
+        let Err(NotDone::Conflict(reason)) = probed(&action, &host(old.issue("admin"))) else { panic!("it is in use") };
         assert!(reason.contains("\"old\": it issued /pki/client on etcd-1"), "{reason}");
         assert_eq!(probed(&action, &host(new.issue("admin"))).ok().unwrap()["dropped"], "old");
     }
@@ -322,7 +322,7 @@ mod tests {
         let query = |spare| AuthoritiesInspect { add: Some(ca.0.pem()), drop_unused: false, clients: vec![], spare };
         let gone = CertificateState { fault: Some("does not exist".to_owned()), ..file("trusted-ca-file", "") };
         let files = vec![file("cert-file", &ca.issue("etcd-1")), gone];
-        assert!(matches!(probed(&query(false), std::slice::from_ref(&files)), Err(Undone::Unknown(_))));
+        assert!(matches!(probed(&query(false), std::slice::from_ref(&files)), Err(NotDone::Unknown(_))));
         let Ok(found) = probed(&query(true), &[files]) else { panic!("it is a spare host") };
         assert_eq!((&found["ready"], &found["changed"]), (&json!(false), &json!(false)));
         assert!(

@@ -18,7 +18,8 @@ pub struct AuthoritiesTrust {
     pub files: Vec<Bundle>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<AuthoritiesTrust>("authorities.trust").gives(&[Output::SUMMARY]);
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<AuthoritiesTrust>("authorities.trust").with_outputs(&[Output::SUMMARY]);
 
 impl AuthoritiesTrust {
     /// The first file that has other content, and its present state.
@@ -57,7 +58,7 @@ impl Action for AuthoritiesTrust {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let (bundle, was) = self.next_file(context, observations).ok()??;
         let op = op::WriteFile {
             path: bundle.path.clone(),
@@ -66,6 +67,6 @@ impl Action for AuthoritiesTrust {
             owner: None,
             expected: Some(was),
         };
-        Some(observation::on_host(context, op))
+        Some(observation::host_call(context, op))
     }
 }

@@ -30,7 +30,7 @@ pub struct CertificatesInspect {
     pub by_command: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesInspect>("certificates.inspect").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesInspect>("certificates.inspect").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("due", "The certificates to renew, for `certificates.renew`."),

@@ -21,7 +21,7 @@ pub struct CertificatesMake {
     pub valid_for: Span,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesMake>("certificates.make").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesMake>("certificates.make").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[Output::text("until", "When the certificate expires."), Output::SUMMARY];
 
@@ -65,18 +65,18 @@ impl Action for CertificatesMake {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let making = op::MakeCertificates {
             ca_key: self.ca_key.clone(),
             ca: self.ca.clone(),
             names: names(context),
             valid_for: self.valid_for,
         };
-        Some(observation::on_host(context, making))
+        Some(observation::host_call(context, making))
     }
 
     /// Nothing uses the key before the certificate exists.
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

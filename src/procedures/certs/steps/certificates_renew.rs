@@ -29,7 +29,7 @@ pub struct CertificatesRenew {
     pub valid_for: Span,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesRenew>("certificates.renew").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<CertificatesRenew>("certificates.renew").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[Output::text("until", "When the new certificates expire."), Output::SUMMARY];
 
@@ -80,18 +80,18 @@ impl Action for CertificatesRenew {
         Ok(json!({ "until": until, SUMMARY_KEY: format!("new connections see it; valid until {until}") }))
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let by = match &self.command {
             Some(command) => Issuer::Command(command.clone()),
             None => Issuer::Ca(CaKey { key: self.ca_key.clone(), certificate: self.ca.clone() }),
         };
         let renewal = op::RenewCertificates { files: self.files.clone(), issuer: by, valid_for: self.valid_for };
         let op = renewal;
-        Some(observation::slow_on_host(context, op, TIMEOUT))
+        Some(observation::slow_host_call(context, op, TIMEOUT))
     }
 
     /// A repeated call does not replace a certificate again.
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

@@ -18,7 +18,7 @@ use crate::findings::Gap;
 use crate::host::service::ServiceState;
 use crate::observe::{Depth, Evidence};
 use crate::op::{self, CallError, Fault};
-use crate::step::peer_links::urls_from;
+use crate::step::peer_links::urls_to_test;
 use crate::transport::{SUSPICIOUS, Transport, ask_host};
 
 /// How long a thorough examination waits for a host without a member.
@@ -52,7 +52,7 @@ async fn inspect(
     transport: &dyn Transport,
     (timeout, leftovers): (Span, bool),
 ) -> Result<ServiceState, CallError> {
-    let peer_urls = urls_from(cluster, members, host);
+    let peer_urls = urls_to_test(cluster, members, host);
     ask_host(host, op::InspectWithLinks { peer_urls, for_upgrade: true, leftovers }, transport, timeout).await
 }
 

@@ -148,7 +148,7 @@ fn a_cut_link_to_the_leader_explains_a_member_without_one() {
 fn a_member_that_is_down_is_not_tested() {
     let mut case = Case::of(3).fail(&[(1, 3), (2, 3)], &LinkFault::Refused);
     case.observed.members[2].standing = Standing::Unreachable;
-    assert_eq!(live(&case.observed).map(name).collect::<Vec<_>>(), ["etcd-1", "etcd-2"]);
+    assert_eq!(responsive_members(&case.observed).map(member_label).collect::<Vec<_>>(), ["etcd-1", "etcd-2"]);
     assert!(case.checked().1.iter().all(|result| result.outcome == Outcome::Passed));
 }
 

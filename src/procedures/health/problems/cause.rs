@@ -7,16 +7,20 @@ use crate::cluster::observed::MemberState;
 use crate::findings::Outcome;
 use crate::host::service::LinkFault;
 use crate::observe::Evidence;
-use crate::step::explain::{Case, Explanation, HOST, Party, Reason};
+use crate::step::explain::{Explanation, HOST, Investigation, MemberEvidence, Reason};
 use crate::step::peer_links::mtu_hint;
 
 /// `None`: the member has no host.
-pub(super) fn case<'a>(evidence: &'a Evidence, cluster: &'a ClusterConfig, state: &'a MemberState) -> Option<Case<'a>> {
+pub(super) fn case<'a>(
+    evidence: &'a Evidence,
+    cluster: &'a ClusterConfig,
+    state: &'a MemberState,
+) -> Option<Investigation<'a>> {
     let own = state.host.as_deref()?;
     let party = |host: &'a str| {
-        let party = Party::on(host, &evidence.observed);
+        let party = MemberEvidence::from_observed(host, &evidence.observed);
         let is_there = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == host);
-        Party {
+        MemberEvidence {
             member: party.member.or_else(|| evidence.last_known_members.iter().find(is_there)),
             service: evidence.services.get(host).and_then(|service| service.as_ref().ok()),
             log: evidence.logs.get(host),
@@ -24,18 +28,18 @@ pub(super) fn case<'a>(evidence: &'a Evidence, cluster: &'a ClusterConfig, state
         }
     };
     let others = evidence.observed.members.iter().filter_map(|other| other.host.as_deref());
-    Some(Case {
+    Some(Investigation {
         cluster,
         observed: &evidence.observed,
-        subject: Party { state: Some(state), ..party(own) },
+        subject: MemberEvidence { state: Some(state), ..party(own) },
         others: others.filter(|host| *host != own).map(party).collect(),
     })
 }
 
 /// A peer that the member cannot exchange messages with, by the test of new connections. That test reports its details as a problem of its own.
-pub(super) fn cut_link(evidence: &Evidence, case: &Case<'_>) -> Option<Explanation> {
+pub(super) fn cut_link(evidence: &Evidence, case: &Investigation<'_>) -> Option<Explanation> {
     let own = case.subject.host;
-    case.others.iter().filter(|other| other.is_witness(case.observed)).find_map(|other| {
+    case.others.iter().filter(|other| other.is_working_peer(case.observed)).find_map(|other| {
         let incoming = evidence.links.connection(other.host, own);
         let (text, hint) = match evidence.links.between(own.min(other.host), own.max(other.host)) {
             // Unlike a blocked port, this also stalls the connections that the member opens itself.

@@ -10,7 +10,7 @@ use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
 use crate::op::comparison::host_or_endpoint;
-use crate::step::explain::{HOST, MEMBER, Reason, SINGLE_HOST, for_member};
+use crate::step::explain::{HOST, MEMBER, Reason, SINGLE_HOST, fill_member_hint};
 
 /// The template variable for the endpoint of a member, in prose.
 pub(super) const ENDPOINT: &str = "{endpoint}";
@@ -112,7 +112,7 @@ impl TroubledMembers {
         for line in self.fault.hint.lines() {
             if [MEMBER, SINGLE_HOST, ENDPOINT].iter().any(|variable| line.has_variable(variable)) {
                 let for_one = |names: &NamesOfMember| {
-                    for_member(&line, &names.host, &names.member).fill_text(ENDPOINT, &names.endpoint)
+                    fill_member_hint(&line, &names.host, &names.member).fill_text(ENDPOINT, &names.endpoint)
                 };
                 lines.extend(self.names.iter().map(for_one));
             } else {

@@ -16,7 +16,7 @@ use crate::observe::Evidence;
 use crate::op::ALLOW_FORWARDING_HINT;
 
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Quorum, answers_without_leader};
-use crate::step::explain::{Case, Explanation, HOST, MEMBER, Reason, SINGLE_HOST, explain};
+use crate::step::explain::{Explanation, HOST, Investigation, MEMBER, Reason, SINGLE_HOST, explain};
 
 pub(super) fn behind(evidence: &Evidence, state: &MemberState) -> Option<Problem> {
     let entries = lag(evidence, state)?;
@@ -104,7 +104,7 @@ pub(super) fn member(
             let lacks_files = service.open_files.is_some_and(crate::cluster::metrics::OpenFiles::is_near_limit);
             let reason = if lacks_files { "It has run out of file descriptors" } else { "The cause is unknown" };
             let text = format!("{}.{vote} {reason}", cause.message.trim_end_matches('.'));
-            (text, inquiry.as_ref().and_then(Case::evidence))
+            (text, inquiry.as_ref().and_then(Investigation::evidence))
         }
         (None, _) => (cause.message.clone(), None),
     };

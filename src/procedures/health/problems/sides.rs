@@ -41,12 +41,12 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
     }
     let (loss, sides) = of(evidence)?;
     let (off, on): (Vec<&Side>, Vec<&Side>) =
-        sides.iter().filter(|side| side.backup(store, &loss).is_none()).partition(|side| is_off(evidence, side));
+        sides.iter().filter(|side| side.find_backup(store, &loss).is_none()).partition(|side| is_off(evidence, side));
     let save = |side: &&Side| {
-        Hint::when(format!("Back up {}", and_list(&side.places)), etcdops("backup").args(side.backup_arguments()))
+        Hint::when(format!("Back up {}", and_list(&side.locations)), etcdops("backup").args(side.backup_arguments()))
     };
     let mut lines: Vec<Hint> = Vec::new();
-    let hosts: Vec<String> = off.iter().flat_map(|side| side.places.clone()).collect();
+    let hosts: Vec<String> = off.iter().flat_map(|side| side.locations.clone()).collect();
     if !off.is_empty() {
         // A member that starts while the others serve may be overwritten by their leader.
         lines.push(Hint::text(format!(
@@ -63,15 +63,15 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
         lines.extend(off.iter().map(save));
     }
     for side in sides.iter().filter(|side| !side.is_majority) {
-        let restore = match side.backup(store, &loss) {
+        let restore = match side.find_backup(store, &loss) {
             Some(kept) => etcdops("recover").args(["--from-backup", &kept.manifest.name]),
-            None => etcdops("recover").arg("--from-copy").args(side.places.first()),
+            None => etcdops("recover").arg("--from-copy").args(side.locations.first()),
         };
-        lines.push(Hint::when(format!("To keep the data of {}", and_list(&side.places)), restore));
+        lines.push(Hint::when(format!("To keep the data of {}", and_list(&side.locations)), restore));
     }
     let keep = sides.iter().find(|side| side.is_majority);
     let keep =
-        keep.map_or_else(|| "the current data".to_owned(), |side| format!("the data of {}", and_list(&side.places)));
+        keep.map_or_else(|| "the current data".to_owned(), |side| format!("the data of {}", and_list(&side.locations)));
     lines.push(Hint::when(format!("To keep {keep}"), etcdops("health").arg("--accept-state")));
     if evidence.comparison.as_ref().is_some_and(|found| found.differs() && found.majority().is_some()) {
         lines.push(Hint::when("Then, for the members to replace", etcdops("health").arg("--deep")));
@@ -81,7 +81,7 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
 
 /// Whether the side's host may be powered off, so that etcd would start with it.
 fn is_off(evidence: &Evidence, side: &Side) -> bool {
-    side.places.iter().all(|host| {
+    side.locations.iter().all(|host| {
         evidence
             .observed
             .on_host(host)

@@ -16,14 +16,14 @@ pub struct EncryptionKey {
     pub unused: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<EncryptionKey>("encryption_key").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<EncryptionKey>("encryption_key").overridable();
 
 impl Condition for EncryptionKey {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "the API server can decrypt the objects".to_owned()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         _observations: &Observations,

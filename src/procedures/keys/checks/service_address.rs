@@ -14,14 +14,14 @@ pub struct ServiceAddress {
     pub taken: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<ServiceAddress>("service_address").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<ServiceAddress>("service_address").overridable();
 
 impl Condition for ServiceAddress {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "the cluster IPs and node ports of the services are free".to_owned()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         _observations: &Observations,

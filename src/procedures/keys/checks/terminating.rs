@@ -18,14 +18,14 @@ pub struct Terminating {
     pub in_backup: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Terminating>("terminating").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<Terminating>("terminating").overridable();
 
 impl Condition for Terminating {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "no namespace or CRD of the objects is terminating".to_owned()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         _observations: &Observations,

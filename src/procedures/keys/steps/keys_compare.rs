@@ -51,7 +51,7 @@ pub struct KeysCompare {
     pub endpoint: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<KeysCompare>("keys.compare").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<KeysCompare>("keys.compare").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::number("total", "How many keys differ."),

@@ -34,7 +34,7 @@ pub struct KeysRestore {
     pub bytes: u64,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<KeysRestore>("keys.restore").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<KeysRestore>("keys.restore").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::number("written", "How many keys were written."),
@@ -63,7 +63,7 @@ impl Action for KeysRestore {
         format!("{}, as {source} {}{revision}", parts.join(", "), self.backup)
     }
 
-    fn loses(&self, _context: &StepContext<'_>) -> Option<String> {
+    fn describe_loss(&self, _context: &StepContext<'_>) -> Option<String> {
         let lost = self.changed + self.removed;
         (lost > 0).then(|| format!("the current values of {}", keys(lost)))
     }
@@ -75,8 +75,8 @@ impl Action for KeysRestore {
         not_yet("not all keys are written")
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let CallTarget::Etcd { endpoint, .. } = membership::through_leader(context, observations, EtcdOp::Status)?.to
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        let CallTarget::Etcd { endpoint, .. } = membership::call_leader(context, observations, EtcdOp::Status)?.to
         else {
             return None;
         };
@@ -91,7 +91,7 @@ impl Action for KeysRestore {
     }
 
     /// A person cannot type thousands of values.
-    fn by_hand(&self, _context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, _context: &StepContext<'_>) -> Vec<Call> {
         Vec::new()
     }
 
@@ -103,7 +103,7 @@ impl Action for KeysRestore {
     }
 
     /// A repeated call finds the keys that are already written.
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 

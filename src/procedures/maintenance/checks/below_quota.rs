@@ -16,14 +16,14 @@ use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
 #[serde(deny_unknown_fields)]
 pub struct BelowQuota {
     /// Set `false` to skip the check.
-    #[serde(default = "crate::step::yes")]
+    #[serde(default = "crate::step::default_true")]
     pub needed: bool,
     /// The databases were just compacted and defragmented.
     #[serde(default)]
     pub defragmented: bool,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<BelowQuota>("below_quota");
+pub const KIND: ConditionKind = ConditionKind::new::<BelowQuota>("below_quota");
 
 /// Further options for getting below the quota.
 fn fewer_keys(size: u64) -> String {
@@ -53,11 +53,11 @@ impl<'a> Quotas<'a> {
 }
 
 impl Condition for BelowQuota {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "every database is below its quota".to_owned()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -112,12 +112,12 @@ impl Condition for BelowQuota {
 mod tests {
     use super::*;
     use crate::step::condition::tests::ConditionTestExt;
-    use crate::step::membership::tests::{cluster_observations, three, with_context};
+    use crate::step::membership::tests::{cluster_observations, three_voters, with_context};
 
     #[test]
     fn no_quota_is_assumed_while_the_alarm_is_raised() {
         let judged = |alarms: &[&str]| {
-            let mut members = three();
+            let mut members = three_voters();
             for member in &mut members {
                 member.db_size = Some(4 << 20);
                 member.alarms = Some(alarms.iter().map(|alarm| (*alarm).to_owned()).collect());
@@ -125,7 +125,8 @@ mod tests {
             let mut verdict = None;
             with_context(|context| {
                 verdict = Some(
-                    BelowQuota { needed: true, defragmented: false }.judged(context, &cluster_observations(members)),
+                    BelowQuota { needed: true, defragmented: false }
+                        .evaluate_with(context, &cluster_observations(members)),
                 );
             });
             verdict.unwrap()
@@ -137,27 +138,27 @@ mod tests {
     #[test]
     fn a_database_at_its_quota_keeps_the_alarm() {
         let judge = |size: u64, quota: Option<u64>, defragmented: bool| {
-            let mut members = three();
+            let mut members = three_voters();
             for member in &mut members {
                 (member.db_size, member.db_size_in_use, member.db_quota) = (Some(size), Some(size - 4096), quota);
             }
             let responses = cluster_observations(members);
             let mut message = None;
             with_context(|context| {
-                message = Some(BelowQuota { needed: true, defragmented }.judged(context, &responses))
+                message = Some(BelowQuota { needed: true, defragmented }.evaluate_with(context, &responses))
             });
             message.unwrap()
         };
         let judged = |size: u64, quota: Option<u64>| judge(size, quota, false);
         assert!(
-            matches!(judged(16 << 20, Some(16 << 20)), Err(Unmet::No { hint: Some(hint), .. }) if hint.contains("defrag"))
+            matches!(judged(16 << 20, Some(16 << 20)), Err(Unmet::Failed { hint: Some(hint), .. }) if hint.contains("defrag"))
         );
-        assert!(matches!(judged(2 << 30, None), Err(Unmet::No { .. })));
+        assert!(matches!(judged(2 << 30, None), Err(Unmet::Failed { .. })));
         assert!(judged(15 << 20, Some(16 << 20)).is_ok());
         // After a defragmentation another one does not help, unless this member had none.
-        let Err(Unmet::No { hint: Some(hint), .. }) = judge(17 << 20, Some(16 << 20), true) else { panic!() };
+        let Err(Unmet::Failed { hint: Some(hint), .. }) = judge(17 << 20, Some(16 << 20), true) else { panic!() };
         assert!(hint.starts_with("delete keys") && hint.contains("etcdops top"), "{hint}");
-        let Err(Unmet::No { hint: Some(hint), .. }) = judge(16 << 20, Some(16 << 20), true) else { panic!() };
+        let Err(Unmet::Failed { hint: Some(hint), .. }) = judge(16 << 20, Some(16 << 20), true) else { panic!() };
         assert!(hint.starts_with("etcdops defrag"), "{hint}");
     }
 }

@@ -17,7 +17,7 @@ pub struct DefragSpace {
     pub on: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<DefragSpace>("defrag_room").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<DefragSpace>("defrag_room").overridable();
 
 /// The least that stays free besides the new database: the log grows meanwhile.
 const MARGIN: u64 = 16 << 20;
@@ -30,7 +30,7 @@ fn needed(state: &MemberState) -> Option<u64> {
 }
 
 impl Condition for DefragSpace {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         if self.on.is_empty() {
             return "the disk has space for a second copy of the database, which cannot be checked here".to_owned();
         }
@@ -38,7 +38,7 @@ impl Condition for DefragSpace {
         format!("{} {have} space for a second copy of the database", self.on.join(", "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,
@@ -84,7 +84,7 @@ mod tests {
     use crate::op::host::HostResponse;
     use crate::op::{CallError, Fault, Observation};
     use crate::step::condition::tests::ConditionTestExt;
-    use crate::step::membership::tests::{cluster_observations, three, with_context};
+    use crate::step::membership::tests::{cluster_observations, three_voters, with_context};
 
     fn unit(free: Option<u64>) -> Observation {
         let data_disk = free.map(|free| DiskState { free, total: 1 << 40, device: None });
@@ -93,7 +93,7 @@ mod tests {
 
     /// The verdict about etcd-1 and etcd-2, whose databases have 60 MiB.
     fn judged(in_use: Option<u64>, units: [Observation; 2]) -> Verdict {
-        let mut members = three();
+        let mut members = three_voters();
         for member in &mut members {
             (member.db_size, member.db_size_in_use) = (Some(60 << 20), in_use);
         }
@@ -101,8 +101,8 @@ mod tests {
         let condition = DefragSpace { on: vec!["etcd-1".to_owned(), "etcd-2".to_owned()] };
         let mut verdict = None;
         with_context(|context| {
-            assert_eq!(condition.asks(context).len(), responses.len());
-            verdict = Some(condition.judged(context, &responses));
+            assert_eq!(condition.queries(context).len(), responses.len());
+            verdict = Some(condition.evaluate_with(context, &responses));
         });
         verdict.unwrap()
     }
@@ -112,13 +112,13 @@ mod tests {
         let (plenty, used) = (1 << 30, Some(40 << 20));
         assert!(judged(used, [unit(Some(plenty)), unit(Some(60 << 20))]).is_ok());
         for free in [0, 22 << 20, 41 << 20, 59 << 20] {
-            let Err(Unmet::No { saw, hint }) = judged(used, [unit(Some(plenty)), unit(Some(free))]) else {
+            let Err(Unmet::Failed { detail: saw, hint }) = judged(used, [unit(Some(plenty)), unit(Some(free))]) else {
                 panic!("{free} bytes are not enough");
             };
             assert!(saw.starts_with("etcd-2 has only ") && saw.contains("60 MiB needed") && hint.is_some(), "{saw}");
         }
         // etcd 3.3 does not report how much is in use.
-        assert!(matches!(judged(None, [unit(Some(plenty)), unit(Some(60 << 20))]), Err(Unmet::No { .. })));
+        assert!(matches!(judged(None, [unit(Some(plenty)), unit(Some(60 << 20))]), Err(Unmet::Failed { .. })));
     }
 
     #[test]

@@ -20,7 +20,7 @@ pub struct QuotaHeadroom {
     pub more: u64,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<QuotaHeadroom>("room").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<QuotaHeadroom>("room").overridable();
 
 impl QuotaHeadroom {
     /// The size of the database afterwards. New data goes into free pages first, and takes a little more than its own bytes.
@@ -32,11 +32,11 @@ impl QuotaHeadroom {
 }
 
 impl Condition for QuotaHeadroom {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("the databases have space for {} more", format_bytes(self.more))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -97,15 +97,16 @@ mod tests {
             (member.db_size, member.db_size_in_use, member.db_quota) = (Some(1 << 30), Some(in_use), quota);
             let mut verdict = None;
             with_context(|context| {
-                verdict = Some(QuotaHeadroom { more }.judged(context, &cluster_observations(vec![member.clone()])))
+                verdict =
+                    Some(QuotaHeadroom { more }.evaluate_with(context, &cluster_observations(vec![member.clone()])))
             });
             verdict.unwrap()
         };
         let half = 1 << 29;
         assert!(judged(half, half, Some(2 << 30)).is_ok());
         assert!(judged(2 * half, 2 * half, Some(8 << 30)).is_ok());
-        assert!(matches!(judged(2 * half, 2 * half, Some(2 << 30)), Err(Unmet::No { .. })));
-        let Err(Unmet::No { saw, .. }) = judged(4 * half, 0, None) else { panic!() };
+        assert!(matches!(judged(2 * half, 2 * half, Some(2 << 30)), Err(Unmet::Failed { .. })));
+        let Err(Unmet::Failed { detail: saw, .. }) = judged(4 * half, 0, None) else { panic!() };
         assert!(saw.contains("its quota is 2 GiB (etcd's default"), "{saw}");
     }
 
@@ -121,11 +122,11 @@ mod tests {
             let mut responses = cluster_observations(vec![member]);
             responses.push(Observation::Host(HostResponse::Service(Box::new(unit))));
             let mut verdict = None;
-            with_context(|context| verdict = Some(QuotaHeadroom { more: 1 << 30 }.judged(context, &responses)));
+            with_context(|context| verdict = Some(QuotaHeadroom { more: 1 << 30 }.evaluate_with(context, &responses)));
             verdict.unwrap()
         };
         assert!(judged(true).is_ok());
         assert!(judged(false).is_err());
-        with_context(|context| assert!(QuotaHeadroom { more: 0 }.asks(context).is_empty()));
+        with_context(|context| assert!(QuotaHeadroom { more: 0 }.queries(context).is_empty()));
     }
 }

@@ -8,7 +8,7 @@ use crate::host::service::ServiceState;
 use crate::host::settings::tls::known_by_key;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
-use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts_or_default, refuse};
 
 /// The hosts have the tools, such as curl, to turn off debug logging on their own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,7 +20,7 @@ pub struct LogLevelRevertible {
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<LogLevelRevertible>("way_back").asks_steps_host(HostParameter::List("of"));
+    ConditionKind::new::<LogLevelRevertible>("way_back").defaults_to_step_host(HostParameter::List("of"));
 
 /// What the host lacks to send a request to its own etcd, and what to install.
 fn missing(host: Option<&Host>, service: &ServiceState) -> Option<(&'static str, &'static str)> {
@@ -47,18 +47,18 @@ fn missing(host: Option<&Host>, service: &ServiceState) -> Option<(&'static str,
 }
 
 impl Condition for LogLevelRevertible {
-    fn text(&self, context: &StepContext<'_>) -> String {
-        let of = hosts(&self.of, context).join(", ");
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        let of = hosts_or_default(&self.of, context).join(", ");
         format!("{of} can turn debug logging off without this machine")
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        for (host, service) in observations.query_hosts(hosts(&self.of, context), &op::InspectService) {
+        for (host, service) in observations.query_hosts(hosts_or_default(&self.of, context), &op::InspectService) {
             let service = service?;
             // A stopped etcd is left alone.
             if !service.is_active() {
@@ -118,7 +118,7 @@ mod tests {
             let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
             let condition = LogLevelRevertible { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
-            with_context(|context| verdict = Some(condition.judged(context, &observations)));
+            with_context(|context| verdict = Some(condition.evaluate_with(context, &observations)));
             verdict.unwrap()
         };
         let Err(Unmet::Unknown(reason)) = judged(Version::new(3, 5, 30)) else {
@@ -140,10 +140,10 @@ mod tests {
             let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
             let condition = LogLevelRevertible { of: vec!["etcd-1".to_owned()] };
             let mut verdict = None;
-            with_context(|context| verdict = Some(condition.judged(context, &observations)));
+            with_context(|context| verdict = Some(condition.evaluate_with(context, &observations)));
             verdict.unwrap()
         };
-        assert!(matches!(judged("active"), Err(Unmet::No { saw, .. }) if saw.contains("/opt/etcd/run.sh")));
+        assert!(matches!(judged("active"), Err(Unmet::Failed { detail: saw, .. }) if saw.contains("/opt/etcd/run.sh")));
         assert!(judged("inactive").is_ok(), "it is left alone");
     }
 
@@ -155,11 +155,14 @@ mod tests {
             let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
             let mut verdict = None;
             with_context(|context| {
-                verdict = Some(LogLevelRevertible { of: vec!["etcd-1".to_owned()] }.judged(context, &observations))
+                verdict =
+                    Some(LogLevelRevertible { of: vec!["etcd-1".to_owned()] }.evaluate_with(context, &observations))
             });
             verdict.unwrap()
         };
-        assert!(matches!(judged("active"), Err(Unmet::No { saw, .. }) if saw.contains("neither curl nor etcdctl")));
+        assert!(
+            matches!(judged("active"), Err(Unmet::Failed { detail: saw, .. }) if saw.contains("neither curl nor etcdctl"))
+        );
         assert!(judged("inactive").is_ok());
     }
 

@@ -19,7 +19,7 @@ pub struct AlarmDisarm {
     pub member: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<AlarmDisarm>("etcd.alarm_disarm");
+pub const KIND: ActionKind = ActionKind::new::<AlarmDisarm>("etcd.alarm_disarm");
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -55,7 +55,7 @@ impl AlarmDisarm {
                 }
                 Ok(members)
             }
-            Some(word) => observation::member(observed, word)
+            Some(word) => observation::find_member(observed, word)
                 .map_err(|twice| twice.to_string())?
                 .map(|state| vec![state])
                 .ok_or_else(|| format!("there is no member `{word}`")),
@@ -80,7 +80,7 @@ impl Action for AlarmDisarm {
         observed.restricts_maintenance()
     }
 
-    fn loses(&self, _context: &StepContext<'_>) -> Option<String> {
+    fn describe_loss(&self, _context: &StepContext<'_>) -> Option<String> {
         (self.alarm == AlarmName::Corrupt)
             .then(|| "etcd accepts requests again, even if members hold different data".to_owned())
     }
@@ -98,7 +98,7 @@ impl Action for AlarmDisarm {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok()?;
         // Without a given member, the alarms of all members are disarmed, because a restored backup contains alarms of removed members.
         let member = match &self.member {
@@ -112,8 +112,8 @@ impl Action for AlarmDisarm {
         Some(context.call(CallTarget::Etcd { endpoint, op }))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        membership::by_hand(context, self.op(None))
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        membership::manual_calls(context, self.op(None))
     }
 
     /// etcd responds only after the change is committed, so success verifies it even on versions whose Status omits
@@ -122,7 +122,7 @@ impl Action for AlarmDisarm {
         matches!(reply, Reply::Etcd(EtcdResponse::Done)).then(|| json!({}))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }
@@ -131,7 +131,7 @@ impl Action for AlarmDisarm {
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn no_members() -> Observation {
@@ -143,9 +143,9 @@ mod tests {
         for member in [None, Some("etcd-1".to_owned())] {
             let disarm = AlarmDisarm { alarm: AlarmName::Nospace, member };
             with_context(|context| {
-                let probe = disarm.probed(context, None, &[no_members()]);
-                assert!(matches!(probe, Err(Undone::Unknown(_))), "{probe:?}");
-                assert_eq!(disarm.called(context, &[no_members()]), None);
+                let probe = disarm.probe_with(context, None, &[no_members()]);
+                assert!(matches!(probe, Err(NotDone::Unknown(_))), "{probe:?}");
+                assert_eq!(disarm.call_with(context, &[no_members()]), None);
             });
         }
     }

@@ -20,7 +20,7 @@ pub struct EtcdCompact {
     pub keep: u64,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<EtcdCompact>("etcd.compact").changes(Change::Compact);
+pub const KIND: ActionKind = ActionKind::new::<EtcdCompact>("etcd.compact").with_change(Change::Compact);
 
 impl Action for EtcdCompact {
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -40,29 +40,29 @@ impl Action for EtcdCompact {
         not_yet(format!("the cluster is at revision {}", revision(observations)?))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let revision = revision(observations).ok()?.saturating_sub(self.keep).max(1);
         let observed = observations.cluster().ok()?;
-        let mut call = membership::through_leader(context, observations, EtcdOp::Compact { revision })?;
+        let mut call = membership::call_leader(context, observations, EtcdOp::Compact { revision })?;
         if let (Some(member), CallTarget::Etcd { endpoint, .. }) = (&self.member, &mut call.to) {
-            endpoint.clone_from(&observation::member(observed, member).ok()??.endpoint);
+            endpoint.clone_from(&observation::find_member(observed, member).ok()??.endpoint);
         }
         let database = largest(observed);
         Some(Call { timeout: rewrite_timeout(context, database), ..call })
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         if self.keep > 0 {
             return Vec::new();
         }
-        membership::by_hand(context, EtcdOp::Compact { revision: 0 })
+        membership::manual_calls(context, EtcdOp::Compact { revision: 0 })
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
         matches!(reply, Reply::Etcd(EtcdResponse::Done)).then(|| json!({}))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 
@@ -92,7 +92,7 @@ mod tests {
         with_context(|context| {
             let asked = |member: &str, keep| {
                 let action = EtcdCompact { member: Some(member.to_owned()), keep };
-                match action.called(context, &observations).unwrap().to {
+                match action.call_with(context, &observations).unwrap().to {
                     CallTarget::Etcd { endpoint, op: EtcdOp::Compact { revision } } => (endpoint, revision),
                     other => panic!("{other:?}"),
                 }

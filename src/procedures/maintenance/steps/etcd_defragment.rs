@@ -32,8 +32,9 @@ pub struct EtcdDefragment {
     pub min_gain: u64,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::of::<EtcdDefragment>("etcd.defragment").changes(Change::Defragment).gives(&[Output::SUMMARY]);
+pub const KIND: ActionKind = ActionKind::new::<EtcdDefragment>("etcd.defragment")
+    .with_change(Change::Defragment)
+    .with_outputs(&[Output::SUMMARY]);
 
 impl Action for EtcdDefragment {
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -55,7 +56,7 @@ impl Action for EtcdDefragment {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let member = self.find_member(observations).ok()?;
         Some(Call {
             to: CallTarget::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::Defragment },
@@ -63,7 +64,7 @@ impl Action for EtcdDefragment {
         })
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let of_host = || context.cluster.host(&self.member)?.client_url.clone();
         let endpoint = self.endpoint.clone().or_else(of_host);
         vec![context.call(CallTarget::Etcd {
@@ -79,7 +80,7 @@ impl Action for EtcdDefragment {
         Some(json!({ SUMMARY_KEY: format!("{} -> {}", format_bytes(*before), format_bytes(*after)) }))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 
@@ -88,7 +89,12 @@ impl Action for EtcdDefragment {
     }
 
     /// etcd does not remove its new database if that does not fit on the disk.
-    fn left_behind(&self, context: &StepContext<'_>, error: &CallError, observations: &Observations) -> Option<String> {
+    fn describe_leftovers(
+        &self,
+        context: &StepContext<'_>,
+        error: &CallError,
+        observations: &Observations,
+    ) -> Option<String> {
         if error.maybe_done {
             return None;
         }
@@ -126,7 +132,8 @@ impl EtcdDefragment {
     }
 
     fn find_member<'a>(&self, observations: &'a Observations) -> Result<&'a MemberState, String> {
-        let found = observation::member(observations.cluster()?, &self.member).map_err(|twice| twice.to_string())?;
+        let found =
+            observation::find_member(observations.cluster()?, &self.member).map_err(|twice| twice.to_string())?;
         let found = found.ok_or_else(|| format!("there is no member `{}`", self.member))?;
         match &found.cause {
             Some(cause) if found.db_size.is_none() => Err(cause.message.clone()),
@@ -164,8 +171,8 @@ mod tests {
     use crate::host::service::ServiceState;
     use crate::op::host::HostResponse;
     use crate::op::{Fault, Observation, Query};
-    use crate::step::Undone;
-    use crate::step::membership::tests::{ActionTestExt, answering, with_context};
+    use crate::step::NotDone;
+    use crate::step::membership::tests::{ActionTestExt, mock_observations, with_context};
 
     /// Skips members that would gain less than this percentage.
     fn action(min_gain: u64) -> EtcdDefragment {
@@ -192,17 +199,17 @@ mod tests {
     #[test]
     fn a_member_with_little_to_gain_is_skipped() {
         with_context(|context| {
-            let probe = |size, in_use| action(10).probed(context, None, &[cluster_observation(size, in_use)]);
+            let probe = |size, in_use| action(10).probe_with(context, None, &[cluster_observation(size, in_use)]);
             assert!(probe(1000, Some(950)).is_ok());
-            assert!(matches!(probe(1000, Some(900)), Err(Undone::NotYet(_))));
-            assert!(matches!(probe(1000, None), Err(Undone::NotYet(_))), "etcd 3.3 does not report it");
+            assert!(matches!(probe(1000, Some(900)), Err(NotDone::NotYet(_))));
+            assert!(matches!(probe(1000, None), Err(NotDone::NotYet(_))), "etcd 3.3 does not report it");
         });
     }
 
     #[test]
     fn a_large_database_gets_more_time() {
         with_context(|context| {
-            let call = action(0).called(context, &[cluster_observation(8 << 30, Some(1))]).unwrap();
+            let call = action(0).call_with(context, &[cluster_observation(8 << 30, Some(1))]).unwrap();
             assert!(call.timeout.0 > Duration::from_hours(2));
         });
     }
@@ -222,19 +229,25 @@ mod tests {
         let responses = [cluster_observation(1000, Some(1)), unit];
         let known = EtcdDefragment { host: Some("etcd-2".to_owned()), ..action(0) };
         with_context(|context| {
-            assert_eq!(known.asks(context), [Query::Cluster], "nothing is left before the call");
+            assert_eq!(known.queries(context), [Query::Cluster], "nothing is left before the call");
             let after = StepContext { attempts: 1, ..*context };
-            assert_eq!(known.asks(&after), [Query::Cluster, Query::service("etcd-2")]);
-            let hint = known.left_behind(&after, &error(false), &answering(known.asks(&after), &responses)).unwrap();
+            assert_eq!(known.queries(&after), [Query::Cluster, Query::service("etcd-2")]);
+            let hint = known
+                .describe_leftovers(&after, &error(false), &mock_observations(known.queries(&after), &responses))
+                .unwrap();
             assert!(hint.contains("62 MiB") && hint.contains("on etcd-2, while no"), "{hint}");
             assert!(hint.ends_with(&format!(": rm {path}")), "{hint}");
             // Without its host, etcd's response names the file.
             let hint = action(0)
-                .left_behind(&after, &error(false), &answering(action(0).asks(&after), &responses[..1]))
+                .describe_leftovers(
+                    &after,
+                    &error(false),
+                    &mock_observations(action(0).queries(&after), &responses[..1]),
+                )
                 .unwrap();
             assert!(hint.contains("on http://etcd-1:2379, ") && hint.ends_with(&format!(": rm {path}")), "{hint}");
             assert_eq!(
-                known.left_behind(&after, &error(true), &answering(known.asks(&after), &responses)),
+                known.describe_leftovers(&after, &error(true), &mock_observations(known.queries(&after), &responses)),
                 None,
                 "it may still run"
             );

@@ -13,7 +13,7 @@ use crate::op::host::LogState;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Call, CallTarget, Observations};
 use crate::step::actions::service_override::arm_revert_timer;
-use crate::step::log_level::{Level, current, level_in, log};
+use crate::step::log_level::{Level, current, parse_level_change, read_level_changes};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// The name of the host's timer, and of the override that newer versions need.
@@ -30,7 +30,7 @@ pub struct EtcdLogLevel {
     pub lasts: Option<Span>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdLogLevel>("etcd.log_level").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdLogLevel>("etcd.log_level").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("level", "The current level."),
@@ -56,7 +56,7 @@ impl EtcdLogLevel {
 /// The newest log line about a change of the level.
 fn newest_change(log: &LogState) -> Option<&str> {
     let mut newest_first = log.lines.iter().rev().map(String::as_str);
-    newest_first.find(|line| level_in(line).is_some())
+    newest_first.find(|line| parse_level_change(line).is_some())
 }
 
 /// The client URL that leads from this machine to the member. An advertised loopback address would lead to another etcd on this machine, or
@@ -79,7 +79,7 @@ fn process(service: &ServiceState) -> Value {
 fn level_set_since(service: &ServiceState, before: Option<&Value>, log: &LogState) -> Option<String> {
     let before = before.filter(|before| before["process"] == process(service))?;
     let line = newest_change(log).filter(|line| before["told"] != *line)?;
-    Some(level_in(line)?.to_ascii_uppercase())
+    Some(parse_level_change(line)?.to_ascii_uppercase())
 }
 
 impl Action for EtcdLogLevel {
@@ -89,7 +89,7 @@ impl Action for EtcdLogLevel {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let (service, log) = (observations.service(context.host_name()), log(context, observations));
+        let (service, log) = (observations.service(context.host_name()), read_level_changes(context, observations));
         let service = service?;
         if let Some(reason) = impossible(service) {
             return conflict(reason);
@@ -101,7 +101,7 @@ impl Action for EtcdLogLevel {
                 let lack = format!("the unit logs no change of the level; it is {level}");
                 (Some(level), lack)
             }
-            Level::Doubtful(reason) => {
+            Level::Unknown(reason) => {
                 (level_set_since(service, before, log), format!("the log level is unknown: {reason}"))
             }
         };
@@ -120,19 +120,19 @@ impl Action for EtcdLogLevel {
         Ok(json!({ "level": current, "lease_ends": service.revert_timers.get(REVERT_TIMER) }))
     }
 
-    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         let process = observations.service(context.host_name()).map_or(Value::Null, process);
-        json!({ "process": process, "told": log(context, observations).ok().and_then(newest_change) })
+        json!({ "process": process, "told": read_level_changes(context, observations).ok().and_then(newest_change) })
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         if !self.has_expected_revert_timer(context, service) {
             let op = match self.lasts {
                 Some(after) => arm_revert_timer(context, REVERT_TIMER, after),
                 None => op::DisarmRevertTimer { name: REVERT_TIMER.to_owned() }.into(),
             };
-            return Some(observation::on_host(context, op));
+            return Some(observation::host_call(context, op));
         }
         // etcd logs a change at the level before it. From these levels, the first change therefore leaves no line, but a second one does. The
         // second call writes the level in lower case, which etcd accepts, because the same call is never repeated.
@@ -150,7 +150,7 @@ impl Action for EtcdLogLevel {
         })))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 

@@ -15,13 +15,13 @@ use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, obser
 #[serde(deny_unknown_fields)]
 pub struct HostReboot {
     /// etcd starts at boot. Otherwise the member stays down until `service.start`.
-    #[serde(default = "crate::step::yes")]
+    #[serde(default = "crate::step::default_true")]
     pub starts_etcd: bool,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<HostReboot>("host.reboot")
     .starts_member()
-    .gives(&[Output::text("boot", "The kernel's new boot ID.")]);
+    .with_outputs(&[Output::text("boot", "The kernel's new boot ID.")]);
 
 /// Servers with much memory and many disks take minutes before the kernel even starts.
 const TIMEOUT: Span = Span::seconds(900);
@@ -53,7 +53,7 @@ impl Action for HostReboot {
         "reboot the host, and wait until it is back".to_owned()
     }
 
-    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         if !self.starts_etcd
             && let Some(member) = model.on_host_mut(context.host_name())
         {
@@ -86,18 +86,18 @@ impl Action for HostReboot {
             .is_some_and(|request| request.map_or_else(CallError::is_connection_fault, is_accepted))
     }
 
-    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
         boot(context, observations).map_or(Value::Null, |boot| json!({ "boot": boot }))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let boot = boot(context, observations).ok()?.to_owned();
-        Some(observation::on_host(context, op::Reboot { boot_id: boot }))
+        Some(observation::host_call(context, op::Reboot { boot_id: boot }))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let boot = String::new();
-        vec![observation::on_host(context, op::Reboot { boot_id: boot })]
+        vec![observation::host_call(context, op::Reboot { boot_id: boot })]
     }
 
     fn takes_member_down(&self) -> bool {
@@ -105,7 +105,7 @@ impl Action for HostReboot {
     }
 
     /// The operation names the boot that it ends, so that a repeated one never reboots the host again.
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
     use crate::op::host::{HostResponse, PathState, RunOutput};
     use crate::op::{Fault, Observation};
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn boot_observation(boot: &str) -> Observation {
@@ -137,17 +137,17 @@ mod tests {
         let before = json!({ "boot": "a" });
         with_context(|context| {
             let reboot = HostReboot { starts_etcd: true };
-            let probe = |before: Option<&Value>, observation| reboot.probed(context, before, &[observation]);
-            assert!(matches!(probe(None, gone()), Err(Undone::Unknown(_))));
-            assert!(matches!(probe(None, boot_observation("a")), Err(Undone::NotYet(_))));
+            let probe = |before: Option<&Value>, observation| reboot.probe_with(context, before, &[observation]);
+            assert!(matches!(probe(None, gone()), Err(NotDone::Unknown(_))));
+            assert!(matches!(probe(None, boot_observation("a")), Err(NotDone::NotYet(_))));
             assert!(
-                matches!(probe(Some(&before), gone()), Err(Undone::NotYet(reason)) if reason.contains("has not come back"))
+                matches!(probe(Some(&before), gone()), Err(NotDone::NotYet(reason)) if reason.contains("has not come back"))
             );
             assert!(
-                matches!(probe(Some(&before), boot_observation("a")), Err(Undone::NotYet(reason)) if reason.contains("has not rebooted"))
+                matches!(probe(Some(&before), boot_observation("a")), Err(NotDone::NotYet(reason)) if reason.contains("has not rebooted"))
             );
             assert_eq!(probe(Some(&before), boot_observation("b")), Ok(json!({ "boot": "b" })));
-            assert_eq!(reboot.called(context, &[gone()]), None);
+            assert_eq!(reboot.call_with(context, &[gone()]), None);
         });
     }
 
@@ -171,7 +171,7 @@ mod tests {
                 (failed(Fault::Sudo), false),
             ] {
                 let responses: Observations =
-                    reboot.asks(&context).into_iter().zip([boot_observation("a"), request.clone()]).collect();
+                    reboot.queries(&context).into_iter().zip([boot_observation("a"), request.clone()]).collect();
                 assert_eq!(reboot.is_in_progress(&context, &responses), waits, "{request:?}");
             }
         });

@@ -23,7 +23,7 @@ pub struct LeaderMove {
     pub to: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<LeaderMove>("leader.move").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<LeaderMove>("leader.move").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("leader", "The current leader's ID, or none."),
@@ -49,7 +49,7 @@ impl Action for LeaderMove {
         moves && observed.restricts_maintenance()
     }
 
-    fn effect(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         // Without a member list, the step finds out.
         let Some(to) = self.to.as_ref().filter(|_| !model.members.is_empty()) else {
             return Ok(());
@@ -77,7 +77,7 @@ impl Action for LeaderMove {
                 Err(reason) => conflict(reason),
             };
         }
-        let found = observation::member(observed, &self.away_from)?;
+        let found = observation::find_member(observed, &self.away_from)?;
         let id = found.and_then(|state| state.member.as_ref()).map(|member| member.id);
         if id != Some(leader) {
             return Ok(json!({ "leader": leader }));
@@ -88,12 +88,12 @@ impl Action for LeaderMove {
         not_yet(format!("{} leads", self.away_from))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok()?;
         let leader = observed.by_id(observed.leader?)?;
         let to = match &self.to {
             Some(to) => new_leader(observed, to).ok()?,
-            None => successor(observed, Majority::of(observations).as_ref())?.member.as_ref()?.id,
+            None => successor(observed, Majority::from_observations(observations).as_ref())?.member.as_ref()?.id,
         };
         Some(context.call(CallTarget::Etcd { endpoint: leader.endpoint.clone(), op: EtcdOp::MoveLeader { to } }))
     }
@@ -113,7 +113,7 @@ fn no_member(word: &str) -> String {
 
 /// The named voter, if it can lead.
 fn new_leader(observed: &Observed, word: &str) -> Result<Id, String> {
-    let found = observation::member(observed, word).map_err(|twice| twice.to_string())?;
+    let found = observation::find_member(observed, word).map_err(|twice| twice.to_string())?;
     let found = found.ok_or_else(|| no_member(word))?;
     let able = found.member.as_ref().filter(|_| is_healthy_voter(found));
     let able = able.ok_or_else(|| cannot_lead(word))?;
@@ -136,7 +136,7 @@ fn successor<'o>(observed: &'o Observed, majority: Option<&Majority>) -> Option<
 mod tests {
     use super::*;
     use crate::op::Observation;
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, member, with_context};
 
     fn member_state(id: u64, role: Role) -> MemberState {
@@ -150,16 +150,16 @@ mod tests {
         let cluster = Observation::Cluster(Box::new(Observed { leader: Some(Id(1)), members, ..Observed::default() }));
         with_context(|context| {
             let to = |name: &str| LeaderMove { away_from: "1".to_owned(), to: Some(name.to_owned()) };
-            let probe = |name| to(name).probed(context, None, std::slice::from_ref(&cluster));
+            let probe = |name| to(name).probe_with(context, None, std::slice::from_ref(&cluster));
             assert!(probe("etcd-1").is_ok());
             assert!(
-                matches!(probe("etcd-3"), Err(Undone::Conflict(reason)) if reason.contains("cannot become leader"))
+                matches!(probe("etcd-3"), Err(NotDone::Conflict(reason)) if reason.contains("cannot become leader"))
             );
-            assert!(matches!(probe("etcd-2"), Err(Undone::NotYet(_))));
-            let call = to("etcd-2").called(context, std::slice::from_ref(&cluster)).unwrap();
+            assert!(matches!(probe("etcd-2"), Err(NotDone::NotYet(_))));
+            let call = to("etcd-2").call_with(context, std::slice::from_ref(&cluster)).unwrap();
             assert!(matches!(call.to, CallTarget::Etcd { op: EtcdOp::MoveLeader { to: Id(2) }, .. }));
             let election = Observation::Cluster(Box::default());
-            assert!(matches!(to("etcd-2").probed(context, None, &[election]), Err(Undone::NotYet(_))));
+            assert!(matches!(to("etcd-2").probe_with(context, None, &[election]), Err(NotDone::NotYet(_))));
         });
     }
 }

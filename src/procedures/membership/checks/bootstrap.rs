@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
-use crate::step::explain::{is_to_join, missing_data_dir};
+use crate::step::explain::{is_set_to_join, missing_data_dir};
 
 /// Starting etcd on these hosts does not bootstrap a new cluster. Each host has a database and a WAL, or is configured to join.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -17,14 +17,14 @@ pub struct Bootstrap {
 }
 
 // The operator may accept it in order to found a new cluster.
-pub const KIND: ConditionKind = ConditionKind::of::<Bootstrap>("bootstrap").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<Bootstrap>("bootstrap").overridable();
 
 impl Condition for Bootstrap {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("etcd on {} has its data", self.none_on.join(", "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,
@@ -46,7 +46,7 @@ impl Condition for Bootstrap {
                 lost |= !is_new;
                 let has = service.missing_data().unwrap_or("no data");
                 let has_wal = service.ground.needs.stored.as_ref().is_some_and(|files| !files.wal.is_empty());
-                let would = match (has_wal, is_to_join(service)) {
+                let would = match (has_wal, is_set_to_join(service)) {
                     (true, _) => "fail to start",
                     (false, true) => "vote without any data",
                     (false, false) => "bootstrap an empty cluster",
@@ -91,7 +91,7 @@ mod tests {
     use crate::op::host::HostResponse;
     use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership;
-    use crate::step::membership::tests::{member, three, with_context};
+    use crate::step::membership::tests::{member, three_voters, with_context};
 
     fn service(empty: bool, exists: bool, state: &str) -> ServiceState {
         let setting = Setting { value: state.to_owned(), from: SettingFrom::Flag };
@@ -127,7 +127,7 @@ mod tests {
             let mut observations = vec![see(service(false, true, "new")), see(second)];
             observations.extend(membership::tests::cluster_observations(members));
             let mut verdict = None;
-            with_context(|context| verdict = Some(condition.judged(context, &observations)));
+            with_context(|context| verdict = Some(condition.evaluate_with(context, &observations)));
             verdict.unwrap()
         };
         let joining = || service(true, true, "existing");
@@ -136,7 +136,7 @@ mod tests {
         for (lost, would) in
             [(joining(), "vote without any data"), (service(true, true, "new"), "bootstrap an empty cluster")]
         {
-            let Err(Unmet::No { saw, hint }) = judged(lost, three()) else {
+            let Err(Unmet::Failed { detail: saw, hint }) = judged(lost, three_voters()) else {
                 panic!("it would {would}");
             };
             assert!(saw.starts_with("etcd-2 has no data in /var/lib/etcd") && saw.ends_with(would), "{saw}");
@@ -145,13 +145,13 @@ mod tests {
         let mut somewhere = vec![member(1, "etcd-1", false), member(3, "etcd-3", false)];
         assert!(judged(joining(), somewhere.clone()).is_ok());
         somewhere[1].host = None;
-        assert!(matches!(judged(joining(), somewhere.clone()), Err(Unmet::No { .. })), "it may be that one");
+        assert!(matches!(judged(joining(), somewhere.clone()), Err(Unmet::Failed { .. })), "it may be that one");
         somewhere[1].host = Some("etcd-3".to_owned());
-        let Err(Unmet::No { hint, .. }) = judged(service(true, true, "new"), somewhere) else {
+        let Err(Unmet::Failed { hint, .. }) = judged(service(true, true, "new"), somewhere) else {
             panic!("it would bootstrap an empty cluster");
         };
         assert!(hint.unwrap().contains("etcdops add-member"), "it was removed");
         let nowhere = ServiceState { data_dir: None, ..service(false, true, "new") };
-        assert!(matches!(judged(nowhere, three()), Err(Unmet::Unknown(_))));
+        assert!(matches!(judged(nowhere, three_voters()), Err(Unmet::Unknown(_))));
     }
 }

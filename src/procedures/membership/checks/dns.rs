@@ -29,7 +29,7 @@ pub struct Dns {
     pub versions: Vec<Option<String>>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Dns>("dns");
+pub const KIND: ConditionKind = ConditionKind::new::<Dns>("dns");
 
 impl Dns {
     fn discovery(&self) -> Discovery {
@@ -79,21 +79,21 @@ pub fn impossible_record(discovery: &Discovery, peer_urls: &[String]) -> Option<
 }
 
 impl Condition for Dns {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         match self.domain {
             Some(_) => format!("{} names the members, as {} see it", self.records(), self.seen_from.join(", ")),
             None => "no DNS records are needed".to_owned(),
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
         if self.domain.is_none() {
-            return Ok(self.text(context));
+            return Ok(self.describe(context));
         }
         if let Some(saw) = self.unsupported() {
             return refuse(saw.to_owned(), "leave out --srv: the members are then listed in etcd's settings");

@@ -24,7 +24,7 @@ pub struct Listens {
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<Listens>("listens").acceptable().asks_steps_host(HostParameter::One("on"));
+    ConditionKind::new::<Listens>("listens").overridable().defaults_to_step_host(HostParameter::One("on"));
 
 impl Listens {
     fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
@@ -41,12 +41,12 @@ impl Listens {
 }
 
 impl Condition for Listens {
-    fn text(&self, context: &StepContext<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let urls: Vec<&str> = self.called(context).iter().map(|called| called.at).collect();
         format!("etcd on {} listens for {}", self.host(context), urls.join(" and "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -105,7 +105,7 @@ mod tests {
             let mut cluster = context.cluster.clone();
             cluster.route = route;
             let context = StepContext { cluster: &cluster, ..*context };
-            verdict = Some(condition.judged(&context, &observations));
+            verdict = Some(condition.evaluate_with(&context, &observations));
         });
         verdict.unwrap()
     }
@@ -128,9 +128,10 @@ mod tests {
             ("https://0.0.0.0:2381", "https://etcd-4:2380"),
             ("https://10.0.0.9:2380", "https://10.0.0.4:2380"),
         ] {
-            assert!(matches!(judged(Some(set), at), Err(Unmet::No { .. })), "{set} {at}");
+            assert!(matches!(judged(Some(set), at), Err(Unmet::Failed { .. })), "{set} {at}");
         }
-        let Err(Unmet::No { saw, hint }) = judged(Some("http://localhost:2380"), "https://etcd-4:2380") else {
+        let Err(Unmet::Failed { detail: saw, hint }) = judged(Some("http://localhost:2380"), "https://etcd-4:2380")
+        else {
             panic!("no other member reaches it");
         };
         assert_eq!(
@@ -157,7 +158,8 @@ mod tests {
         assert!(!clients(sample, address, Route::Ssh));
         assert!(!clients(Some("http://localhost:2378"), name, Route::Ssh));
         let both = ("http://etcd-1:2380", Some(name));
-        let Err(Unmet::No { saw, hint }) = judge(("listen-client-urls", sample), both, Route::Direct) else {
+        let Err(Unmet::Failed { detail: saw, hint }) = judge(("listen-client-urls", sample), both, Route::Direct)
+        else {
             panic!("it would never answer");
         };
         assert!(saw.contains("a call to http://etcd-1:2379"), "{saw}");

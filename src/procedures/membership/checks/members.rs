@@ -32,13 +32,13 @@ pub struct Members {
     pub agree: bool,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Members>("members");
+pub const KIND: ConditionKind = ConditionKind::new::<Members>("members");
 
 /// The message about a learner, with the commands to promote or remove it.
 fn learner(member: &ModelMember) -> (String, String) {
     let host = member.host.as_deref();
     if let (Some(id), "") = (member.id, member.name.as_str()) {
-        return membership::never_started(id, host);
+        return membership::describe_unstarted_member(id, host);
     }
     let id = member.id.map(|id| id.to_string()).unwrap_or_default();
     let place = host.map(|host| format!(" on {host}")).unwrap_or_default();
@@ -123,7 +123,7 @@ fn disagreement(observed: &Observed) -> Option<String> {
 }
 
 impl Condition for Members {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let mut parts = Vec::new();
         parts.extend(self.count.map(|count| format!("there are {count} members")));
         parts.extend(self.voters.map(|count| format!("there are {count} voters")));
@@ -136,7 +136,7 @@ impl Condition for Members {
         ]);
         parts.extend(texts.into_iter().map(str::to_owned));
         if !self.include.is_empty() {
-            let names: Vec<String> = self.include.iter().map(|member| member.named("member")).collect();
+            let names: Vec<String> = self.include.iter().map(|member| member.describe_as("member")).collect();
             parts.push(format!("{} in the member list", names.join(", ")));
         }
         if parts.is_empty() {
@@ -145,13 +145,13 @@ impl Condition for Members {
         parts.join(", ")
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let observed = membership::list(observations)?;
+        let observed = membership::require_member_list(observations)?;
         let saw = self.on(&observed.model().members)?;
         match disagreement(observed).filter(|_| self.agree) {
             Some(reason) => refuse(reason, "etcdops members"),
@@ -159,7 +159,7 @@ impl Condition for Members {
         }
     }
 
-    fn on_model(&self, _context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
+    fn evaluate_on_model(&self, _context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
         (!self.agree).then(|| self.on(&model.members))
     }
 }
@@ -170,14 +170,14 @@ mod tests {
     use crate::cluster::observed::{MemberState, OwnList};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::ConditionTestExt;
-    use crate::step::membership::tests::{cluster_observations, member, three, with_context};
+    use crate::step::membership::tests::{cluster_observations, member, three_voters, with_context};
 
     fn holds(text: &str, extra: Option<(u64, &str, bool)>) -> bool {
         let condition: Members = serde_json::from_str(text).unwrap();
-        let mut members = three();
+        let mut members = three_voters();
         members.extend(extra.map(|(number, name, learner)| member(number, name, learner)));
         let mut responds = false;
-        with_context(|context| responds = condition.judged(context, &cluster_observations(members)).is_ok());
+        with_context(|context| responds = condition.evaluate_with(context, &cluster_observations(members)).is_ok());
         responds
     }
 
@@ -196,12 +196,14 @@ mod tests {
     fn a_learner_is_reported_with_the_commands_to_promote_or_remove_it() {
         let condition: Members = serde_json::from_str(r#"{"no_learner": true}"#).unwrap();
         let told = |name: &str| {
-            let mut members = three();
+            let mut members = three_voters();
             members.push(member(0xd4, name, true));
             members[3].host = Some("etcd-4".to_owned());
             let mut told = (String::new(), None);
             with_context(|context| {
-                if let Err(Unmet::No { saw, hint }) = condition.judged(context, &cluster_observations(members)) {
+                if let Err(Unmet::Failed { detail: saw, hint }) =
+                    condition.evaluate_with(context, &cluster_observations(members))
+                {
                     told = (saw, hint);
                 }
             });
@@ -218,11 +220,13 @@ mod tests {
     /// The observation of `agree` if it does not hold.
     fn disagreement(change: impl FnOnce(&mut [MemberState])) -> Option<String> {
         let agree: Members = serde_json::from_str(r#"{"agree": true}"#).unwrap();
-        let mut members = three();
+        let mut members = three_voters();
         change(&mut members);
         let mut saw = None;
         with_context(|context| {
-            if let Err(Unmet::No { saw: found, .. }) = agree.judged(context, &cluster_observations(members)) {
+            if let Err(Unmet::Failed { detail: found, .. }) =
+                agree.evaluate_with(context, &cluster_observations(members))
+            {
                 saw = Some(found);
             }
         });

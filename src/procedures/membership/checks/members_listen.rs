@@ -15,7 +15,7 @@ pub struct MembersListen {
     pub found: Vec<HostMember>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<MembersListen>("members_listen").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<MembersListen>("members_listen").overridable();
 
 /// A host, and its member as `name=peer-url,…`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -25,12 +25,12 @@ pub struct HostMember {
 }
 
 impl Condition for MembersListen {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let members: Vec<&str> = self.found.iter().map(|found| found.as_member.as_str()).collect();
         format!("the members listen at their new addresses: {}", members.join(","))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,

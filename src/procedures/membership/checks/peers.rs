@@ -10,7 +10,7 @@ use crate::op::host::{PeerState, PeerVerification};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, refuse};
-use crate::step::peer_links::{closed_after_handshake, configured_url, is_loopback, source_address_hint};
+use crate::step::peer_links::{configured_url, describe_close_after_handshake, is_loopback, source_address_hint};
 
 /// The members and a new host reach each other's peer ports, with the certificates that etcd will use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -41,7 +41,7 @@ pub struct Peers {
     pub dialled: bool,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Peers>("peers").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<Peers>("peers").overridable();
 
 /// Why the connections to test are not known.
 enum NoPaths {
@@ -143,7 +143,8 @@ impl Peers {
         for (path, result) in reached {
             let (from, to, url) = (path.from, &path.to, &path.url);
             if !has_error && let Some(LinkFault::SourceAddress(address)) = result.fault {
-                let saw = format!("{from} cannot reach {to} at {url}. {}", closed_after_handshake(from, address));
+                let saw =
+                    format!("{from} cannot reach {to} at {url}. {}", describe_close_after_handshake(from, address));
                 return Some(refuse(saw.trim_end_matches('.'), source_address_hint(from)));
             }
             let remote = context.cluster.host(to).filter(|host| host.shell != Shell::Local && *to != self.and);
@@ -196,7 +197,7 @@ impl Peers {
 }
 
 impl Condition for Peers {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let how = if self.tls { " over TLS" } else { "" };
         let others: Vec<&str> = self.between.iter().filter(|host| **host != self.and).map(String::as_str).collect();
         let at = self.at.as_ref().map(|url| format!(" at {url}")).unwrap_or_default();
@@ -214,7 +215,7 @@ impl Condition for Peers {
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -336,8 +337,8 @@ mod tests {
                 host.peer_url = Some(format!("https://{}:2380", host.name));
             }
             let context = StepContext { cluster: &cluster, ..*context };
-            assert_eq!(condition.asks(&context).len(), 3);
-            verdict = Some(condition.judged(&context, observations));
+            assert_eq!(condition.queries(&context).len(), 3);
+            verdict = Some(condition.evaluate_with(&context, observations));
         });
         verdict.unwrap()
     }
@@ -347,7 +348,8 @@ mod tests {
         let fault = LinkFault::SourceAddress("10.0.0.114".parse().ok());
         let closed = PeerState { verification: PeerVerification::Tls, fault: Some(fault), ..PeerState::default() };
         let good = || peer_observation(PeerVerification::Tls, None);
-        let Err(Unmet::No { saw, .. }) = judged(&[good(), Observation::Host(HostResponse::Peer(closed)), good()])
+        let Err(Unmet::Failed { detail: saw, .. }) =
+            judged(&[good(), Observation::Host(HostResponse::Peer(closed)), good()])
         else {
             panic!("the new member could not fetch the member list");
         };
@@ -377,8 +379,8 @@ mod tests {
             panic!("all is well");
         };
         assert_eq!(saw, "2 connections work, with the hosts' own peer certificates");
-        assert!(matches!(judged(&[good(), refused(), good()]), Err(Unmet::No { .. })));
-        assert!(matches!(judged(&[good(), good(), refused()]), Err(Unmet::No { .. })), "it listened");
+        assert!(matches!(judged(&[good(), refused(), good()]), Err(Unmet::Failed { .. })));
+        assert!(matches!(judged(&[good(), good(), refused()]), Err(Unmet::Failed { .. })), "it listened");
         let Ok(saw) = judged(&[peer_observation(Nothing, None), good(), refused()]) else {
             panic!("nothing could listen there");
         };
@@ -388,13 +390,14 @@ mod tests {
             panic!("auto-TLS");
         };
         assert!(saw.contains("TCP only from etcd-1, etcd-4"), "{saw}");
-        let Err(Unmet::No { saw, .. }) = judged(&[good(), good(), peer_observation(Tls, Some(LinkFault::TimedOut))])
+        let Err(Unmet::Failed { detail: saw, .. }) =
+            judged(&[good(), good(), peer_observation(Tls, Some(LinkFault::TimedOut))])
         else {
             panic!("a closed way back is no way");
         };
         assert_eq!(saw, "etcd-1 does not reach etcd-4 on etcd-4:2380: connection timed out");
         let there = peer_observation(PeerVerification::AlreadyListening, None);
-        let Err(Unmet::No { hint, .. }) =
+        let Err(Unmet::Failed { hint, .. }) =
             judged(&[there, good(), peer_observation(Nothing, Some(LinkFault::OtherMember(String::new())))])
         else {
             panic!("another member answers at the URL");
@@ -402,7 +405,7 @@ mod tests {
         assert!(hint.unwrap().contains("points to another member"));
         let error = Some("its peer certificate /x does not exist".to_owned());
         let missing = Observation::Host(HostResponse::Peer(PeerState { error, ..PeerState::default() }));
-        let Err(Unmet::No { saw, .. }) = judged(&[missing, good(), refused()]) else {
+        let Err(Unmet::Failed { detail: saw, .. }) = judged(&[missing, good(), refused()]) else {
             panic!("no certificate");
         };
         assert_eq!(saw, "etcd-4: its peer certificate /x does not exist");

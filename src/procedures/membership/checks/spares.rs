@@ -23,10 +23,10 @@ pub struct Spares {
     pub unreachable: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Spares>("spares");
+pub const KIND: ConditionKind = ConditionKind::new::<Spares>("spares");
 
 impl Condition for Spares {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         match self.needed {
             0 => "no new member is needed".to_owned(),
             1 => "a host is free for a new member".to_owned(),
@@ -34,7 +34,7 @@ impl Condition for Spares {
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         _observations: &Observations,
@@ -83,11 +83,11 @@ mod tests {
                 unreachable: Vec::new(),
             };
             let mut verdict = None;
-            with_context(|context| verdict = Some(condition.judged(context, &[])));
+            with_context(|context| verdict = Some(condition.evaluate_with(context, &[])));
             verdict.unwrap()
         };
         assert!(judged(0).is_ok());
-        let Err(Unmet::No { saw, hint: Some(hint) }) = judged(1) else { panic!("{:?}", judged(1)) };
+        let Err(Unmet::Failed { detail: saw, hint: Some(hint) }) = judged(1) else { panic!("{:?}", judged(1)) };
         assert!(saw.contains("d4") && hint.contains("etcdops remove-member d4"), "{saw}: {hint}");
     }
 }

@@ -14,7 +14,7 @@ pub struct Unused {
     pub found: Vec<HostData>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Unused>("unused");
+pub const KIND: ConditionKind = ConditionKind::new::<Unused>("unused");
 
 /// The data on a host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -54,12 +54,12 @@ impl HostData {
 }
 
 impl Condition for Unused {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let hosts: Vec<&str> = self.found.iter().map(|found| found.host.as_str()).collect();
         format!("{} hold no client data", hosts.join(", "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         _observations: &Observations,

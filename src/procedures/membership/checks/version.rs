@@ -6,7 +6,7 @@ use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::Observations;
 use crate::step::StepContext;
-use crate::step::checks::service::no_unit;
+use crate::step::checks::service::refuse_missing_unit;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, refuse, refuse_without_hint};
 
 /// Checks the etcd version that is installed on a host.
@@ -25,7 +25,7 @@ pub struct VersionIs {
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<VersionIs>("version").acceptable().asks_steps_host(HostParameter::One("of"));
+    ConditionKind::new::<VersionIs>("version").overridable().defaults_to_step_host(HostParameter::One("of"));
 
 impl VersionIs {
     fn host<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
@@ -61,7 +61,7 @@ impl VersionIs {
 }
 
 impl Condition for VersionIs {
-    fn text(&self, context: &StepContext<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let mut parts = Vec::new();
         if self.may_join {
             parts.push("that may join".to_owned());
@@ -71,7 +71,7 @@ impl Condition for VersionIs {
         format!("{} has an etcd {}", self.host(context), parts.join(", "))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -86,7 +86,7 @@ impl Condition for VersionIs {
                 return refuse_without_hint(format!("{host}: {reason}"));
             }
             if !service.exists {
-                return no_unit(context, host, &service.config);
+                return refuse_missing_unit(context, host, &service.config);
             }
             if let Some(container) = &service.config.container {
                 return refuse(
@@ -117,11 +117,11 @@ mod tests {
     use crate::host::service::ServiceState;
     use crate::op::{HostResponse, Observation};
     use crate::step::condition::tests::ConditionTestExt;
-    use crate::step::membership::tests::{cluster_observations, three, with_context};
+    use crate::step::membership::tests::{cluster_observations, three_voters, with_context};
 
     /// The message about a joining member with this etcd among voters with these.
     fn judged(joiner: Option<&str>, voters: [&str; 3]) -> Verdict {
-        let mut members = three();
+        let mut members = three_voters();
         for (member, version) in members.iter_mut().zip(voters) {
             member.version = Some(version.parse().unwrap());
         }
@@ -134,7 +134,7 @@ mod tests {
         responses.insert(0, Observation::Host(HostResponse::Service(Box::new(service))));
         let condition = VersionIs { of: Some("etcd-4".to_owned()), may_join: true, at_least: None, below: None };
         let mut message = None;
-        with_context(|context| message = Some(condition.judged(context, &responses)));
+        with_context(|context| message = Some(condition.evaluate_with(context, &responses)));
         message.unwrap()
     }
 
@@ -145,7 +145,7 @@ mod tests {
         for other in ["3.4.23", "3.5.15", "3.5.30", "3.6.16"] {
             let message = judged(Some(other), same);
             assert!(
-                matches!(&message, Err(Unmet::No { saw, hint: Some(hint) })
+                matches!(&message, Err(Unmet::Failed { detail: saw, hint: Some(hint) })
                     if saw.contains(other) && saw.contains("3.5.16, 3.5.16, 3.5.16") && hint.contains("the same version")),
                 "{other}: {message:?}"
             );
@@ -155,13 +155,13 @@ mod tests {
         for either in ["3.5.16", "3.6.16"] {
             assert!(judged(Some(either), mixed).is_ok(), "{either}");
         }
-        assert!(matches!(judged(Some("3.7.3"), mixed), Err(Unmet::No { .. })));
+        assert!(matches!(judged(Some("3.7.3"), mixed), Err(Unmet::Failed { .. })));
         let message = judged(None, same);
         // A script may start the right one.
         let script = ServiceState { exec_start: vec!["/opt/etcd/run.sh".to_owned()], ..ServiceState::default() };
         assert_eq!(script.wrapper(), Some("/opt/etcd/run.sh"));
         assert!(
-            matches!(&message, Err(Unmet::No { saw, hint: Some(hint) }) if saw.contains("no etcd was found on etcd-4") && hint.contains("install etcd")),
+            matches!(&message, Err(Unmet::Failed { detail: saw, hint: Some(hint) }) if saw.contains("no etcd was found on etcd-4") && hint.contains("install etcd")),
             "{message:?}"
         );
     }

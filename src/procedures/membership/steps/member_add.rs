@@ -12,7 +12,7 @@ use crate::cluster::observed::Observed;
 use crate::findings::Change;
 use crate::op::{Call, CallError, EtcdOp, Observations};
 use crate::step::majority::{DataRisk, Majority};
-use crate::step::membership::{self, listed, named_urls};
+use crate::step::membership::{self, format_initial_cluster, initial_cluster_entries};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// Adds a learner or a voter. If `learner` is set and a learner with these peer URLs exists, the step is already
@@ -33,7 +33,7 @@ pub struct MemberAdd {
     pub name: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MemberAdd>("member.add").changes(Change::Join).gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<MemberAdd>("member.add").with_change(Change::Join).with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("id", "The new member's ID in hex."),
@@ -43,7 +43,7 @@ const OUTPUT: &[Output] = &[
 
 impl MemberAdd {
     fn urls(&self) -> Vec<String> {
-        membership::urls(&self.peer_url)
+        membership::split_urls(&self.peer_url)
     }
 
     fn name<'a>(&'a self, context: &'a StepContext<'_>) -> &'a str {
@@ -82,7 +82,7 @@ fn initial_cluster(context: &StepContext<'_>, own: Id, name: &str, observed: &Ob
         observation::members(observed).partition(|member| member.id == own);
     let own_urls = own.iter().flat_map(|member| &member.peer_urls);
     let own_urls = own_urls.map(|url| format!("{name}={url}"));
-    listed(own_urls.chain(named_urls(context, &others, name)))
+    format_initial_cluster(own_urls.chain(initial_cluster_entries(context, &others, name)))
 }
 
 impl Action for MemberAdd {
@@ -95,7 +95,7 @@ impl Action for MemberAdd {
         true
     }
 
-    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let urls = self.urls();
         let name = self.name(context);
         let can_continue = |member: &ModelMember| {
@@ -130,7 +130,7 @@ impl Action for MemberAdd {
         model.members.push(ModelMember {
             host: host.map(|host| host.name.clone()),
             peer_urls: urls,
-            ..membership::unstarted(self.learner)
+            ..membership::unstarted_member(self.learner)
         });
         Ok(())
     }
@@ -145,7 +145,7 @@ impl Action for MemberAdd {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let observed = membership::list(observations)?;
+        let observed = membership::require_member_list(observations)?;
         let urls = self.urls();
         let members = || observation::members(observed);
         let Some(found) = members().find(|member| membership::same_urls(&member.peer_urls, &urls)) else {
@@ -158,7 +158,7 @@ impl Action for MemberAdd {
                     other.peer_urls.join(", ")
                 )),
                 None => {
-                    if let Some(majority) = Majority::of(observations) {
+                    if let Some(majority) = Majority::from_observations(observations) {
                         majority.check_new_voter()?;
                         majority.check_leader(observed.leader)?;
                     }
@@ -181,7 +181,7 @@ impl Action for MemberAdd {
         ))
     }
 
-    fn before(&self, _context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, _context: &StepContext<'_>, observations: &Observations) -> Value {
         let Ok(observed) = observations.cluster() else {
             return Value::Null;
         };
@@ -189,15 +189,15 @@ impl Action for MemberAdd {
         json!({ "members": ids })
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        membership::through_leader(context, observations, self.op())
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        membership::call_leader(context, observations, self.op())
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        membership::by_hand(context, self.op())
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        membership::manual_calls(context, self.op())
     }
 
-    fn may_take_effect_for(&self) -> Span {
+    fn settle_time(&self) -> Span {
         membership::PROPOSAL_TIMEOUT
     }
 
@@ -207,8 +207,8 @@ impl Action for MemberAdd {
         membership::is_temporary(error) || after_removal.iter().any(|text| error.message.contains(text))
     }
 
-    fn passes_after_start(&self, error: &CallError) -> Option<Span> {
-        membership::ends_after_start(error)
+    fn retry_delay_after_start(&self, error: &CallError) -> Option<Span> {
+        membership::retry_delay_after_start(error)
     }
 }
 
@@ -217,8 +217,8 @@ mod tests {
     use serde_json::json;
 
     use super::MemberAdd;
-    use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, three, with_context};
-    use crate::step::{Action, Undone};
+    use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, three_voters, with_context};
+    use crate::step::{Action, NotDone};
 
     fn add(learner: bool) -> MemberAdd {
         MemberAdd {
@@ -232,23 +232,26 @@ mod tests {
     #[test]
     fn as_many_learners_as_etcd_takes() {
         with_context(|context| {
-            let mut with = three();
+            let mut with = three_voters();
             with.push(member(5, "etcd-5", true));
             let model = crate::step::membership::tests::observed(with).model();
-            let refused = add(true).effect(context, &mut model.clone()).unwrap_err();
+            let refused = add(true).apply_to_model(context, &mut model.clone()).unwrap_err();
             assert!(refused.contains("etcd takes 1 at a time"), "{refused}");
             let two = MemberAdd { most_learners: Some(2), ..add(true) };
-            assert_eq!(two.effect(context, &mut model.clone()), Ok(()));
+            assert_eq!(two.apply_to_model(context, &mut model.clone()), Ok(()));
         });
     }
 
     #[test]
     fn not_yet_until_the_url_is_listed_then_done_with_the_whole_initial_cluster() {
         with_context(|context| {
-            assert!(matches!(add(true).probed(context, None, &cluster_observations(three())), Err(Undone::NotYet(_))));
-            let mut with = three();
+            assert!(matches!(
+                add(true).probe_with(context, None, &cluster_observations(three_voters())),
+                Err(NotDone::NotYet(_))
+            ));
+            let mut with = three_voters();
             with.push(member(4, "", true));
-            let Ok(output) = add(true).probed(context, None, &cluster_observations(with)) else {
+            let Ok(output) = add(true).probe_with(context, None, &cluster_observations(with)) else {
                 panic!("a learner with these URLs is the one that was wanted");
             };
             assert_eq!(output["id"], "4");
@@ -261,38 +264,38 @@ mod tests {
     #[test]
     fn a_voter_that_was_there_before_us_is_a_conflict_and_one_of_our_own_is_not() {
         with_context(|context| {
-            let mut with = three();
+            let mut with = three_voters();
             with.push(member(4, "etcd-4", false));
             for wanted in [true, false] {
                 assert!(matches!(
-                    add(wanted).probed(context, None, &cluster_observations(with.clone())),
-                    Err(Undone::Conflict(_))
+                    add(wanted).probe_with(context, None, &cluster_observations(with.clone())),
+                    Err(NotDone::Conflict(_))
                 ));
             }
             let before = json!({ "members": ["1", "2", "3"] });
-            assert!(add(false).probed(context, Some(&before), &cluster_observations(with)).is_ok());
+            assert!(add(false).probe_with(context, Some(&before), &cluster_observations(with)).is_ok());
         });
     }
 
     #[test]
     fn one_that_was_added_and_never_started_is_carried_on_with() {
         with_context(|context| {
-            let mut with = three();
+            let mut with = three_voters();
             with.push(member(4, "", false));
             // 3.3 has no learners; on other versions it was added by hand.
             for wanted in [false, true] {
-                let Ok(output) = add(wanted).probed(context, None, &cluster_observations(with.clone())) else {
+                let Ok(output) = add(wanted).probe_with(context, None, &cluster_observations(with.clone())) else {
                     panic!("it is there");
                 };
                 assert_eq!(output["id"], "4");
                 let mut model = crate::step::membership::tests::observed(with.clone()).model();
-                assert_eq!(add(wanted).effect(context, &mut model), Ok(()));
+                assert_eq!(add(wanted).apply_to_model(context, &mut model), Ok(()));
                 assert_eq!(model.members.len(), 4);
             }
             let mut other = with.clone();
             other[3].member.as_mut().unwrap().peer_urls.push("http://more:2380".to_owned());
             let mut model = crate::step::membership::tests::observed(other).model();
-            let refused = add(false).effect(context, &mut model).unwrap_err();
+            let refused = add(false).apply_to_model(context, &mut model).unwrap_err();
             assert!(refused.contains("member 4, which has never started"), "{refused}");
             assert!(refused.contains("etcdops remove-member 4"), "{refused}");
         });
@@ -301,10 +304,10 @@ mod tests {
     #[test]
     fn the_plan_is_refused_where_etcd_would_refuse() {
         with_context(|context| {
-            let mut model = crate::step::membership::tests::observed(three()).model();
-            assert_eq!(add(false).effect(context, &mut model.clone()), Ok(()));
+            let mut model = crate::step::membership::tests::observed(three_voters()).model();
+            assert_eq!(add(false).apply_to_model(context, &mut model.clone()), Ok(()));
             model.members[2].up = false;
-            assert!(add(false).effect(context, &mut model.clone()).unwrap_err().contains("etcd refuses"));
+            assert!(add(false).apply_to_model(context, &mut model.clone()).unwrap_err().contains("etcd refuses"));
         });
     }
 }

@@ -22,7 +22,7 @@ pub struct MemberOrder {
     pub host: String,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MemberOrder>("member.order").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<MemberOrder>("member.order").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::bool("add_first", "The new member is added before the old one is removed."),
@@ -55,8 +55,8 @@ fn without(model: &Model, member: &ModelMember) -> Model {
 /// The two stages after an addition: the new member is listed but not started, then it is a voter that is up.
 fn after_adding(model: &Model) -> [Model; 2] {
     let learners = model.lowest_version().is_none_or(crate::cluster::version::Version::has_learners);
-    let started = ModelMember { up: true, ..membership::unstarted(false) };
-    [membership::unstarted(learners), started].map(|new| {
+    let started = ModelMember { up: true, ..membership::unstarted_member(false) };
+    [membership::unstarted_member(learners), started].map(|new| {
         let mut with = model.clone();
         with.members.push(new);
         with
@@ -122,8 +122,8 @@ impl MemberOrder {
             return Ok(String::new());
         };
         let others: Vec<&Member> = observation::members(observed).filter(|member| Some(member.id) != old).collect();
-        let urls = membership::named_urls(context, &others, &self.host).into_iter();
-        Ok(membership::listed(urls.chain([format!("{}={url}", self.host)])))
+        let urls = membership::initial_cluster_entries(context, &others, &self.host).into_iter();
+        Ok(membership::format_initial_cluster(urls.chain([format!("{}={url}", self.host)])))
     }
 
     fn output(
@@ -163,7 +163,11 @@ impl Action for MemberOrder {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        Ok(self.output(context, membership::list(observations)?, Majority::of(observations).as_ref())?)
+        Ok(self.output(
+            context,
+            membership::require_member_list(observations)?,
+            Majority::from_observations(observations).as_ref(),
+        )?)
     }
 }
 

@@ -22,9 +22,9 @@ pub struct MemberPromote {
     pub id: Deferred<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MemberPromote>("member.promote")
-    .changes(Change::Promote)
-    .gives(&[Output::text("id", "The member's ID in hex.")]);
+pub const KIND: ActionKind = ActionKind::new::<MemberPromote>("member.promote")
+    .with_change(Change::Promote)
+    .with_outputs(&[Output::text("id", "The member's ID in hex.")]);
 
 impl MemberPromote {
     /// The learner in the model: the one named, or else the one on the step's host.
@@ -43,14 +43,14 @@ impl MemberPromote {
 
 impl Action for MemberPromote {
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        format!("promote {} to voter", self.id.named("learner"))
+        format!("promote {} to voter", self.id.describe_as("learner"))
     }
 
     fn needs_root_role(&self, _observed: &Observed) -> bool {
         true
     }
 
-    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         match self.find(context, model)? {
             Some(member) => {
                 member.learner = false;
@@ -60,7 +60,7 @@ impl Action for MemberPromote {
         }
     }
 
-    fn remark(&self, model: &Model) -> Option<String> {
+    fn plan_note(&self, model: &Model) -> Option<String> {
         let version = model.any_version(Version::forgets_promotions)?;
         Some(format!(
             "With etcd {version}, a promoted member may become a learner again after an upgrade to 3.6. Upgrade every member to the newest 3.5 (3.5.32 or newer) before 3.6. No action is needed until then."
@@ -77,7 +77,7 @@ impl Action for MemberPromote {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let observed = membership::list(observations)?;
+        let observed = membership::require_member_list(observations)?;
         let found = observation::member_to_change(observed, self.id.known_text())?;
         match found {
             None => conflict(format!("{} is not in the member list", self.id.known_text())),
@@ -89,18 +89,18 @@ impl Action for MemberPromote {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok()?;
         let id = observation::member_to_change(observed, self.id.known_text()).ok()??.id;
-        membership::through_leader(context, observations, EtcdOp::MemberPromote { id })
+        membership::call_leader(context, observations, EtcdOp::MemberPromote { id })
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let typed = |id| membership::by_hand(context, EtcdOp::MemberPromote { id });
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let typed = |id| membership::manual_calls(context, EtcdOp::MemberPromote { id });
         self.id.known_text().parse().map(typed).unwrap_or_default()
     }
 
-    fn may_take_effect_for(&self) -> Span {
+    fn settle_time(&self) -> Span {
         membership::PROPOSAL_TIMEOUT
     }
 
@@ -119,23 +119,31 @@ impl Action for MemberPromote {
 #[cfg(test)]
 mod tests {
     use super::MemberPromote;
-    use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, observed, three, with_context};
-    use crate::step::{Action, Deferred, Undone};
+    use crate::step::membership::tests::{
+        ActionTestExt, cluster_observations, member, observed, three_voters, with_context,
+    };
+    use crate::step::{Action, Deferred, NotDone};
 
     #[test]
     fn a_voter_is_done_a_learner_is_not_and_a_stranger_is_a_conflict() {
         let promote = MemberPromote { id: Deferred::Known("4".to_owned()) };
         with_context(|context| {
             let with = |learner| {
-                let mut members = three();
+                let mut members = three_voters();
                 members.push(member(4, "etcd-4", learner));
                 members
             };
-            assert!(matches!(promote.probed(context, None, &cluster_observations(with(true))), Err(Undone::NotYet(_))));
-            assert!(promote.probed(context, None, &cluster_observations(with(false))).is_ok());
-            assert!(matches!(promote.probed(context, None, &cluster_observations(three())), Err(Undone::Conflict(_))));
+            assert!(matches!(
+                promote.probe_with(context, None, &cluster_observations(with(true))),
+                Err(NotDone::NotYet(_))
+            ));
+            assert!(promote.probe_with(context, None, &cluster_observations(with(false))).is_ok());
+            assert!(matches!(
+                promote.probe_with(context, None, &cluster_observations(three_voters())),
+                Err(NotDone::Conflict(_))
+            ));
             let mut model = observed(with(true)).model();
-            promote.effect(context, &mut model).unwrap();
+            promote.apply_to_model(context, &mut model).unwrap();
             assert_eq!(model.voter_count(), 4);
         });
     }
@@ -143,12 +151,12 @@ mod tests {
     #[test]
     fn plan_warns_if_a_promotion_does_not_persist() {
         let promote = MemberPromote { id: Deferred::Known("3".to_owned()) };
-        let mut model = observed(three()).model();
-        let told = promote.remark(&model).unwrap();
+        let mut model = observed(three_voters()).model();
+        let told = promote.plan_note(&model).unwrap();
         assert!(told.contains("3.5.16") && told.contains("newest 3.5"), "{told}");
         for member in &mut model.members {
             member.version = "3.5.35".parse().ok();
         }
-        assert_eq!(promote.remark(&model), None);
+        assert_eq!(promote.plan_note(&model), None);
     }
 }

@@ -22,7 +22,8 @@ pub struct MemberRemove {
     pub member: String,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MemberRemove>("member.remove").changes(Change::Remove).gives(OUTPUT);
+pub const KIND: ActionKind =
+    ActionKind::new::<MemberRemove>("member.remove").with_change(Change::Remove).with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::text("id", "The removed member's ID in hex."), Output::number("members", "How many members are left.")];
@@ -52,11 +53,11 @@ impl Action for MemberRemove {
         true
     }
 
-    fn loses(&self, _context: &StepContext<'_>) -> Option<String> {
+    fn describe_loss(&self, _context: &StepContext<'_>) -> Option<String> {
         Some(format!("{} cannot rejoin with its current data", self.member))
     }
 
-    fn effect(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let found = model.find(&self.member).map_err(|twice| twice.to_string())?;
         let Some(place) = found.cloned() else {
             return Ok(());
@@ -71,7 +72,7 @@ impl Action for MemberRemove {
         Ok(())
     }
 
-    fn remark(&self, model: &Model) -> Option<String> {
+    fn plan_note(&self, model: &Model) -> Option<String> {
         let version = model.any_version(Version::keeps_zombies)?;
         Some(format!(
             "With etcd {version}, a removed member may reappear after an upgrade to 3.6. Upgrade \
@@ -90,12 +91,12 @@ impl Action for MemberRemove {
     }
 
     fn probe(&self, _context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let observed = membership::list(observations)?;
+        let observed = membership::require_member_list(observations)?;
         let id = self.id(before, observed)?;
         let members = observation::members(observed).count();
         match id {
             Some(id) if observed.by_id(id).is_some() => {
-                if let Some(majority) = Majority::of(observations) {
+                if let Some(majority) = Majority::from_observations(observations) {
                     majority.check_removal(id)?;
                 }
                 not_yet(format!("{} is still a member", self.member))
@@ -104,22 +105,22 @@ impl Action for MemberRemove {
         }
     }
 
-    fn before(&self, _context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, _context: &StepContext<'_>, observations: &Observations) -> Value {
         let id = observations.cluster().ok().and_then(|observed| self.id(None, observed).ok()?);
         json!({ "id": id })
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let id = self.id(None, observations.cluster().ok()?).ok()??;
-        membership::through_leader(context, observations, EtcdOp::MemberRemove { id })
+        membership::call_leader(context, observations, EtcdOp::MemberRemove { id })
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let typed = |id| membership::by_hand(context, EtcdOp::MemberRemove { id });
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let typed = |id| membership::manual_calls(context, EtcdOp::MemberRemove { id });
         self.member.parse().map(typed).unwrap_or_default()
     }
 
-    fn may_take_effect_for(&self) -> Span {
+    fn settle_time(&self) -> Span {
         membership::PROPOSAL_TIMEOUT
     }
 
@@ -127,8 +128,8 @@ impl Action for MemberRemove {
         membership::is_temporary(error) || error.message.contains("member not found")
     }
 
-    fn passes_after_start(&self, error: &CallError) -> Option<Span> {
-        membership::ends_after_start(error)
+    fn retry_delay_after_start(&self, error: &CallError) -> Option<Span> {
+        membership::retry_delay_after_start(error)
     }
 }
 
@@ -137,8 +138,10 @@ mod tests {
     use serde_json::json;
 
     use super::MemberRemove;
-    use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, observed, three, with_context};
-    use crate::step::{Action, Undone};
+    use crate::step::membership::tests::{
+        ActionTestExt, cluster_observations, member, observed, three_voters, with_context,
+    };
+    use crate::step::{Action, NotDone};
 
     fn remove(word: &str) -> MemberRemove {
         MemberRemove { member: word.to_owned() }
@@ -148,36 +151,36 @@ mod tests {
     fn gone_is_done_and_a_successor_on_the_same_host_is_not_the_one() {
         with_context(|context| {
             assert!(matches!(
-                remove("etcd-3").probed(context, None, &cluster_observations(three())),
-                Err(Undone::NotYet(_))
+                remove("etcd-3").probe_with(context, None, &cluster_observations(three_voters())),
+                Err(NotDone::NotYet(_))
             ));
-            let two = three()[..2].to_vec();
-            assert!(remove("3").probed(context, None, &cluster_observations(two.clone())).is_ok());
+            let two = three_voters()[..2].to_vec();
+            assert!(remove("3").probe_with(context, None, &cluster_observations(two.clone())).is_ok());
             let mut successor = member(9, "etcd-3", false);
             successor.host = Some("etcd-3".to_owned());
             let mut replaced = two;
             replaced.push(successor);
             let before = json!({ "id": "3" });
-            assert!(remove("etcd-3").probed(context, Some(&before), &cluster_observations(replaced)).is_ok());
+            assert!(remove("etcd-3").probe_with(context, Some(&before), &cluster_observations(replaced)).is_ok());
         });
     }
 
     #[test]
     fn plan_warns_if_a_removed_member_may_return() {
-        let mut model = observed(three()).model();
-        let told = remove("3").remark(&model).unwrap();
+        let mut model = observed(three_voters()).model();
+        let told = remove("3").plan_note(&model).unwrap();
         assert!(told.contains("3.5.16") && told.contains("newest 3.5"), "{told}");
         for member in &mut model.members {
             member.version = "3.5.26".parse().ok();
         }
-        assert_eq!(remove("3").remark(&model), None);
+        assert_eq!(remove("3").plan_note(&model), None);
     }
 
     #[test]
     fn the_last_voter_stays() {
         with_context(|context| {
-            let mut model = observed(three()[..1].to_vec()).model();
-            assert!(remove("etcd-1").effect(context, &mut model).is_err());
+            let mut model = observed(three_voters()[..1].to_vec()).model();
+            assert!(remove("etcd-1").apply_to_model(context, &mut model).is_err());
             assert_eq!(model.members.len(), 1);
         });
     }

@@ -8,7 +8,9 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, conflict, membership, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, NotDone, Output, Probe, StepContext, conflict, membership, not_yet, observation,
+};
 
 /// Changes a member's peer URLs. The member must already listen on the new URLs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,14 +22,14 @@ pub struct MemberUpdate {
     pub peer_url: String,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MemberUpdate>("member.update").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<MemberUpdate>("member.update").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::text("id", "The member's ID in hex."), Output::list("peer_urls", "The member's new peer URLs.")];
 
 impl MemberUpdate {
     fn urls(&self) -> Vec<String> {
-        membership::urls(&self.peer_url)
+        membership::split_urls(&self.peer_url)
     }
 }
 
@@ -55,7 +57,7 @@ impl Action for MemberUpdate {
         true
     }
 
-    fn effect(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let urls = self.urls();
         let lowest = model.lowest_version();
         let found = model.find(&self.member).map_err(|twice| twice.to_string())?;
@@ -73,7 +75,7 @@ impl Action for MemberUpdate {
     }
 
     fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let observed = membership::list(observations)?;
+        let observed = membership::require_member_list(observations)?;
         let found = observation::member_to_change(observed, &self.member)?;
         let Some(member) = found else {
             return conflict(format!("{} is not in the member list", self.member));
@@ -82,7 +84,7 @@ impl Action for MemberUpdate {
             return Ok(json!({ "id": member.id, "peer_urls": member.peer_urls }));
         }
         // An old plan may have been made without this check.
-        membership::check_readable(&self.urls()).map_err(Undone::Conflict)?;
+        membership::check_url_syntax(&self.urls()).map_err(NotDone::Conflict)?;
         let lowest = observed.model().lowest_version();
         match refusal(member.learner, lowest) {
             Some(reason) => conflict(reason),
@@ -90,20 +92,20 @@ impl Action for MemberUpdate {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok()?;
         let id = observation::member_to_change(observed, &self.member).ok()??.id;
         let op = EtcdOp::MemberUpdate { id, peer_urls: self.urls() };
-        membership::through_leader(context, observations, op)
+        membership::call_leader(context, observations, op)
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let peer_urls = self.urls();
-        let typed = |id| membership::by_hand(context, EtcdOp::MemberUpdate { id, peer_urls });
+        let typed = |id| membership::manual_calls(context, EtcdOp::MemberUpdate { id, peer_urls });
         self.member.parse().map(typed).unwrap_or_default()
     }
 
-    fn may_take_effect_for(&self) -> Span {
+    fn settle_time(&self) -> Span {
         membership::PROPOSAL_TIMEOUT
     }
 
@@ -115,8 +117,10 @@ impl Action for MemberUpdate {
 #[cfg(test)]
 mod tests {
     use super::MemberUpdate;
-    use crate::step::membership::tests::{ActionTestExt, cluster_observations, member, observed, three, with_context};
-    use crate::step::{Action, Undone};
+    use crate::step::membership::tests::{
+        ActionTestExt, cluster_observations, member, observed, three_voters, with_context,
+    };
+    use crate::step::{Action, NotDone};
 
     fn update(word: &str) -> MemberUpdate {
         MemberUpdate { member: word.to_owned(), peer_url: "http://new:2380".to_owned() }
@@ -125,19 +129,19 @@ mod tests {
     #[test]
     fn a_learner_is_not_updated_where_that_would_promote_it() {
         with_context(|context| {
-            let mut members = three();
+            let mut members = three_voters();
             members.push(member(4, "etcd-4", true));
             assert!(matches!(
-                update("4").probed(context, None, &cluster_observations(members.clone())),
-                Err(Undone::Conflict(_))
+                update("4").probe_with(context, None, &cluster_observations(members.clone())),
+                Err(NotDone::Conflict(_))
             ));
-            assert!(update("4").effect(context, &mut observed(members.clone()).model()).is_err());
+            assert!(update("4").apply_to_model(context, &mut observed(members.clone()).model()).is_err());
             assert!(matches!(
-                update("3").probed(context, None, &cluster_observations(members.clone())),
-                Err(Undone::NotYet(_))
+                update("3").probe_with(context, None, &cluster_observations(members.clone())),
+                Err(NotDone::NotYet(_))
             ));
             members[2].member.as_mut().unwrap().peer_urls = vec!["http://new:2380/".to_owned()];
-            assert!(update("3").probed(context, None, &cluster_observations(members)).is_ok());
+            assert!(update("3").probe_with(context, None, &cluster_observations(members)).is_ok());
         });
     }
 
@@ -145,9 +149,12 @@ mod tests {
     fn a_url_that_would_end_the_other_members_is_neither_planned_nor_sent() {
         let fatal = MemberUpdate { peer_url: "https://new:2380/etcd".to_owned(), ..update("3") };
         with_context(|context| {
-            let reason = fatal.effect(context, &mut observed(three()).model()).unwrap_err();
+            let reason = fatal.apply_to_model(context, &mut observed(three_voters()).model()).unwrap_err();
             assert!(reason.contains("etcd cannot read the peer URL `https://new:2380/etcd`"), "{reason}");
-            assert!(matches!(fatal.probed(context, None, &cluster_observations(three())), Err(Undone::Conflict(_))));
+            assert!(matches!(
+                fatal.probe_with(context, None, &cluster_observations(three_voters())),
+                Err(NotDone::Conflict(_))
+            ));
         });
     }
 }

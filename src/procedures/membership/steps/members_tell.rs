@@ -19,7 +19,7 @@ pub struct MembersTell {
     pub peer_urls: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MembersTell>("members.tell").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<MembersTell>("members.tell").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("client_urls", "The client URLs of all members now."),
@@ -122,7 +122,7 @@ impl Action for MembersTell {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let observed = membership::list(observations)?;
+        let observed = membership::require_member_list(observations)?;
         let members: Vec<&Member> = observation::members(observed).collect();
         let clients = sorted(members.iter().flat_map(|member| member.client_urls.clone()));
         let peers = sorted(members.iter().flat_map(|member| member.peer_urls.clone()));

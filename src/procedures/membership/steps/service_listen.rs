@@ -10,7 +10,7 @@ use crate::host::service::ServiceState;
 use crate::host::settings::called::{FOR_PEERS, hears, reaches};
 use crate::host::settings::next_start::{LISTENERS, excludes};
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, Undone, unknown};
+use crate::step::{Action, ActionKind, NotDone, Output, Probe, Risk, StepContext, unknown};
 
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";
@@ -23,7 +23,7 @@ pub struct ServiceListen {
     pub peer_url: String,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceListen>("service.listen").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceListen>("service.listen").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::bool("changes", "`listen-peer-urls` must change."),
@@ -111,7 +111,7 @@ impl Action for ServiceListen {
         }
         let now = service.setting(FOR_PEERS).unwrap_or(DEFAULT);
         let (own, others) = (service.ground.addresses.as_deref(), other_listeners(service));
-        Ok(match listen_urls(now, &self.peer_url, own, &others).map_err(Undone::Conflict)? {
+        Ok(match listen_urls(now, &self.peer_url, own, &others).map_err(NotDone::Conflict)? {
             Some((both, after)) => json!({ "changes": true, "both": both, "after": after }),
             None => json!({ "changes": false, "both": now, "after": now }),
         })

@@ -26,7 +26,7 @@ pub struct Content {
     pub keys: Option<u64>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Content>("content");
+pub const KIND: ConditionKind = ConditionKind::new::<Content>("content");
 
 impl Content {
     /// The revision to compare at. An empty store is at revision 1, but its backup has 0.
@@ -43,8 +43,8 @@ impl Content {
             None => return Err(unknown("no member answered for it")),
         };
         if store.revision < self.at() {
-            return Err(Unmet::No {
-                saw: format!("{host} is at revision {}, before {}", store.revision, self.at()),
+            return Err(Unmet::Failed {
+                detail: format!("{host} is at revision {}, before {}", store.revision, self.at()),
                 hint: None,
             });
         }
@@ -53,7 +53,7 @@ impl Content {
 }
 
 impl Condition for Content {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         if self.equal_on.is_empty() {
             return "the members' data need not be compared".to_owned();
         }
@@ -71,7 +71,7 @@ impl Condition for Content {
         text
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -110,7 +110,7 @@ impl Condition for Content {
                 store.keys,
                 if self.quorum { "on a quorum" } else { "everywhere" }
             )),
-            (_, None) => Ok(self.text(context)),
+            (_, None) => Ok(self.describe(context)),
         }
     }
 }
@@ -132,7 +132,7 @@ mod tests {
         });
         let observation = Observation::Hashes(states.collect());
         let mut verdict = None;
-        with_context(|context| verdict = Some(content.judged(context, std::slice::from_ref(&observation))));
+        with_context(|context| verdict = Some(content.evaluate_with(context, std::slice::from_ref(&observation))));
         verdict.unwrap()
     }
 
@@ -151,7 +151,7 @@ mod tests {
             ([(1, 3, 7), (1, 2, 7)], "has 2 keys, not 3"),
             ([(1, 3, 6), (1, 3, 7)], "at revision 6, before 7"),
         ] {
-            let Err(Unmet::No { saw, .. }) = judged(&content, &stores) else { panic!("{stores:?} passed") };
+            let Err(Unmet::Failed { detail: saw, .. }) = judged(&content, &stores) else { panic!("{stores:?} passed") };
             assert!(saw.contains(fragment), "{saw}");
         }
     }
@@ -164,11 +164,11 @@ mod tests {
         assert!(judged(&content, &[right, behind, right]).is_ok());
         assert!(judged(&content, &[right, right]).is_ok());
         assert!(matches!(judged(&content, &[right]), Err(Unmet::Unknown(_))));
-        assert!(matches!(judged(&content, &[behind, right, behind]), Err(Unmet::No { .. })));
+        assert!(matches!(judged(&content, &[behind, right, behind]), Err(Unmet::Failed { .. })));
         for wrong in [other, fewer] {
-            assert!(matches!(judged(&content, &[right, right, wrong]), Err(Unmet::No { .. })));
+            assert!(matches!(judged(&content, &[right, right, wrong]), Err(Unmet::Failed { .. })));
         }
         let all = Content { quorum: false, ..content };
-        assert!(matches!(judged(&all, &[right, right, behind]), Err(Unmet::No { .. })));
+        assert!(matches!(judged(&all, &[right, right, behind]), Err(Unmet::Failed { .. })));
     }
 }

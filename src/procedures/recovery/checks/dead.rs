@@ -36,17 +36,17 @@ pub struct Dead {
     pub members: Vec<Member>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Dead>("dead");
+pub const KIND: ConditionKind = ConditionKind::new::<Dead>("dead");
 
 impl Condition for Dead {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         match self.hosts.as_slice() {
             [] => "no host is declared dead".to_owned(),
             hosts => format!("nothing responds on {}", hosts.join(", ")),
         }
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,

@@ -12,7 +12,7 @@ use crate::host::service::DiskState;
 use crate::op::host::OldDataState;
 use crate::op::{self, BackupStoreOp, CallError, Observations, Query, QueryResult};
 use crate::step::StepContext;
-use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts, refuse};
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Unmet, Verdict, hosts_or_default, refuse};
 
 const DEFAULT_PATH: &str = "/var/lib/etcd";
 const DEFAULT_BINARY_DIR: &str = "/usr/bin";
@@ -61,7 +61,7 @@ pub struct DiskSpace {
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<DiskSpace>("disk").acceptable().asks_steps_host(HostParameter::List("of"));
+    ConditionKind::new::<DiskSpace>("disk").overridable().defaults_to_step_host(HostParameter::List("of"));
 
 /// A path that needs space.
 struct SpaceWanted {
@@ -87,7 +87,7 @@ type Disks<'a> = Vec<(SpaceWanted, QueryResult<'a, DiskState>)>;
 impl DiskSpace {
     /// All hosts to check. The host that keeps old data and the helper come last, unless they are among the named ones.
     fn hosts<'a>(&'a self, context: &'a StepContext<'_>) -> Vec<&'a str> {
-        let mut all = hosts(&self.of, context);
+        let mut all = hosts_or_default(&self.of, context);
         let keeper = self.keeper().map(|(host, _)| host);
         for other in keeper.into_iter().chain(self.helper.as_deref()) {
             if !all.contains(&other) {
@@ -194,7 +194,7 @@ fn readable(bytes: f64) -> String {
 }
 
 impl Condition for DiskSpace {
-    fn text(&self, context: &StepContext<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let parts = [
             (self.free, "for data"),
             (self.log, "for its log"),
@@ -203,7 +203,7 @@ impl Condition for DiskSpace {
         ];
         let parts = parts.iter().filter(|(bytes, _)| *bytes > 0.0);
         let parts: Vec<String> = parts.map(|(bytes, what)| format!("{} {what}", readable(*bytes))).collect();
-        let of = hosts(&self.of, context);
+        let of = hosts_or_default(&self.of, context);
         let have = if of.len() == 1 { "has" } else { "have" };
         let mut text = format!("{} {have} {} free", of.join(", "), parts.join(", "));
         if let Some(helper) = &self.helper {
@@ -222,7 +222,7 @@ impl Condition for DiskSpace {
     }
 
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks are far below 2^53")]
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,

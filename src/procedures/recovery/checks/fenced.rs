@@ -19,7 +19,7 @@ pub struct Fenced {
     pub dead: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Fenced>("fenced");
+pub const KIND: ConditionKind = ConditionKind::new::<Fenced>("fenced");
 
 impl Fenced {
     /// The members that are not dead: hosts of the inventory, and members without a known host.
@@ -29,12 +29,12 @@ impl Fenced {
     }
 
     fn is_dead(&self, context: &StepContext<'_>, name: &str) -> bool {
-        self.dead.iter().chain(context.dead).any(|dead| dead == name)
+        self.dead.iter().chain(context.dead_hosts).any(|dead| dead == name)
     }
 }
 
 impl Condition for Fenced {
-    fn text(&self, context: &StepContext<'_>) -> String {
+    fn describe(&self, context: &StepContext<'_>) -> String {
         let (hosts, homeless) = self.hosts(context);
         let mut text = format!("{} stopped and fenced", [hosts, homeless].concat().join(", "));
         let dead: Vec<&str> =
@@ -45,7 +45,7 @@ impl Condition for Fenced {
         text
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -69,7 +69,7 @@ impl Condition for Fenced {
         if !not_fenced.is_empty() {
             return refuse(not_fenced.join("; "), "stop it by hand, or declare its host lost: --dead HOST");
         }
-        if blind.is_empty() { Ok(self.text(context)) } else { Err(Unmet::Unknown(blind.join("; "))) }
+        if blind.is_empty() { Ok(self.describe(context)) } else { Err(Unmet::Unknown(blind.join("; "))) }
     }
 }
 
@@ -97,12 +97,12 @@ mod tests {
         let condition =
             Fenced { members: vec!["etcd-1".to_owned(), "etcd-2".to_owned()], dead: vec!["etcd-2".to_owned()] };
         with_context(|context| {
-            assert_eq!(condition.asks(context).len(), 1);
-            assert!(condition.text(context).contains("NOT fenced, because declared dead: etcd-2"));
-            let judge = |observation| condition.judged(context, &[observation]);
+            assert_eq!(condition.queries(context).len(), 1);
+            assert!(condition.describe(context).contains("NOT fenced, because declared dead: etcd-2"));
+            let judge = |observation| condition.evaluate_with(context, &[observation]);
             assert!(judge(service(true, "inactive")).is_ok());
-            assert!(matches!(judge(service(true, "active")), Err(Unmet::No { .. })));
-            assert!(matches!(judge(service(false, "inactive")), Err(Unmet::No { .. })));
+            assert!(matches!(judge(service(true, "active")), Err(Unmet::Failed { .. })));
+            assert!(matches!(judge(service(false, "inactive")), Err(Unmet::Failed { .. })));
         });
     }
 }

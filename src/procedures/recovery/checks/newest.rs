@@ -58,7 +58,7 @@ pub struct Newest {
     pub forced: bool,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Newest>("newest");
+pub const KIND: ConditionKind = ConditionKind::new::<Newest>("newest");
 
 impl Newest {
     /// The hosts whose data directories are read.
@@ -205,7 +205,7 @@ fn unread_voters(voters: &[Absent], unread: &[Unread]) -> Explanation {
 }
 
 impl Condition for Newest {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         let mut text = format!("{} has the newest data, and quorum cannot be restored", self.is);
         if !self.dead.is_empty() {
             text.push_str(&format!("; nothing responds on {}", self.dead.join(", ")));
@@ -213,7 +213,7 @@ impl Condition for Newest {
         text
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -222,7 +222,7 @@ impl Condition for Newest {
         let living = self.living();
         let observed = observations.cluster();
         let assessment = Assessment::ask(context.cluster, observations, &living, History::summarized(None, self.seen));
-        let dead = self.dead().judge(context, observations, None);
+        let dead = self.dead().evaluate(context, observations, None);
         if self.forced && assessment.data_dirs().on(&self.is).is_some_and(DataDirState::is_sole_voter) {
             return Ok(format!("{} was forced already: no other member votes", self.is));
         }
@@ -242,7 +242,7 @@ impl Condition for Newest {
             }
         }
 
-        if let Err(Unmet::No { saw, .. }) = dead {
+        if let Err(Unmet::Failed { detail: saw, .. }) = dead {
             // A run cannot change the list of dead hosts with which it began.
             let first =
                 if self.forced { format!("etcdops runs abandon {}, then ", context.run) } else { String::new() };

@@ -29,7 +29,7 @@ pub struct OldDataDirsUsable {
     pub last_cluster: Option<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<OldDataDirsUsable>("old_copies");
+pub const KIND: ConditionKind = ConditionKind::new::<OldDataDirsUsable>("old_copies");
 
 impl OldDataDirsUsable {
     fn all(&self) -> &[String] {
@@ -38,11 +38,11 @@ impl OldDataDirsUsable {
 }
 
 impl Condition for OldDataDirsUsable {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "the data directories that were moved aside make a quorum".to_owned()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,

@@ -27,7 +27,7 @@ pub struct OldDataMovable {
     pub dir: Option<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<OldDataMovable>("old_data");
+pub const KIND: ConditionKind = ConditionKind::new::<OldDataMovable>("old_data");
 
 /// The data that would leave a host; `None` if its data directory is unknown.
 pub(super) fn ask<'s>(
@@ -89,7 +89,7 @@ impl OldDataMovable {
 }
 
 impl Condition for OldDataMovable {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!(
             "the old data of {} can be moved off to {}:{}",
             self.of.join(", "),
@@ -98,14 +98,14 @@ impl Condition for OldDataMovable {
         )
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let another = "specify an existing directory on a reachable host: --old-data-to HOST:PATH";
-        if context.dead.contains(&self.on) {
+        if context.dead_hosts.contains(&self.on) {
             return refuse(format!("{} is declared dead", self.on), another);
         }
         // A link that ends with a slash would be taken for the directory that it leads to.
@@ -187,14 +187,14 @@ mod tests {
         let at = |dir: &str| OldDataMovable { dir: Some(dir.to_owned()), ..condition.clone() };
         let good = [stat("dir"), holds(None), holds(None)];
         with_context(|context| {
-            assert_eq!(condition.asks(context).len(), 3);
-            let Ok(saw) = condition.judged(context, &good) else {
+            assert_eq!(condition.queries(context).len(), 3);
+            let Ok(saw) = condition.evaluate_with(context, &good) else {
                 panic!("it can be moved");
             };
             assert_eq!(saw, "etcd-1: 10 KiB, etcd-2: 10 KiB");
             let linked = [stat("dir"), holds(Some("/var/lib/etcd is a symbolic link")), holds(None)];
             let dead = ["etcd-4".to_owned()];
-            let without = &StepContext { dead: &dead, ..*context };
+            let without = &StepContext { dead_hosts: &dead, ..*context };
             for (context, condition, responses, fragment) in [
                 (context, &condition, &[stat("")][..], "etcd-4:/srv/old does not exist"),
                 (context, &condition, &[stat("file")][..], "is not a directory"),
@@ -205,12 +205,12 @@ mod tests {
                 (context, &at("/srv/../var"), &good, "not an absolute path"),
                 (context, &at("/var/lib/etcd/old"), &good, "etcd's own directory"),
             ] {
-                let Err(Unmet::No { saw, .. }) = condition.judged(context, responses) else {
+                let Err(Unmet::Failed { detail: saw, .. }) = condition.evaluate_with(context, responses) else {
                     panic!("{fragment}: it passed");
                 };
                 assert!(saw.contains(fragment), "{saw}");
             }
-            assert!(at("/var/lib/etcd-old").judged(context, &good).is_ok());
+            assert!(at("/var/lib/etcd-old").evaluate_with(context, &good).is_ok());
         });
     }
 }

@@ -7,7 +7,7 @@ use crate::host::service::ServiceState;
 use crate::host::settings::quota::{SETTING, in_force};
 use crate::op::{self, Observations};
 use crate::step::StepContext;
-use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts_or_default, refuse};
 
 /// A database of this size is below the hosts' quota.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -26,7 +26,7 @@ pub struct Quota {
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<Quota>("quota").acceptable().asks_steps_host(HostParameter::List("of"));
+    ConditionKind::new::<Quota>("quota").overridable().defaults_to_step_host(HostParameter::List("of"));
 
 /// The quota after the next start.
 fn quota(service: &ServiceState) -> u64 {
@@ -35,19 +35,19 @@ fn quota(service: &ServiceState) -> u64 {
 }
 
 impl Condition for Quota {
-    fn text(&self, context: &StepContext<'_>) -> String {
-        let of = hosts(&self.of, context).join(", ");
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        let of = hosts_or_default(&self.of, context).join(", ");
         format!("the quota of {of} is above {}", format_bytes(self.above))
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let mut least = u64::MAX;
-        for (host, service) in observations.query_hosts(hosts(&self.of, context), &op::InspectService) {
+        for (host, service) in observations.query_hosts(hosts_or_default(&self.of, context), &op::InspectService) {
             let service = service?;
             let quota = self.planned.unwrap_or_else(|| quota(service));
             if quota <= self.above {
@@ -88,14 +88,14 @@ mod tests {
         let observation = Observation::Host(HostResponse::Service(Box::new(service_with(set))));
         let quota = Quota { of: vec!["etcd-1".to_owned()], above, planned: None };
         let mut verdict = None;
-        with_context(|context| verdict = Some(quota.judged(context, std::slice::from_ref(&observation))));
+        with_context(|context| verdict = Some(quota.evaluate_with(context, std::slice::from_ref(&observation))));
         verdict.unwrap()
     }
 
     #[test]
     fn a_database_as_large_as_the_quota_is_refused() {
         for (set, above) in [(Some("16777216"), 16 << 20), (None, 2 << 30), (Some("0"), 3 << 30)] {
-            assert!(matches!(judged(set, above), Err(Unmet::No { .. })), "{set:?}");
+            assert!(matches!(judged(set, above), Err(Unmet::Failed { .. })), "{set:?}");
         }
         let raised = ServiceState {
             at_next_start: [(SETTING.to_owned(), Some("33554432".to_owned()))].into(),

@@ -10,9 +10,9 @@ use crate::op::{self, CallError, Observations};
 use crate::procedures::recovery::assess::text::UNIT_HINT;
 use crate::procedures::recovery::steps::etcd_restore::fitting;
 use crate::step::StepContext;
-use crate::step::checks::service::{no_unit, unknown_data_dir};
-use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts, refuse};
-use crate::step::restoring::tool_for;
+use crate::step::checks::service::{refuse_missing_unit, refuse_unknown_data_dir};
+use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts_or_default, refuse};
+use crate::step::snapshot_restore::restore_tool_name;
 
 /// The hosts have an etcd version that can open the backup, and a restore tool unless `build` is set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -35,7 +35,7 @@ pub struct Restorable {
 }
 
 pub const KIND: ConditionKind =
-    ConditionKind::of::<Restorable>("restorable").asks_steps_host(HostParameter::List("on"));
+    ConditionKind::new::<Restorable>("restorable").defaults_to_step_host(HostParameter::List("on"));
 
 /// From this storage version on an older etcd refuses the data.
 const STRICT: (u16, u16) = (3, 7);
@@ -43,10 +43,10 @@ const STRICT: (u16, u16) = (3, 7);
 impl Restorable {
     /// The refusal for a host whose container was removed, as by `docker compose down`. Nothing else is known about such a host.
     fn missing_container(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Verdict> {
-        hosts(&self.on, context).into_iter().find_map(|host| {
+        hosts_or_default(&self.on, context).into_iter().find_map(|host| {
             let service = observations.service(host).ok()?;
             (service.kind == ServiceKind::StandaloneContainer && !service.exists)
-                .then(|| no_unit(context, host, &service.config))
+                .then(|| refuse_missing_unit(context, host, &service.config))
         })
     }
 
@@ -92,7 +92,7 @@ impl Restorable {
             ));
         }
         match service.version {
-            Some(installed) if tool_for(Some(installed)) != "etcdutl" => {
+            Some(installed) if restore_tool_name(Some(installed)) != "etcdutl" => {
                 Err(format!("{host} lacks the tool, and etcdutl does not fit etcd {installed}: install etcdctl there"))
             }
             Some(installed) if installed.series() != version.series() => Err(format!(
@@ -114,7 +114,7 @@ impl Restorable {
         match service.version {
             Some(installed) if installed.series() != version.series() => Err(format!(
                 "{host} lacks the tool, and {helper} cannot restore for it: {tool} {version} there, etcd {installed} on {host}; install {} {}.{} on {host}",
-                tool_for(Some(installed)),
+                restore_tool_name(Some(installed)),
                 installed.major,
                 installed.minor
             )),
@@ -133,21 +133,21 @@ struct Help<'a> {
 const HINT: &str = "install the tool, or restore with `etcdops recover --from-backup`, which needs no tool";
 
 impl Condition for Restorable {
-    fn text(&self, context: &StepContext<'_>) -> String {
-        format!("{} can restore a backup and run on it", hosts(&self.on, context).join(", "))
+    fn describe(&self, context: &StepContext<'_>) -> String {
+        format!("{} can restore a backup and run on it", hosts_or_default(&self.on, context).join(", "))
     }
 
     fn causes_other_refusals(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
         self.missing_container(context, observations).is_some()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let services = observations.query_hosts(hosts(&self.on, context), &op::InspectService).into_iter();
+        let services = observations.query_hosts(hosts_or_default(&self.on, context), &op::InspectService).into_iter();
         let helping = self.helper.as_deref().map(|helper| observations.service(helper));
         let lent = self.lent.then(|| observations.tool("etcdutl").ok().flatten()).flatten();
         let services = services.map(|(host, service)| Ok((host, service?)));
@@ -174,7 +174,7 @@ impl Condition for Restorable {
             };
             return refuse(why_not_restorable.join("; "), hint);
         }
-        let unknown = services.iter().find_map(|(host, service)| unknown_data_dir(host, service));
+        let unknown = services.iter().find_map(|(host, service)| refuse_unknown_data_dir(host, service));
         unknown.unwrap_or_else(|| Ok(able.join(", ")))
     }
 }
@@ -201,7 +201,7 @@ mod tests {
 
     fn judged(observations: &[Observation], condition: &Restorable) -> Verdict {
         let mut verdict = None;
-        with_context(|context| verdict = Some(condition.judged(context, observations)));
+        with_context(|context| verdict = Some(condition.evaluate_with(context, observations)));
         verdict.unwrap()
     }
 
@@ -226,7 +226,7 @@ mod tests {
             (&[("etcdutl", "3.6.16")], "3.6.16", &plain, "cannot run on it"),
             (&[("etcdctl", "3.4.23")], "3.4.23", &bumped, "cannot raise the revision"),
         ] {
-            let Err(Unmet::No { saw, .. }) = judged(&[observation(tools, etcd)], condition) else {
+            let Err(Unmet::Failed { detail: saw, .. }) = judged(&[observation(tools, etcd)], condition) else {
                 panic!("{fragment}: it passed")
             };
             assert!(saw.contains(fragment) && saw.contains("etcd-1"), "{saw}");
@@ -238,7 +238,9 @@ mod tests {
         let built = Restorable { on: vec!["etcd-1".to_owned()], bump: 7, build: true, ..Restorable::default() };
         assert!(judged(&[observation(&[], "3.3.25")], &built).is_ok());
         let of_3_7 = Restorable { version: Some("3.7.0".to_owned()), ..built };
-        let Err(Unmet::No { saw, hint }) = judged(&[observation(&[], "3.6.16")], &of_3_7) else { panic!("it passed") };
+        let Err(Unmet::Failed { detail: saw, hint }) = judged(&[observation(&[], "3.6.16")], &of_3_7) else {
+            panic!("it passed")
+        };
         assert!(saw.contains("--logical") && !hint.unwrap().contains("etcdutl"), "{saw}");
     }
 
@@ -262,7 +264,7 @@ mod tests {
             ("etcdctl", "3.6.16", "etcd-2 has no etcdutl"),
         ] {
             let helper = observation(&[(tool, version)], version);
-            let Err(Unmet::No { saw, .. }) = judged(&[bare.clone(), helper], &condition) else {
+            let Err(Unmet::Failed { detail: saw, .. }) = judged(&[bare.clone(), helper], &condition) else {
                 panic!("{fragment}: it passed")
             };
             assert!(saw.contains(fragment), "{saw}");
@@ -285,7 +287,7 @@ mod tests {
         };
         assert_eq!(message, "etcd-1: this machine lends it etcdutl 3.6.16");
         let refused = |observations: &[Observation]| match judged(observations, &condition(0)) {
-            Err(Unmet::No { saw, .. }) => saw,
+            Err(Unmet::Failed { detail: saw, .. }) => saw,
             other => panic!("{other:?}"),
         };
         assert!(refused(&[pod.clone(), lent("3.5.35")]).contains("install etcdutl 3.6 here"));

@@ -23,14 +23,14 @@ pub struct Startable {
     pub of_cluster: Option<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Startable>("startable");
+pub const KIND: ConditionKind = ConditionKind::new::<Startable>("startable");
 
 impl Condition for Startable {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "enough voters have intact data to make a quorum".to_owned()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,

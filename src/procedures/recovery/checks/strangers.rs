@@ -38,7 +38,7 @@ pub struct Strangers {
     pub without: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<Strangers>("strangers").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<Strangers>("strangers").overridable();
 
 /// The voters that can be neither stopped nor fenced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -174,7 +174,7 @@ impl Strangers {
             ..Remembered::default()
         };
         let mut voters =
-            UnmanagedVoters::of(context.cluster, context.dead, &data_dirs, &before, backup.unwrap_or_default());
+            UnmanagedVoters::of(context.cluster, context.dead_hosts, &data_dirs, &before, backup.unwrap_or_default());
         let is_fenced = |host: &String| {
             self.without.contains(host) && observations.service(host).is_ok_and(|service| service.masked.is_some())
         };
@@ -185,11 +185,11 @@ impl Strangers {
 }
 
 impl Condition for Strangers {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "no unmanaged member keeps serving next to the restored cluster".to_owned()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -206,7 +206,7 @@ impl Condition for Strangers {
     }
 
     /// Another cluster may keep running on purpose, but this cluster must never have a second majority.
-    fn may_accept(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
+    fn can_override(&self, context: &StepContext<'_>, observations: &Observations) -> bool {
         observations.is_empty() || self.loose(context, observations).is_ok_and(|loose| loose.elsewhere)
     }
 }

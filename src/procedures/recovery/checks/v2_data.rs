@@ -18,14 +18,14 @@ pub struct V2Data {
     pub backup: String,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<V2Data>("v2_data").acceptable();
+pub const KIND: ConditionKind = ConditionKind::new::<V2Data>("v2_data").overridable();
 
 impl Condition for V2Data {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("no data of the v2 API is lost by backup {}", self.backup)
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -88,12 +88,12 @@ mod tests {
             let found = Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept.clone()))));
             let mut verdict = None;
             with_context(|context| {
-                verdict = Some(condition.judged(context, &[found.clone(), copy(false), copy(second)]))
+                verdict = Some(condition.evaluate_with(context, &[found.clone(), copy(false), copy(second)]))
             });
             verdict.unwrap()
         };
         assert!(judged(&kept, false).is_ok());
-        let Err(Unmet::No { saw, .. }) = judged(&kept, true) else {
+        let Err(Unmet::Failed { detail: saw, .. }) = judged(&kept, true) else {
             panic!("it would be lost without a word");
         };
         assert!(saw.starts_with("data of the v2 API on etcd-2,"), "{saw}");
@@ -102,7 +102,7 @@ mod tests {
         kept.manifest.source.member_id = Some(Id(1));
         assert!(judged(&kept, true).is_ok());
         kept.manifest.source.version = Some(Version::new(3, 6, 16));
-        assert!(matches!(judged(&kept, true), Err(Unmet::No { .. })), "3.6 serves none of it");
+        assert!(matches!(judged(&kept, true), Err(Unmet::Failed { .. })), "3.6 serves none of it");
         kept.manifest.form = Form::V2Backup;
         kept.manifest.forced = Some(Forced { member_id: Id(1), cluster_id: Id(2) });
         assert!(judged(&kept, true).is_ok());

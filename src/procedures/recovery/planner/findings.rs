@@ -17,7 +17,7 @@ use crate::observe::{Depth, Evidence, HASH_FILE_TIMEOUT, READ_DATA_DIR_TIMEOUT, 
 use crate::op::data_dir::DataDirState;
 use crate::op::{self, CallError};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLimit, UpTo};
-use crate::step::explain::hangs;
+use crate::step::explain::is_hung;
 use crate::transport::{Transport, ask_host};
 
 const ELECTION: Duration = Duration::from_secs(3);
@@ -135,7 +135,7 @@ impl Findings {
     /// Whether etcd runs on the host, but does not respond.
     pub(super) fn hangs(&self, host: &str) -> bool {
         let state = self.evidence.observed.on_host(host).zip(self.services.get(host));
-        state.is_some_and(|(state, service)| hangs(state, service))
+        state.is_some_and(|(state, service)| is_hung(state, service))
     }
 
     /// The cluster's state according to the reachable members, or else the last recorded state.

@@ -11,8 +11,8 @@ use crate::host::service::ServiceState;
 use crate::host::service::signs::then_start;
 use crate::host::settings::next_start::StartOutcome;
 use crate::op::DataDirState;
-use crate::step::checks::next_start::{around, refused};
-use crate::step::explain::{Explanation, Reason, explain, for_member, killed, logs_recoverable_fault};
+use crate::step::checks::next_start::{find_start_blocker, known_cluster};
+use crate::step::explain::{Explanation, Reason, describe_kill, explain, fill_member_hint, logs_recoverable_fault};
 
 /// A recent run that has failed to bring members back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,16 +68,17 @@ impl Planner<'_> {
         }
         if let Some(address) = service.lost_listen_address().filter(|_| self.has_intact_data(host)) {
             let cause = format!("the host no longer has the address {address}");
-            let cure = join_lines(&for_member(&service.replace_address(address, None), host, host));
+            let cure = join_lines(&fill_member_hint(&service.replace_address(address, None), host, host));
             return Some(HostFault::new(host, Basis::StartCheck, cause, cure));
         }
         // A new member gets new settings, and a recovery removes its own override.
         let is_rewritten = !self.has_intact_data(host) || !service.overrides.is_empty();
-        let problem = refused(service, &around(Some(&self.found.evidence.observed), host), is_rewritten)
-            .filter(|fault| matches!(fault.outcome, StartOutcome::Fails | StartOutcome::Forces))
-            .filter(|fault| fault.check != Check::DiskSpace)
-            .or_else(|| service.unusable_file(Check::DataFiles))
-            .or_else(|| service.unusable_file(Check::Certificates))?;
+        let problem =
+            find_start_blocker(service, &known_cluster(Some(&self.found.evidence.observed), host), is_rewritten)
+                .filter(|fault| matches!(fault.outcome, StartOutcome::Fails | StartOutcome::Forces))
+                .filter(|fault| fault.check != Check::DiskSpace)
+                .or_else(|| service.unusable_file(Check::DataFiles))
+                .or_else(|| service.unusable_file(Check::Certificates))?;
         Some(fault(&problem.to_string(), &problem.remedy))
     }
 
@@ -98,7 +99,7 @@ impl Planner<'_> {
             let next =
                 |command: &Command| if is_start(command) && !can_start { etcdops("recover") } else { command.clone() };
             let hint = if reason.reason == Reason::Stopped { then_start("Fix the cause") } else { reason.hint.clone() };
-            let cure = join_lines(&for_member(&hint, host, host).map(str::to_owned, next));
+            let cure = join_lines(&fill_member_hint(&hint, host, host).map(str::to_owned, next));
             return Some(HostFault::new(host, basis, &reason.text, cure));
         }
         let (attempt, error) = attempts().find_map(|attempt| Some((attempt, attempt.errors.get(host)?)))?;
@@ -125,7 +126,7 @@ impl Planner<'_> {
             Reason::CrashLoop => service.restarts > 1 && service.is_in_restart_loop() && has_usable_data,
             // An unexplained exit counts only once a run has failed too.
             Reason::Stopped => {
-                let has_failed = service.active == "failed" && killed(service).is_none();
+                let has_failed = service.active == "failed" && describe_kill(service).is_none();
                 has_failed && !self.found.failed_attempts.is_empty() && has_usable_data
             }
             _ => false,

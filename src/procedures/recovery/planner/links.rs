@@ -11,7 +11,7 @@ use crate::cluster::observed::{MemberState, Observed, Standing};
 use crate::findings::Outcome;
 use crate::host::service::LinkFault;
 use crate::op::InspectWithLinks;
-use crate::step::peer_links::{Tested, live, urls_from};
+use crate::step::peer_links::{LinkTests, responsive_members, urls_to_test};
 use crate::transport::{Transport, ask_host};
 
 /// The source and destination of each blocked connection between running members. A fault of certificates or settings is
@@ -22,23 +22,23 @@ pub(super) async fn cuts(
     transport: &dyn Transport,
     timeout: Span,
 ) -> BTreeSet<(String, String)> {
-    let running: Vec<&MemberState> = live(observed).collect();
+    let running: Vec<&MemberState> = responsive_members(observed).collect();
     if running.len() < 2 || running.iter().all(|state| state.standing == Standing::Healthy) {
         return BTreeSet::new();
     }
     let members: Vec<Member> = running.iter().filter_map(|state| state.member.clone()).collect();
     let asked = running.iter().filter_map(|state| state.host.as_ref()).map(async |host| {
-        let inspect = InspectWithLinks { peer_urls: urls_from(cluster, &members, host), ..Default::default() };
+        let inspect = InspectWithLinks { peer_urls: urls_to_test(cluster, &members, host), ..Default::default() };
         Some((host.clone(), ask_host(host, inspect, transport, timeout).await.ok()?))
     });
     let hosts: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
-    let tested = Tested { observed, hosts: &hosts };
+    let tested = LinkTests { observed, hosts: &hosts };
     // A member that has exited meanwhile refuses connections too.
     let runs = |host: &str| {
         tested.service(host).is_some_and(|service| service.main_pid.is_some() && !service.has_just_crashed())
     };
     let pairs = running.iter().flat_map(|from| running.iter().map(move |to| (from, to)));
-    let cut = pairs.filter_map(|(from, to)| match tested.link(from, to) {
+    let cut = pairs.filter_map(|(from, to)| match tested.check_link(from, to) {
         Outcome::Failed(link)
             if matches!(link.fault, LinkFault::TimedOut | LinkFault::NoRoute | LinkFault::Refused) =>
         {

@@ -12,7 +12,7 @@ use crate::observe::losses::LossKind;
 use crate::observe::record::LastKnown;
 use crate::op::data_dir::{DataDirState, MemberRole};
 use crate::procedures::recovery::assess::{Assessment, DataDirs};
-use crate::step::explain::{Reason, explain, hangs};
+use crate::step::explain::{Reason, explain, is_hung};
 use crate::step::peer_links::configured_url;
 
 /// With less free space than this, etcd exits when it starts its next WAL file.
@@ -195,7 +195,7 @@ impl Reading<'_> {
             _ if service.is_restarting() || service.has_just_crashed() => Process::Crashes,
             // The members are queried again once the empty cluster is fenced.
             _ if service.main_pid.is_none() || !self.found.empty_clusters.is_empty() => Process::Stopped,
-            Some(row) if hangs(row, service) => Process::Hangs,
+            Some(row) if is_hung(row, service) => Process::Hangs,
             Some(row) if row.standing != Standing::Unreachable => Process::Waits,
             _ if service.active == "activating" || leaderless.any(|other| other.name == host) => Process::Waits,
             _ => return None,

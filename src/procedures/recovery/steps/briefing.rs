@@ -10,7 +10,7 @@ use crate::cluster::observed::{Authentication, Remembered};
 use crate::etcd_files::{ClientData, Lineage, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
-use crate::step::api_server::replace_nodes;
+use crate::step::api_server::node_replacement_steps;
 use crate::step::{Output, StepContext};
 
 pub(super) const DATA_LOSS: Output =
@@ -125,7 +125,7 @@ impl<'a> Briefing<'a> {
                 list(&without_unit)
             ));
         }
-        let (names, single) = match self.context.dead {
+        let (names, single) = match self.context.dead_hosts {
             [] => return,
             dead => (list(dead), dead.len() == 1),
         };
@@ -190,7 +190,7 @@ impl<'a> Briefing<'a> {
             return;
         }
         if self.remains.has_control_plane && fenced.is_empty() {
-            return self.next_steps.extend(replace_nodes(self.context.dead));
+            return self.next_steps.extend(node_replacement_steps(self.context.dead_hosts));
         }
         let mut sentences = Vec::new();
         if !fenced.is_empty() {

@@ -13,7 +13,7 @@ use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepCont
 #[serde(deny_unknown_fields)]
 pub struct ClusterReport {}
 
-pub const KIND: ActionKind = ActionKind::of::<ClusterReport>("cluster.report").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<ClusterReport>("cluster.report").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("members", "The names of the members, with their roles."),

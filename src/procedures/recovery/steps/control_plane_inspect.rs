@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::Observations;
-use crate::step::api_server::{ApiServer, replace_nodes};
+use crate::step::api_server::{ApiServer, node_replacement_steps};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Finds the hosts with a Kubernetes API server that is a static pod and uses this cluster. Read-only.
@@ -23,7 +23,7 @@ pub struct ControlPlaneInspect {
     pub departed: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<ControlPlaneInspect>("control_plane.inspect").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<ControlPlaneInspect>("control_plane.inspect").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("hosts", "The hosts with such an API server."),
@@ -44,12 +44,13 @@ impl Action for ControlPlaneInspect {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let reachable =
-            self.among.iter().filter(|host| !context.dead.contains(host) && observations.service(host).is_ok());
-        let found = reachable.filter_map(|host| ApiServer::on(context.cluster, host, observations));
+            self.among.iter().filter(|host| !context.dead_hosts.contains(host) && observations.service(host).is_ok());
+        let found = reachable.filter_map(|host| ApiServer::find_on_host(context.cluster, host, observations));
         let served = found.filter(|api| self.members.is_empty() || api.is_served_by(&self.members));
         let hosts: Vec<String> = served.map(|api| api.host).collect();
-        let steps =
-            replace_nodes(&self.departed).into_iter().filter(|_| !hosts.is_empty() && !self.departed.is_empty());
+        let steps = node_replacement_steps(&self.departed)
+            .into_iter()
+            .filter(|_| !hosts.is_empty() && !self.departed.is_empty());
         let steps: Vec<Value> = steps.map(|(text, command)| json!({ "text": text, "command": command })).collect();
         Ok(json!({ "hosts": hosts, "next_steps": steps }))
     }

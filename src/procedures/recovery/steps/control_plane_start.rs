@@ -21,7 +21,8 @@ pub struct ControlPlaneStart {
     pub ready: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStart>("control_plane.start").gives(&[Output::SUMMARY]);
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<ControlPlaneStart>("control_plane.start").with_outputs(&[Output::SUMMARY]);
 
 impl ControlPlaneStart {
     fn inspect<'s>(
@@ -44,7 +45,7 @@ impl ControlPlaneStart {
     }
 
     fn start(&self, context: &StepContext<'_>) -> Call {
-        observation::slow_on_host(context, op::StartControlPlane { fresh: self.ready }, CALL_TIMEOUT)
+        observation::slow_host_call(context, op::StartControlPlane { fresh: self.ready }, CALL_TIMEOUT)
     }
 }
 
@@ -72,19 +73,19 @@ impl Action for ControlPlaneStart {
     }
 
     /// The probe tells from this whether a start was tried.
-    fn before(&self, _context: &StepContext<'_>, _observations: &Observations) -> Value {
+    fn capture_before(&self, _context: &StepContext<'_>, _observations: &Observations) -> Value {
         json!({})
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         self.why_start(context, self.inspect(context, observations).ok()?, false).map(|_| self.start(context))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         vec![self.start(context)]
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::control_plane_start::{self, CALL_TIMEOUT};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, StepContext, not_yet, observation};
+use crate::step::{Action, ActionKind, Invocation, Probe, ReleaseWhen, StepContext, not_yet, observation};
 
 /// Stops the static pods of the Kubernetes API server, controller manager and scheduler. The host starts them again at
 /// boot, and if the run has been silent for 2 minutes.
@@ -13,7 +13,7 @@ use crate::step::{Action, ActionKind, Named, Probe, ReleaseWhen, StepContext, no
 #[serde(deny_unknown_fields)]
 pub struct ControlPlaneStop {}
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStop>("control_plane.stop").held();
+pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStop>("control_plane.stop").holdable();
 
 /// How often the stop is repeated if a process appears again.
 const MAX_REPEATS: u32 = 3;
@@ -34,16 +34,16 @@ impl Action for ControlPlaneStop {
         Ok(json!({}))
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let stop = op::StopControlPlane { previous_stops: context.attempts.min(MAX_REPEATS) };
-        Some(observation::slow_on_host(context, stop, CALL_TIMEOUT))
+        Some(observation::slow_host_call(context, stop, CALL_TIMEOUT))
     }
 
-    fn release(&self) -> Option<(ReleaseWhen, Named)> {
-        Some((ReleaseWhen::Always, Named { name: control_plane_start::KIND.name.to_owned(), with: json!({}) }))
+    fn release_action(&self) -> Option<(ReleaseWhen, Invocation)> {
+        Some((ReleaseWhen::Always, Invocation { name: control_plane_start::KIND.name.to_owned(), with: json!({}) }))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

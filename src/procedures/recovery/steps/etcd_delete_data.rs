@@ -35,7 +35,8 @@ pub struct EtcdDeleteData {
     pub size: Deferred<u64>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdDeleteData>("etcd.delete_data").gives(&[Output::SUMMARY]);
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<EtcdDeleteData>("etcd.delete_data").with_outputs(&[Output::SUMMARY]);
 
 impl EtcdDeleteData {
     /// Why the archive on the other host is not the copy that was sent.
@@ -77,7 +78,7 @@ impl Action for EtcdDeleteData {
         )
     }
 
-    fn loses(&self, context: &StepContext<'_>) -> Option<String> {
+    fn describe_loss(&self, context: &StepContext<'_>) -> Option<String> {
         Some(format!(
             "The old data of {} is deleted there. Its only copy is then on {}.",
             context.host_name(),
@@ -85,7 +86,7 @@ impl Action for EtcdDeleteData {
         ))
     }
 
-    fn effect(&self, context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         if self.kept_on == context.host_name() {
             return Err(format!("{} itself does not keep what is deleted there", self.kept_on));
         }
@@ -119,16 +120,16 @@ impl Action for EtcdDeleteData {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let op = self.delete(self.sha256.known()?.clone(), *self.size.known()?);
-        Some(observation::slow_on_host(context, op, Span::seconds(600)))
+        Some(observation::slow_host_call(context, op, Span::seconds(600)))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        vec![observation::on_host(context, self.delete(self.sha256.to_string(), 0))]
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![observation::host_call(context, self.delete(self.sha256.to_string(), 0))]
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 
@@ -143,7 +144,7 @@ mod tests {
     use crate::host::service::ServiceState;
     use crate::op::Observation;
     use crate::op::host::{HostResponse, OldDataState};
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
     fn host_observations(holds: bool, service: ServiceState, stat: PathState) -> Vec<Observation> {
@@ -181,9 +182,9 @@ mod tests {
         let fence_less = ServiceState { fenced: false, ..stopped.clone() };
         with_context(|context| {
             let probe = |holds, service: &ServiceState, stat: &PathState| {
-                action.probed(context, None, &host_observations(holds, service.clone(), stat.clone()))
+                action.probe_with(context, None, &host_observations(holds, service.clone(), stat.clone()))
             };
-            assert!(matches!(probe(true, &stopped, &whole), Err(Undone::NotYet(_))));
+            assert!(matches!(probe(true, &stopped, &whole), Err(NotDone::NotYet(_))));
             assert!(probe(false, &stopped, &whole).is_ok());
             for (service, stat, fragment) in [
                 (&fence_less, whole.clone(), "not fenced"),
@@ -192,16 +193,16 @@ mod tests {
                 (&stopped, with(|stat| stat.sha256 = Some("cd".to_owned())), "not what was sent"),
                 (&stopped, with(|stat| stat.kind = Some("link".to_owned())), "does not exist"),
             ] {
-                let Err(Undone::Conflict(reason)) = probe(true, service, &stat) else {
+                let Err(NotDone::Conflict(reason)) = probe(true, service, &stat) else {
                     panic!("{fragment}: it would be deleted");
                 };
                 assert!(reason.contains(fragment) && reason.contains("nothing is deleted"), "{reason}");
             }
             let late =
                 EtcdDeleteData { sha256: Deferred::Slot("${{ send@etcd-1#sha256 }}".to_owned()), ..action.clone() };
-            assert!(late.called(context, &[]).is_none(), "the digest must be known");
+            assert!(late.call_with(context, &[]).is_none(), "the digest must be known");
             let itself = EtcdDeleteData { kept_on: context.host_name().to_owned(), ..action.clone() };
-            assert!(itself.effect(context, &mut Model::default()).is_err());
+            assert!(itself.apply_to_model(context, &mut Model::default()).is_err());
         });
     }
 }

@@ -11,8 +11,8 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::host::service::ServiceState;
 use crate::op::{self, Call, CallError, EtcdOp, Observations};
-use crate::step::actions::service_start::{ServiceStart, check_not_ended, state_of};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, Undone, membership, not_yet, observation};
+use crate::step::actions::service_start::{ServiceStart, check_start_failure, describe_pending_start};
+use crate::step::{Action, ActionKind, NotDone, Output, Probe, Risk, StepContext, membership, not_yet, observation};
 
 /// The name of the setting, and of the override with it.
 const SETTING: &str = "force-new-cluster";
@@ -50,7 +50,7 @@ pub struct EtcdForce {
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdForce>("etcd.force_new_cluster")
     .starts_member()
-    .gives(&[Output::text("member_id", "The survivor's ID in hex.")]);
+    .with_outputs(&[Output::text("member_id", "The survivor's ID in hex.")]);
 
 impl EtcdForce {
     fn start() -> ServiceStart {
@@ -102,7 +102,7 @@ impl Action for EtcdForce {
         "lift the fence, start etcd as the only member of its cluster".to_owned()
     }
 
-    fn loses(&self, context: &StepContext<'_>) -> Option<String> {
+    fn describe_loss(&self, context: &StepContext<'_>) -> Option<String> {
         let entries = match self.discards {
             0 => String::new(),
             1 => "; 1 entry after its commit index, possibly acknowledged, is discarded".to_owned(),
@@ -114,7 +114,7 @@ impl Action for EtcdForce {
         ))
     }
 
-    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         let id = self.member.parse().map_err(|_| format!("`{}` is not a member ID", self.member))?;
         model.cluster_id = self.cluster.parse().ok();
         model.members = vec![ModelMember {
@@ -137,41 +137,41 @@ impl Action for EtcdForce {
         if service.fenced {
             return not_yet("fenced");
         }
-        if self.is_alone(observed).map_err(Undone::Conflict)? {
+        if self.is_alone(observed).map_err(NotDone::Conflict)? {
             return self.log_too_short(observed).map_or_else(|| Ok(json!({ "member_id": self.member })), not_yet);
         }
         if service.is_active() && service.main_pid.is_some() && !is_forced(service) {
             return not_yet(format!("etcd runs without {SETTING}"));
         }
-        check_not_ended(context, observations, service, before)?;
-        let state = state_of(context, service);
+        check_start_failure(context, observations, service, before)?;
+        let state = describe_pending_start(context, service);
         not_yet(format!("{state}; its member is not alone in the cluster"))
     }
 
-    fn before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
-        Self::start().before(context, observations)
+    fn capture_before(&self, context: &StepContext<'_>, observations: &Observations) -> Value {
+        Self::start().capture_before(context, observations)
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         // A reboot of the host removes the override, and may start etcd without it.
         if !service.overrides.contains_key(SETTING) {
             let (name, settings) = (SETTING.to_owned(), self.settings.clone());
-            return Some(observation::on_host(context, op::SetOverride { name, settings }));
+            return Some(observation::host_call(context, op::SetOverride { name, settings }));
         }
         if service.fenced || !service.is_active() {
-            return Self::start().call(context, observations);
+            return Self::start().next_call(context, observations);
         }
         if !is_forced(service) {
-            return Some(observation::on_host(context, op::Restart));
+            return Some(observation::host_call(context, op::Restart));
         }
         let observed = observations.cluster().ok()?;
         let id = learner(observed).filter(|_| observed.quorum_verified)?;
-        membership::through_leader(context, observations, EtcdOp::MemberRemove { id })
+        membership::call_leader(context, observations, EtcdOp::MemberRemove { id })
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        Self::start().by_hand(context)
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        Self::start().manual_calls(context)
     }
 
     fn is_temporary(&self, error: &CallError) -> bool {

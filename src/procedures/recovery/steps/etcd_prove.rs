@@ -31,7 +31,7 @@ impl Action for EtcdVerify {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         Some(context.call(CallTarget::Etcd { endpoint: endpoint(context, observations)?, op: EtcdOp::VerifyWrite }))
     }
 
@@ -39,7 +39,7 @@ impl Action for EtcdVerify {
         matches!(reply, Reply::Etcd(EtcdResponse::Done)).then(|| json!({}))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 

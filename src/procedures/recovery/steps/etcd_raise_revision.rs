@@ -28,7 +28,7 @@ impl Action for EtcdRaiseRevision {
 
     /// The call reads the revision before and after its change, so the probe need not read the whole database.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let service = observation::unit(context, observations)?;
+        let service = observation::require_unit(context, observations)?;
         match service.not_stopped_reason() {
             Some(reason) => conflict(format!("etcd must be stopped first ({reason})")),
             None if !service.fenced => conflict("etcd must be fenced first"),
@@ -36,16 +36,16 @@ impl Action for EtcdRaiseRevision {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         let raise = op::RaiseRevision { data_dir: self.data_dir.clone(), to: self.to };
-        Some(observation::slow_on_host(context, raise, Span::seconds(120)))
+        Some(observation::slow_host_call(context, raise, Span::seconds(120)))
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
         matches!(reply, Reply::Host(_)).then(|| json!({}))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 

@@ -12,9 +12,9 @@ use crate::op::host::Restore;
 use crate::op::host::restore::Build;
 use crate::op::{Call, MakeDirectories, Observations};
 use crate::step::actions::service_inspect;
-use crate::step::restoring::{parse_initial_cluster, restore_marker_path, tool};
+use crate::step::snapshot_restore::{find_restore_tool, parse_initial_cluster, restore_marker_path};
 use crate::step::{
-    Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, Undone, conflict, not_yet, observation,
+    Action, ActionKind, Deferred, NotDone, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
 };
 
 /// Builds a data directory from a backup, with a new cluster token. It is created next to the old one, so etcd can
@@ -53,7 +53,7 @@ pub struct EtcdRestore {
     pub bump: Option<u64>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestore>("etcd.restore").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestore>("etcd.restore").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("path", "The new data directory."),
@@ -81,7 +81,7 @@ const PACKED: &str = "./member";
 
 /// The tool that restores on this host. It must be able to raise the revision unless `bump` is 0.
 pub fn fitting(service: &ServiceState, host: &str, bump: u64) -> Result<(&'static str, Version), String> {
-    let (tool, version) = tool(service, host)?;
+    let (tool, version) = find_restore_tool(service, host)?;
     if bump > 0 && !version.restore_can_bump() {
         return Err(format!("{tool} {version} on {host} cannot raise the revision (3.4.27, 3.5.10 and newer can)"));
     }
@@ -100,7 +100,7 @@ pub(super) fn restore_probe(
         [into, &restore_marker_path(context, into), &Restore::legacy_stamp_path(into)]
             .map(|path| observations.stat(context.host_name(), path));
     let (service, made, stamp_file, old_stamp_file) = (service?, made?, stamp_file?, old_stamp_file?);
-    let restore = wanted(service).map_err(Undone::Conflict)?;
+    let restore = wanted(service).map_err(NotDone::Conflict)?;
     let (kind, sha256) =
         if restore.pack { ("file", made.sha256.as_deref()) } else { ("dir", Some(restore.sha256.as_str())) };
     let is_verified = stamp_file.content.as_deref().map(str::trim) == Some(restore.stamp().as_str());
@@ -121,7 +121,7 @@ pub(super) fn restore_probe(
 
 /// The call for a restore, with enough time for a large database.
 pub(super) fn restore_call(context: &StepContext<'_>, restore: Restore) -> Call {
-    observation::slow_on_host(context, restore, Span::seconds(600))
+    observation::slow_host_call(context, restore, Span::seconds(600))
 }
 
 impl EtcdRestore {
@@ -161,7 +161,7 @@ impl EtcdRestore {
 
     fn restore(&self, context: &StepContext<'_>, service: &ServiceState) -> Result<Restore, String> {
         let host = context.host_name();
-        let sent = context.own_file("etcdutl").unwrap_or_default();
+        let sent = context.run_file_path("etcdutl").unwrap_or_default();
         let tool = match (self.inside(), service.version) {
             (Some(_), Some(version)) if self.v2_backup && !version.has_v2_api() => {
                 return Err(format!(
@@ -176,7 +176,7 @@ impl EtcdRestore {
         if self.file.known().is_none() || self.sha256.known().is_none() {
             return Err("the file is not known yet".to_owned());
         }
-        let name = self.name.clone().unwrap_or_else(|| service_inspect::name(service, context));
+        let name = self.name.clone().unwrap_or_else(|| service_inspect::member_name(service, context));
         let members = parse_initial_cluster(&self.initial_cluster)?;
         let Some((_, urls)) = members.iter().find(|(member, _)| *member == name) else {
             return Err(format!("{name} of {host} is not among {}", self.initial_cluster));
@@ -215,7 +215,11 @@ fn summary(restore: &Restore, version: Option<&Version>) -> String {
 impl Action for EtcdRestore {
     fn describe(&self, context: &StepContext<'_>) -> String {
         if self.packed {
-            return format!("unpack {} into {}; nothing is stopped for it", self.file.named("archive"), self.into);
+            return format!(
+                "unpack {} into {}; nothing is stopped for it",
+                self.file.describe_as("archive"),
+                self.into
+            );
         }
         if self.v2_backup {
             return format!(
@@ -233,7 +237,7 @@ impl Action for EtcdRestore {
         )
     }
 
-    fn effect(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         if !self.into.contains(".etcdops-") {
             return Err(format!("`into: {}` needs `.etcdops-` in its name", self.into));
         }
@@ -247,7 +251,7 @@ impl Action for EtcdRestore {
         restore_probe(context, observations, &self.into, |service| self.restore(context, service))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         let restore = self.restore(context, service).ok()?;
         // An etcd in a restart loop would bootstrap an empty cluster as soon as it may write there.
@@ -255,12 +259,12 @@ impl Action for EtcdRestore {
             !service.is_active() && self.wal_into.iter().chain([&self.into]).any(|new| inside(new, path).is_some())
         };
         if let Some(create) = MakeDirectories::for_service(service, is_parent) {
-            return Some(observation::on_host(context, create));
+            return Some(observation::host_call(context, create));
         }
         Some(restore_call(context, restore))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let tool = self.inside().map_or("etcdutl", |_| UNPACK);
         let name = self.name.clone().unwrap_or_else(|| context.host_name().to_owned());
         let peer_urls = context.host.and_then(|host| host.peer_url.clone()).unwrap_or_default();
@@ -269,10 +273,10 @@ impl Action for EtcdRestore {
             user: Some("etcd".to_owned()),
             ..self.restore_with(context, tool, name, peer_urls)
         };
-        vec![observation::on_host(context, restore)]
+        vec![observation::host_call(context, restore)]
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 
@@ -283,7 +287,7 @@ impl Action for EtcdRestore {
 
 #[cfg(test)]
 mod tests {
-    use crate::step::restoring::parse_initial_cluster;
+    use crate::step::snapshot_restore::parse_initial_cluster;
 
     #[test]
     fn an_initial_cluster_names_each_member_once() {

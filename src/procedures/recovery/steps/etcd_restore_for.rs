@@ -10,7 +10,7 @@ use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::host::Restore;
 use crate::op::{Call, Observations};
-use crate::step::restoring::parse_initial_cluster;
+use crate::step::snapshot_restore::parse_initial_cluster;
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, observation};
 
 /// Builds an archived data directory for a host that lacks the restore tool. Transfer it with `file.carry` and unpack
@@ -34,7 +34,7 @@ pub struct EtcdRestoreFor {
     pub bump: Option<u64>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestoreFor>("etcd.restore_for").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRestoreFor>("etcd.restore_for").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("path", "The archive's path on this host."),
@@ -45,7 +45,7 @@ const OUTPUT: &[Output] = &[
 impl EtcdRestoreFor {
     fn archive(&self, context: &StepContext<'_>) -> String {
         let name = format!("{}.etcdops-data.tar", sanitize_file_name(&self.host));
-        context.own_file(&name).unwrap_or_default()
+        context.run_file_path(&name).unwrap_or_default()
     }
 
     fn restore_with(&self, context: &StepContext<'_>, tool: &str) -> Result<Restore, String> {
@@ -94,7 +94,7 @@ impl Action for EtcdRestoreFor {
         )
     }
 
-    fn effect(&self, context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         self.restore_with(context, "").map(|_| ())
     }
 
@@ -102,17 +102,17 @@ impl Action for EtcdRestoreFor {
         restore_probe(context, observations, &self.archive(context), |service| self.restore(context, service))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let restore = self.restore(context, observations.service(context.host_name()).ok()?).ok()?;
         Some(restore_call(context, restore))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let call = |restore| observation::on_host(context, restore);
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        let call = |restore| observation::host_call(context, restore);
         self.restore_with(context, "etcdutl").map(call).into_iter().collect()
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 
@@ -126,7 +126,7 @@ mod tests {
     use super::*;
     use crate::op::host::{HostResponse, PathState};
     use crate::op::{CallTarget, HostOp, Observation};
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context, with_host_context};
 
     fn for_two() -> EtcdRestoreFor {
@@ -158,9 +158,9 @@ mod tests {
         with_host_context("etcd-1", |context| {
             let action = for_two();
             let nothing = host_observations(PathState::default(), PathState::default(), PathState::default());
-            assert!(matches!(action.probed(context, None, &nothing), Err(Undone::NotYet(_))));
+            assert!(matches!(action.probe_with(context, None, &nothing), Err(NotDone::NotYet(_))));
             let Some(Call { to: CallTarget::Host { op: HostOp::Restore(restore), .. }, .. }) =
-                action.called(context, &nothing)
+                action.call_with(context, &nothing)
             else {
                 panic!("nothing is restored");
             };
@@ -170,7 +170,7 @@ mod tests {
             let file =
                 PathState { kind: Some("file".to_owned()), sha256: Some("cd".to_owned()), ..PathState::default() };
             let stamp_file = PathState { content: Some(format!("{}\n", restore.stamp())), ..file.clone() };
-            let Ok(output) = action.probed(
+            let Ok(output) = action.probe_with(
                 context,
                 None,
                 &host_observations(file.clone(), stamp_file.clone(), PathState::default()),
@@ -179,10 +179,10 @@ mod tests {
             };
             assert_eq!(output["sha256"], "cd");
             let foreign = host_observations(file.clone(), PathState::default(), PathState::default());
-            let foreign = action.probed(context, None, &foreign);
-            assert!(matches!(foreign, Err(Undone::Conflict(_))), "{foreign:?}");
-            let old = action.probed(context, None, &host_observations(file, PathState::default(), stamp_file));
-            assert!(matches!(&old, Err(Undone::NotYet(reason)) if reason.contains("restored again")), "{old:?}");
+            let foreign = action.probe_with(context, None, &foreign);
+            assert!(matches!(foreign, Err(NotDone::Conflict(_))), "{foreign:?}");
+            let old = action.probe_with(context, None, &host_observations(file, PathState::default(), stamp_file));
+            assert!(matches!(&old, Err(NotDone::NotYet(reason)) if reason.contains("restored again")), "{old:?}");
         });
     }
 
@@ -190,7 +190,7 @@ mod tests {
     fn a_name_that_the_new_cluster_lacks_is_refused_before_anything_changes() {
         with_context(|context| {
             let action = EtcdRestoreFor { name: "three".to_owned(), ..for_two() };
-            let reason = action.effect(context, &mut Model::default()).unwrap_err();
+            let reason = action.apply_to_model(context, &mut Model::default()).unwrap_err();
             assert!(reason.contains("three of etcd-2 is not among"), "{reason}");
         });
     }

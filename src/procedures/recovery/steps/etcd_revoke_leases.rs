@@ -8,7 +8,7 @@ use crate::etcd_files::leased::Leased;
 use crate::etcd_files::revocation::Revocation;
 use crate::etcd_files::wal::{Appendix, HardState};
 use crate::op::{self, Call, DataDirState, Observations};
-use crate::step::{Action, ActionKind, Deferred, Probe, StepContext, Undone, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Deferred, NotDone, Probe, StepContext, conflict, not_yet, observation};
 
 /// Appends lease revocations to the WAL of a stopped and fenced member. etcd applies them at its next start, before
 /// it serves clients. This needs no credentials.
@@ -34,14 +34,14 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRevokeLeases>("etcd.revo
 
 impl EtcdRevokeLeases {
     /// The keys that the requests change. They must be the same on all members of a restore.
-    fn recovered<'a>(&self, on_disk: &'a DataDirState, observations: &'a Observations) -> Result<&'a Leased, Undone> {
+    fn recovered<'a>(&self, on_disk: &'a DataDirState, observations: &'a Observations) -> Result<&'a Leased, NotDone> {
         let has_rules = |revoke: &Revocation| revoke.patroni.iter().any(|election| election.rules.is_some());
         if on_disk.unread_reason.is_none() || !self.revoke.known().is_some_and(has_rules) {
             return Ok(&on_disk.leased);
         }
         let backup_store = observations.backup_list()?;
         let backup = self.backup.as_ref().and_then(|name| backup_store.find(name));
-        let backup = backup.ok_or_else(|| Undone::Conflict("Patroni's keys could not be read".to_owned()))?;
+        let backup = backup.ok_or_else(|| NotDone::Conflict("Patroni's keys could not be read".to_owned()))?;
         Ok(observations.leased_keys(backup)?)
     }
 
@@ -109,14 +109,14 @@ impl Action for EtcdRevokeLeases {
         not_yet("the WAL does not revoke the leases yet")
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let on_disk = observations.query_host(context.host_name(), op::ReadDataDir).ok()?;
         let appendix = self.missing(context, on_disk, self.recovered(on_disk, observations).ok()?)?;
         let data_dir = on_disk.data_dir.clone()?;
-        Some(observation::on_host(context, op::AppendWal { data_dir, end: on_disk.wal_end.clone(), appendix }))
+        Some(observation::host_call(context, op::AppendWal { data_dir, end: on_disk.wal_end.clone(), appendix }))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

@@ -30,7 +30,7 @@ pub struct EtcdSendData {
     pub dir: String,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSendData>("etcd.send_data").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSendData>("etcd.send_data").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("path", "The archive's path on the other host."),
@@ -88,7 +88,7 @@ impl Action for EtcdSendData {
         )
     }
 
-    fn effect(&self, context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
         if self.to == context.host_name() {
             return Err(format!("the old data of {} would stay on {}", self.to, self.to));
         }
@@ -114,11 +114,11 @@ impl Action for EtcdSendData {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        Some(observation::slow_on_host(context, self.send(context), Span::seconds(600)))
+    fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
+        Some(observation::slow_host_call(context, self.send(context), Span::seconds(600)))
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
     use crate::op::Observation;
     use crate::op::host::{HostResponse, PathState};
-    use crate::step::Undone;
+    use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_host_context};
 
     fn host_observations(stat: PathState, service: ServiceState) -> Vec<Observation> {
@@ -157,9 +157,9 @@ mod tests {
             let path = format!("/srv/old/c-etcd-1-{}.tar", context.run);
             assert_eq!(action.path(context), path);
             let probe = |stat: PathState, service: &ServiceState| {
-                action.probed(context, None, &host_observations(stat, service.clone()))
+                action.probe_with(context, None, &host_observations(stat, service.clone()))
             };
-            assert!(matches!(probe(PathState::default(), &stopped), Err(Undone::NotYet(_))));
+            assert!(matches!(probe(PathState::default(), &stopped), Err(NotDone::NotYet(_))));
             for (service, fragment) in [
                 (ServiceState { fenced: false, ..stopped.clone() }, "not fenced"),
                 (ServiceState { active: "active".to_owned(), ..stopped.clone() }, "may still be running"),
@@ -167,7 +167,7 @@ mod tests {
                 (ServiceState { data_dir: Some("/srv/etcd".to_owned()), ..stopped.clone() }, "another directory"),
                 (ServiceState { wal_dir: Some("/srv/wal".to_owned()), ..stopped.clone() }, "another directory"),
             ] {
-                let Err(Undone::Conflict(reason)) = probe(PathState::default(), &service) else {
+                let Err(NotDone::Conflict(reason)) = probe(PathState::default(), &service) else {
                     panic!("{fragment}: it would be sent");
                 };
                 assert!(reason.contains(fragment), "{reason}");
@@ -184,7 +184,7 @@ mod tests {
             };
             assert_eq!((&output["path"], &output["size"]), (&json!(path), &json!(10_240)));
             let itself = EtcdSendData { to: "etcd-1".to_owned(), ..action.clone() };
-            assert!(itself.effect(context, &mut Model::default()).is_err());
+            assert!(itself.apply_to_model(context, &mut Model::default()).is_err());
         });
     }
 }

@@ -17,7 +17,7 @@ pub struct EtcdSurvey {
     pub old_data_of: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSurvey>("etcd.survey").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdSurvey>("etcd.survey").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::bool("read", "The host responded."),
@@ -102,7 +102,7 @@ fn output(
     json!({
         "members": data_dir.members,
         "member_hosts": member_hosts,
-        "dead_quorum": context.cluster.quorum_on(data_dir.voting_members(), context.dead),
+        "dead_quorum": context.cluster.quorum_on(data_dir.voting_members(), context.dead_hosts),
         "read": read,
         "intact": data_dir.is_intact(),
         "empty": data_dir.is_empty(),

@@ -11,7 +11,7 @@ use crate::etcd_files::StoredBackup;
 use crate::etcd_files::leased::{KeyList, Leased, Lock};
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
-use crate::step::{Output, Undone};
+use crate::step::{NotDone, Output};
 
 pub(super) const REVOKE: Output =
     Output::object("revoke", "The revocations for `etcd.revoke_leases`, or none if there are none.");
@@ -35,7 +35,7 @@ pub(super) fn of_backup(
     backup: &StoredBackup,
     revoke: Revoke,
     last: &LastState<'_>,
-) -> Result<Leased, Undone> {
+) -> Result<Leased, NotDone> {
     let is_needed = revoke == Revoke::All || last.has_patroni();
     let known = backup.manifest.content.clients.as_ref();
     let is_unreadable = backup.is_forecast || backup.manifest.content.keys == 0;

@@ -24,7 +24,7 @@ pub struct MembersExpect {
     pub version: String,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<MembersExpect>("members.expect");
+pub const KIND: ActionKind = ActionKind::new::<MembersExpect>("members.expect");
 
 impl Action for MembersExpect {
     fn describe(&self, _context: &StepContext<'_>) -> String {
@@ -39,7 +39,7 @@ impl Action for MembersExpect {
         true
     }
 
-    fn effect(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         if model.has_quorum() || model.is_out_of_sight() {
             return Err("the cluster has quorum, so its own member list counts".to_owned());
         }

@@ -24,7 +24,7 @@ pub struct RecoveryDead {
     pub known: Remembered,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<RecoveryDead>("recovery.dead").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<RecoveryDead>("recovery.dead").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list(
@@ -74,9 +74,10 @@ pub(super) fn have_quorum<'c>(
     backup: Option<&StoredBackup>,
     mut data_dirs: impl Iterator<Item = &'c DataDirState>,
 ) -> bool {
-    let among =
-        |members: &[Member]| context.cluster.quorum_on(members.iter().filter(|member| !member.learner), context.dead);
+    let among = |members: &[Member]| {
+        context.cluster.quorum_on(members.iter().filter(|member| !member.learner), context.dead_hosts)
+    };
     among(&known.members)
         || backup.is_some_and(|backup| among(&backup.manifest.content.members))
-        || data_dirs.any(|data_dir| context.cluster.quorum_on(data_dir.voting_members(), context.dead))
+        || data_dirs.any(|data_dir| context.cluster.quorum_on(data_dir.voting_members(), context.dead_hosts))
 }

@@ -18,8 +18,8 @@ use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss, serves_behind_login};
-use crate::step::actions::service_inspect::member::{as_member, is_configured};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, Undone, conflict};
+use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
+use crate::step::{Action, ActionKind, NotDone, Output, Probe, Risk, StepContext, conflict};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -61,7 +61,7 @@ pub struct RecoveryFromBackup {
     pub known: Remembered,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<RecoveryFromBackup>("recovery.from_backup").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<RecoveryFromBackup>("recovery.from_backup").with_outputs(OUTPUT);
 
 const KUBEADM_CA: &str = "/etc/kubernetes/pki/ca.crt";
 
@@ -97,7 +97,7 @@ impl Action for RecoveryFromBackup {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        if let Some(dead) = self.members.iter().find(|host| context.dead.contains(host)) {
+        if let Some(dead) = self.members.iter().find(|host| context.dead_hosts.contains(host)) {
             return conflict(recovery_dead::cannot_take_part(dead));
         }
         let remains = Remains::ask(context, observations)?;
@@ -126,7 +126,7 @@ struct Restoration<'a> {
 }
 
 impl Restoration<'_> {
-    fn lease_plan(&self, observations: &Observations, loss: &Loss) -> Result<LeasePlan, Undone> {
+    fn lease_plan(&self, observations: &Observations, loss: &Loss) -> Result<LeasePlan, NotDone> {
         let assessment = self.remains.assess(self.context, &self.wanted.known);
         let last = LastState::of(&assessment, self.may_take_writes(), None);
         // The preview of `--from-copy` has no backup to read yet.
@@ -144,7 +144,7 @@ impl Restoration<'_> {
                 self.is_other(host) && !self.keeps_data_in_place(host.name) && host.service.is_some_and(path)
             })
         };
-        let entries = self.units().map(|(service, context)| as_member(service, &context));
+        let entries = self.units().map(|(service, context)| initial_cluster_entry(service, &context));
         let loss = self.loss();
         let mut briefing = Briefing::new(self.context, &self.remains, &loss);
         // These apply to the backup even if they are no loss.

@@ -26,7 +26,7 @@ pub struct RecoveryFromSurvivor {
     #[serde(default)]
     pub survivor: Option<String>,
     /// Add the other members again afterwards.
-    #[serde(default = "crate::step::yes")]
+    #[serde(default = "crate::step::default_true")]
     pub grow: bool,
     /// The hosts of the rebuilt cluster. Default: those of the survivor's members.
     #[serde(default)]
@@ -57,7 +57,7 @@ pub struct RecoveryFromSurvivor {
     pub known: Remembered,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<RecoveryFromSurvivor>("recovery.from_survivor").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<RecoveryFromSurvivor>("recovery.from_survivor").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("survivor", "The host from which the cluster is rebuilt."),
@@ -106,11 +106,11 @@ impl Action for RecoveryFromSurvivor {
         if !self.onto.is_empty() && !self.onto.iter().any(|host| host == name) {
             return conflict(format!("the survivor {name} must be one of the members ({})", self.onto.join(", ")));
         }
-        if let Some(dead) = self.onto.iter().find(|host| context.dead.contains(host)) {
+        if let Some(dead) = self.onto.iter().find(|host| context.dead_hosts.contains(host)) {
             return conflict(recovery_dead::cannot_take_part(dead));
         }
         let chosen = newest.zip(survivor.data_dir.ok()).filter(|_| self.survivor.is_none());
-        if let Some(choice) = chosen.and_then(|chosen| assessment.history_choice(chosen, context.dead)) {
+        if let Some(choice) = chosen.and_then(|chosen| assessment.history_choice(chosen, context.dead_hosts)) {
             return conflict(format!("{}\n{}", choice.saw, choice.hint));
         }
         // If this read fails, the plan announces the unverified pages as a possible loss.

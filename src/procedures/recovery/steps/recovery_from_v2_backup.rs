@@ -34,7 +34,7 @@ pub struct RecoveryFromV2Backup {
     pub known: Remembered,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<RecoveryFromV2Backup>("recovery.from_v2_backup").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<RecoveryFromV2Backup>("recovery.from_v2_backup").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("stopped", "The new members, and other hosts that could serve old data."),
@@ -57,7 +57,7 @@ impl Action for RecoveryFromV2Backup {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        if context.dead.contains(&self.host) {
+        if context.dead_hosts.contains(&self.host) {
             return conflict(recovery_dead::cannot_take_part(&self.host));
         }
         let remains = Remains::ask(context, observations)?;

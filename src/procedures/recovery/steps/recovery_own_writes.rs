@@ -24,7 +24,7 @@ pub struct RecoveryOwnWrites {
     pub known: Remembered,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<RecoveryOwnWrites>("recovery.own_writes").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<RecoveryOwnWrites>("recovery.own_writes").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::bool("found", "The host may have such writes."),
@@ -66,7 +66,7 @@ impl RecoveryOwnWrites {
         observed: &Observed,
         observations: &'s Observations,
     ) -> Option<&'s DataDirState> {
-        let host = context.cluster.host(&self.on).filter(|host| !context.dead.contains(&host.name))?;
+        let host = context.cluster.host(&self.on).filter(|host| !context.dead_hosts.contains(&host.name))?;
         let healthy =
             || observed.members.iter().filter(|row| row.standing == Standing::Healthy && row.member.is_some());
         if !self.assume && healthy().any(|row| row.host.as_ref() == Some(&self.on)) {

@@ -44,7 +44,7 @@ pub struct RecoveryPutBack {
     pub known: Remembered,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<RecoveryPutBack>("recovery.put_back").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<RecoveryPutBack>("recovery.put_back").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::number(

@@ -28,7 +28,7 @@ pub struct RecoveryRefreshPatroni {
 }
 
 pub const KIND: ActionKind =
-    ActionKind::of::<RecoveryRefreshPatroni>("recovery.refresh_patroni").gives(&[REVOKE, Output::SUMMARY]);
+    ActionKind::new::<RecoveryRefreshPatroni>("recovery.refresh_patroni").with_outputs(&[REVOKE, Output::SUMMARY]);
 
 impl Action for RecoveryRefreshPatroni {
     fn risk(&self) -> Risk {

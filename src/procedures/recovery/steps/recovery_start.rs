@@ -8,7 +8,7 @@ use super::remains::history;
 use crate::cluster::observed::Remembered;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::Assessment;
-use crate::step::explain::hangs;
+use crate::step::explain::is_hung;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Finds the hosts on which etcd can start without data loss. Read-only.
@@ -24,7 +24,7 @@ pub struct RecoveryStart {
     pub known: Remembered,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<RecoveryStart>("recovery.start").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<RecoveryStart>("recovery.start").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("started", "The hosts with intact data."),
@@ -52,7 +52,7 @@ impl Action for RecoveryStart {
         let observed = observations.cluster()?;
         let is_hung = |host: &&String| {
             let row = observed.on_host(host).filter(|_| !observed.quorum_verified);
-            row.is_some_and(|row| observations.service(host).is_ok_and(|service| hangs(row, service)))
+            row.is_some_and(|row| observations.service(host).is_ok_and(|service| is_hung(row, service)))
         };
         Ok(json!({
             "hung": start.running.iter().filter(is_hung).collect::<Vec<_>>(),

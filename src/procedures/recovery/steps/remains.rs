@@ -13,7 +13,7 @@ use crate::procedures::recovery::assess::{
 };
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::step::api_server::ApiServer;
-use crate::step::{StepContext, Undone};
+use crate::step::{NotDone, StepContext};
 
 /// The last observed state of the cluster, and its backups. `backup_store` is `None` if the store is unreadable.
 pub(super) fn history(context: &StepContext<'_>, known: &Remembered, backup_store: Option<&BackupList>) -> History {
@@ -67,8 +67,8 @@ pub(super) struct Remains<'a> {
 }
 
 impl<'a> Remains<'a> {
-    pub(super) fn ask(context: &StepContext<'a>, observations: &'a Observations) -> Result<Self, Undone> {
-        let alive = context.cluster.hosts.iter().filter(|host| !context.dead.contains(&host.name));
+    pub(super) fn ask(context: &StepContext<'a>, observations: &'a Observations) -> Result<Self, NotDone> {
+        let alive = context.cluster.hosts.iter().filter(|host| !context.dead_hosts.contains(&host.name));
         let hosts = alive.map(|Host { name, .. }| HostRemains {
             name,
             service: observations.service(name).ok(),
@@ -76,7 +76,7 @@ impl<'a> Remains<'a> {
         });
         let hosts: Vec<_> = hosts.collect();
         let has_control_plane =
-            hosts.iter().any(|host| ApiServer::on(context.cluster, host.name, observations).is_some());
+            hosts.iter().any(|host| ApiServer::find_on_host(context.cluster, host.name, observations).is_some());
         Ok(Self {
             hosts,
             has_control_plane,
@@ -114,7 +114,7 @@ impl<'a> Remains<'a> {
         let (assessment, manifest) = (self.assess(context, known), &kept.manifest);
         let voters = UnmanagedVoters::of(
             context.cluster,
-            context.dead,
+            context.dead_hosts,
             &assessment.data_dirs(),
             known,
             &manifest.content.members,
@@ -171,9 +171,9 @@ impl<'a> Remains<'a> {
         self.backup_store.map_or(&[], |backup_store| &backup_store.backups)
     }
 
-    pub(super) fn backup(&self, name: &str) -> Result<&'a StoredBackup, Undone> {
+    pub(super) fn backup(&self, name: &str) -> Result<&'a StoredBackup, NotDone> {
         let found = self.backup_store.and_then(|backup_store| backup_store.find(name));
-        found.ok_or_else(|| Undone::Conflict(format!("backup `{name}` was not found: etcdops backups list")))
+        found.ok_or_else(|| NotDone::Conflict(format!("backup `{name}` was not found: etcdops backups list")))
     }
 
     /// Whether etcd could serve old data there: the host has some, may have some, or carries a member.

@@ -69,12 +69,12 @@ impl Action for SideFence {
         stop().describe(context)
     }
 
-    fn loses(&self, context: &StepContext<'_>) -> Option<String> {
-        stop().loses(context)
+    fn describe_loss(&self, context: &StepContext<'_>) -> Option<String> {
+        stop().describe_loss(context)
     }
 
     /// The model may describe this side, so all that is known afterwards is that another one serves.
-    fn effect(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
+    fn apply_to_model(&self, _context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
         *model = Model { has_unobserved_quorum: true, ..Model::default() };
         Ok(())
     }
@@ -97,12 +97,12 @@ impl Action for SideFence {
         stopped
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        stop().call(context, observations)
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+        stop().next_call(context, observations)
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        stop().by_hand(context)
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        stop().manual_calls(context)
     }
 
     fn ignores_cluster_state(&self) -> bool {

@@ -27,20 +27,20 @@ pub struct SettingsValid {
     pub unset: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<SettingsValid>("settings_valid");
+pub const KIND: ConditionKind = ConditionKind::new::<SettingsValid>("settings_valid");
 
 impl From<Rejection> for Unmet {
     fn from(rejection: Rejection) -> Self {
-        Self::No { saw: rejection.reason, hint: rejection.hint }
+        Self::Failed { detail: rejection.reason, hint: rejection.hint }
     }
 }
 
 impl Condition for SettingsValid {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "the new settings are valid on every member".to_owned()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,
@@ -53,7 +53,7 @@ impl Condition for SettingsValid {
             self.on.iter().map(|host| MemberChange::of(context, host, &change, observations)).collect();
         let rows = &observations.cluster()?.members;
         if let Some(row) = rows.iter().find(|row| row.member.is_some() && row.host.is_none()) {
-            let saw = format!("the inventory has no host for the member {}", observation::name(row));
+            let saw = format!("the inventory has no host for the member {}", observation::describe_member(row));
             return refuse(saw, "add its host under `hosts:` in the inventory");
         }
         let members = members.into_iter().collect::<Result<Vec<_>, _>>()?;

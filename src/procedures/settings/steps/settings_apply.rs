@@ -18,7 +18,7 @@ use crate::op::host::{Command, FileState};
 use crate::op::{self, Call, CallError, Fault, Observations};
 use crate::procedures::settings::change::{Change, Rejection};
 use crate::procedures::settings::member::MemberChange;
-use crate::step::{Action, ActionKind, Probe, StepContext, Undone, not_yet, observation};
+use crate::step::{Action, ActionKind, NotDone, Probe, StepContext, not_yet, observation};
 
 /// Edits etcd's settings and restarts it, unless it already runs with them. If the member does not come back, the
 /// previous configuration is restored and the step fails.
@@ -57,19 +57,19 @@ enum Next {
     Restore(String),
 }
 
-impl From<Rejection> for Undone {
+impl From<Rejection> for NotDone {
     fn from(rejection: Rejection) -> Self {
         Self::Conflict(rejection.reason)
     }
 }
 
 impl SettingsApply {
-    fn next(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Next, Undone> {
+    fn next(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Next, NotDone> {
         let change = Change::parse(&self.set, &self.unset)?;
         let is_restarted = observation::last_call_succeeded(context, observations);
         let member = MemberChange::of(context, context.host_name(), &change, observations)?;
         if member.service.fenced {
-            return Err(Undone::Conflict(
+            return Err(NotDone::Conflict(
                 "etcd is fenced on this host, so a restart would leave it stopped".to_owned(),
             ));
         }
@@ -108,7 +108,7 @@ pub fn rollback(context: &StepContext<'_>, reason: &str) -> Call {
 
 fn reconfigure(context: &StepContext<'_>, what: Reconfiguration) -> Call {
     let id = sha256_hex(context.step.as_bytes()).chars().take(12).collect();
-    observation::slow_on_host(context, op::Reconfigure { id, change: what }, CALL_TIMEOUT)
+    observation::slow_host_call(context, op::Reconfigure { id, change: what }, CALL_TIMEOUT)
 }
 
 fn has_exited(service: &ServiceState) -> bool {
@@ -144,7 +144,7 @@ impl Action for SettingsApply {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let what = match self.next(context, observations).ok()? {
             Next::Nothing | Next::Wait => return None,
             Next::Apply(edits) => Reconfiguration::Apply(edits),
@@ -153,7 +153,7 @@ impl Action for SettingsApply {
         Some(reconfigure(context, what))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let Some(host) = context.host else { return Vec::new() };
         let (place, afterwards) = service::manager(host).settings_by_hand();
         let place = host.service.env_file.as_deref().unwrap_or(place);
@@ -162,16 +162,16 @@ impl Action for SettingsApply {
             Some(value) => format!("# in {place}: set {name} to {value}"),
             None => format!("# in {place}: remove {name}"),
         });
-        let run = |line| observation::on_host(context, op::Run { command: Command::Script(line), become_root: true });
+        let run = |line| observation::host_call(context, op::Run { command: Command::Script(line), become_root: true });
         let edits = lines.chain(afterwards.map(str::to_owned)).map(run);
-        edits.chain([observation::on_host(context, op::Restart)]).collect()
+        edits.chain([observation::host_call(context, op::Restart)]).collect()
     }
 
     fn takes_member_down(&self) -> bool {
         true
     }
 
-    fn left_behind(
+    fn describe_leftovers(
         &self,
         _context: &StepContext<'_>,
         error: &CallError,

@@ -32,7 +32,7 @@ pub struct SettingsCompare {
     pub unset: Vec<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<SettingsCompare>("settings.compare").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<SettingsCompare>("settings.compare").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("hosts", "The hosts that must be changed or restarted."),

@@ -28,7 +28,7 @@ pub struct SettingsInherit {
     pub size: u64,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<SettingsInherit>("settings.inherit").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<SettingsInherit>("settings.inherit").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::object("set", "The `settings` for `etcd.configure`."),
@@ -55,7 +55,7 @@ impl SettingsInherit {
         let hosts =
             members.filter(|row| row.member.is_some() && row.version.is_some()).filter_map(|row| row.host.as_ref());
         let services = observations
-            .query_hosts(hosts.filter(|host| !context.dead.contains(host)), &op::InspectService)
+            .query_hosts(hosts.filter(|host| !context.dead_hosts.contains(host)), &op::InspectService)
             .into_iter();
         let running = services.filter_map(|(host, service)| Some((host, service.ok().filter(|one| one.is_active())?)));
         // The process that is replaced on the same host must not undo the operator's edits.

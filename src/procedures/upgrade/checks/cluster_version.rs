@@ -20,7 +20,7 @@ pub struct ClusterVersion {
     pub on: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<ClusterVersion>("cluster_version");
+pub const KIND: ConditionKind = ConditionKind::new::<ClusterVersion>("cluster_version");
 
 impl ClusterVersion {
     fn hosts<'a>(&'a self, context: &'a StepContext<'_>) -> impl Iterator<Item = &'a Host> {
@@ -29,11 +29,11 @@ impl ClusterVersion {
 }
 
 impl Condition for ClusterVersion {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("the members have agreed on version {}", self.is)
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         context: &StepContext<'_>,
         observations: &Observations,

@@ -16,14 +16,14 @@ pub struct MemberStore {
     pub on: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::of::<MemberStore>("member_store");
+pub const KIND: ConditionKind = ConditionKind::new::<MemberStore>("member_store");
 
 impl Condition for MemberStore {
-    fn text(&self, _context: &StepContext<'_>) -> String {
+    fn describe(&self, _context: &StepContext<'_>) -> String {
         "no current member is marked as removed in the data (3.6 would expel it)".to_owned()
     }
 
-    fn judge(
+    fn evaluate(
         &self,
         _context: &StepContext<'_>,
         observations: &Observations,

@@ -16,7 +16,7 @@ pub struct ClusterDowngrade {
     pub to: String,
 }
 
-pub const CLUSTER_DOWNGRADE: ActionKind = ActionKind::of::<ClusterDowngrade>("cluster.downgrade");
+pub const CLUSTER_DOWNGRADE: ActionKind = ActionKind::new::<ClusterDowngrade>("cluster.downgrade");
 
 impl ClusterDowngrade {
     fn op(&self) -> EtcdOp {
@@ -48,17 +48,17 @@ impl Action for ClusterDowngrade {
         not_yet("not requested yet")
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok()?;
         let through = observed.members.iter().find(|member| member.standing == Standing::Healthy)?;
         Some(context.call(CallTarget::Etcd { endpoint: through.endpoint.clone(), op: self.op() }))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        membership::by_hand(context, self.op())
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        membership::manual_calls(context, self.op())
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 
@@ -73,7 +73,7 @@ impl Action for ClusterDowngrade {
 #[serde(deny_unknown_fields)]
 pub struct CancelDowngrade {}
 
-pub const CANCEL_DOWNGRADE: ActionKind = ActionKind::of::<CancelDowngrade>("cluster.cancel_downgrade");
+pub const CANCEL_DOWNGRADE: ActionKind = ActionKind::new::<CancelDowngrade>("cluster.cancel_downgrade");
 
 /// A member whose version reports downgrades.
 fn reporting(observed: &Observed) -> Option<&MemberState> {
@@ -100,16 +100,16 @@ impl Action for CancelDowngrade {
         }
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let through = reporting(observations.cluster().ok()?)?;
         Some(context.call(CallTarget::Etcd { endpoint: through.endpoint.clone(), op: EtcdOp::CancelDowngrade }))
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        membership::by_hand(context, EtcdOp::CancelDowngrade)
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        membership::manual_calls(context, EtcdOp::CancelDowngrade)
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 }

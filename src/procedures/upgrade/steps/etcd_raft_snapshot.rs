@@ -15,7 +15,7 @@ pub struct RaftSnapshot {}
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<RaftSnapshot>("etcd.raft_snapshot")
     .starts_member()
-    .gives(&[Output::number("index", "The raft index of the snapshot.")]);
+    .with_outputs(&[Output::number("index", "The raft index of the snapshot.")]);
 
 const COUNT: &str = "snapshot-count";
 /// The override makes etcd write a snapshot after this many entries. The step then writes more entries than that.
@@ -28,7 +28,7 @@ impl Action for RaftSnapshot {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let service = observation::unit(context, observations)?;
+        let service = observation::require_unit(context, observations)?;
         let wanted = before.and_then(|before| before.get("index")?.as_u64());
         match (wanted, service.raft_snapshot) {
             (Some(wanted), Some(at)) if at >= wanted => Ok(json!({ "index": at })),
@@ -37,24 +37,24 @@ impl Action for RaftSnapshot {
     }
 
     /// The snapshot must cover all entries up to now.
-    fn before(&self, _context: &StepContext<'_>, observations: &Observations) -> Value {
+    fn capture_before(&self, _context: &StepContext<'_>, observations: &Observations) -> Value {
         let observed = observations.cluster().ok();
         let members = observed.into_iter().flat_map(|observed| &observed.members);
         json!({ "index": members.filter_map(|member| member.raft_index).max() })
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let service = observations.service(context.host_name()).ok()?;
         if !service.overrides.contains_key(SNAPSHOT_OVERRIDE) {
             let op = op::SetOverride {
                 name: SNAPSHOT_OVERRIDE.to_owned(),
                 settings: [(COUNT.to_owned(), EACH.to_owned())].into(),
             };
-            return Some(observation::on_host(context, op));
+            return Some(observation::host_call(context, op));
         }
         let running = service.setting(COUNT);
         if running != Some(EACH) {
-            return Some(observation::on_host(context, op::Restart));
+            return Some(observation::host_call(context, op::Restart));
         }
         let member = observations.cluster().ok()?.on_host(context.host_name())?;
         Some(
@@ -69,15 +69,15 @@ impl Action for RaftSnapshot {
         crate::step::actions::service_restart::is_being_restarted(context, observations)
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        vec![observation::on_host(context, op::Restart)]
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        vec![observation::host_call(context, op::Restart)]
     }
 
     fn takes_member_down(&self) -> bool {
         true
     }
 
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 

@@ -12,7 +12,7 @@ use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::HostOp;
 use crate::op::host::check_flags::EtcdBinary;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Probe, StepContext, Undone, conflict, not_yet, observation, unknown};
+use crate::step::{Action, ActionKind, NotDone, Probe, StepContext, conflict, not_yet, observation, unknown};
 
 /// Uploads the binaries of an etcd version and tests them on the host. It does not install them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -34,7 +34,7 @@ const TIMEOUT: Span = Span::seconds(600);
 
 /// The place of a binary on the host before it is installed.
 pub(super) fn place(context: &StepContext<'_>, binary: &str, version: &str) -> String {
-    context.own_file(&format!("{binary}-{version}")).unwrap_or_default()
+    context.run_file_path(&format!("{binary}-{version}")).unwrap_or_default()
 }
 
 /// Runs a command in the directory of this machine that has the binaries of a version.
@@ -123,7 +123,7 @@ impl Action for SendBinaries {
         let (message, missing) =
             (observations.query_host(context.host_name(), trial), self.next_missing(context, observations));
         server?;
-        if let Some(binary) = missing.map_err(Undone::Conflict)? {
+        if let Some(binary) = missing.map_err(NotDone::Conflict)? {
             return not_yet(format!("{} is not there", binary.name));
         }
         let Ok(message) = message else {
@@ -142,17 +142,17 @@ impl Action for SendBinaries {
         ))
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let binary = self.next_missing(context, observations).ok()??;
-        Some(Call { timeout: TIMEOUT, ..observation::on_host(context, self.put(context, binary)) })
+        Some(Call { timeout: TIMEOUT, ..observation::host_call(context, self.put(context, binary)) })
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let Ok(Install::Binaries(dir)) = install(self.from.as_ref(), context) else {
             return Vec::new();
         };
         let local = format!("{dir}/{}/etcd", self.version);
         let binary = BinaryToSend { name: BINARIES[0], local, sha256: String::new() };
-        vec![observation::on_host(context, self.put(context, binary))]
+        vec![observation::host_call(context, self.put(context, binary))]
     }
 }

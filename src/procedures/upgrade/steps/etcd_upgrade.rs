@@ -13,7 +13,7 @@ use crate::host::settings::renamed;
 use crate::host::settings::writer::{self, WantedSettings};
 use crate::op::host::upgrade::{SNAPSHOT_OVERRIDE, SettingsEdit};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, Undone, not_yet, observation};
+use crate::step::{Action, ActionKind, NotDone, Output, Probe, StepContext, not_yet, observation};
 
 /// Installs another etcd version, migrates the settings and restarts etcd. If etcd fails to start, the host restores
 /// the old binaries and settings.
@@ -30,7 +30,7 @@ pub struct EtcdUpgrade {
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdUpgrade>("etcd.upgrade")
     .starts_member()
-    .gives(&[Output::text("version", "The installed version.")]);
+    .with_outputs(&[Output::text("version", "The installed version.")]);
 
 /// Enough for the download of a package, and for etcd to open a large database.
 const TIMEOUT: Span = Span::seconds(1800);
@@ -49,21 +49,21 @@ impl EtcdUpgrade {
         Some(op::Upgrade { version: self.version.clone(), from, edits: Vec::new(), flags: Vec::new() })
     }
 
-    fn wanted(&self) -> Result<WantedVersion, Undone> {
-        self.version.parse().map_err(|_| Undone::Conflict(format!("`{}` is not a version of etcd", self.version)))
+    fn wanted(&self) -> Result<WantedVersion, NotDone> {
+        self.version.parse().map_err(|_| NotDone::Conflict(format!("`{}` is not a version of etcd", self.version)))
     }
 
-    fn settings(&self, context: &StepContext<'_>, observations: &Observations) -> Result<SettingsChange, Undone> {
+    fn settings(&self, context: &StepContext<'_>, observations: &Observations) -> Result<SettingsChange, NotDone> {
         let host = context.host_name();
         let (service, config) = (observations.service(host), observations.query_host(host, op::ReadConfig));
         let (service, config) = (service?, config?);
-        let wanted = renamed::for_version(config, self.wanted()?.version()).map_err(Undone::Conflict)?;
+        let wanted = renamed::for_version(config, self.wanted()?.version()).map_err(NotDone::Conflict)?;
         if wanted != WantedSettings::default() && service.overrides.contains_key(SNAPSHOT_OVERRIDE) {
             return Ok(SettingsChange::Overridden);
         }
         let unit = context.host.map_or("etcd", |host| host.service.unit.as_str());
         let edits = writer::edits(unit, config, &wanted).map_err(|refused| {
-            Undone::Conflict(format!("{}. Change by hand on {host}: {}", refused.reason, refused.lines.join("  ")))
+            NotDone::Conflict(format!("{}. Change by hand on {host}: {}", refused.reason, refused.lines.join("  ")))
         })?;
         let required = RequiredFlags::of(&renamed::after(config, &wanted, &edits));
         let installed = observations.query_host(host, op::CheckFlags::installed(config))?;
@@ -103,7 +103,7 @@ impl Action for EtcdUpgrade {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let wanted = self.wanted()?;
-        let (service, observed) = (observation::unit(context, observations), observations.cluster());
+        let (service, observed) = (observation::require_unit(context, observations), observations.cluster());
         let service = service?;
         let installed = service.version.filter(|version| wanted.is(*version));
         let member = observed.ok().and_then(|observed| observed.on_host(context.host_name()));
@@ -118,19 +118,19 @@ impl Action for EtcdUpgrade {
         })
     }
 
-    fn call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
+    fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         Some(match self.settings(context, observations).ok()? {
             SettingsChange::Overridden => {
-                observation::on_host(context, op::DropOverride { name: SNAPSHOT_OVERRIDE.to_owned() })
+                observation::host_call(context, op::DropOverride { name: SNAPSHOT_OVERRIDE.to_owned() })
             }
             SettingsChange::Ready { edits, flags } => {
-                observation::slow_on_host(context, op::Upgrade { edits, flags, ..self.op(context)? }, TIMEOUT)
+                observation::slow_host_call(context, op::Upgrade { edits, flags, ..self.op(context)? }, TIMEOUT)
             }
         })
     }
 
-    fn by_hand(&self, context: &StepContext<'_>) -> Vec<Call> {
-        self.op(context).map(|op| observation::slow_on_host(context, op, TIMEOUT)).into_iter().collect()
+    fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
+        self.op(context).map(|op| observation::slow_host_call(context, op, TIMEOUT)).into_iter().collect()
     }
 
     fn takes_member_down(&self) -> bool {
@@ -138,7 +138,7 @@ impl Action for EtcdUpgrade {
     }
 
     /// A repeated call neither reinstalls the version, nor restarts an etcd that already runs it.
-    fn repeatable(&self) -> bool {
+    fn is_repeatable(&self) -> bool {
         true
     }
 

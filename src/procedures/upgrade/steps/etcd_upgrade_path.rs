@@ -18,7 +18,9 @@ use crate::host::service::ServiceState;
 use crate::op::host::{Command, RunOutput};
 use crate::op::http::HttpRequest;
 use crate::op::{self, DataDirState, Observations, QueryResult};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, Undone, membership, observation};
+use crate::step::{
+    Action, ActionKind, NotDone, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, observation,
+};
 
 /// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -40,7 +42,7 @@ pub struct UpgradePath {
     pub old: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::of::<UpgradePath>("etcd.upgrade_path").gives(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<UpgradePath>("etcd.upgrade_path").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::list("versions", "The versions to install, in order."),
@@ -221,7 +223,7 @@ fn member_versions(observed: &Observed) -> Result<Vec<Version>, String> {
     for state in &observed.members {
         let Some(member) = &state.member else { continue };
         if !member.started() {
-            let (saw, next) = membership::never_started(member.id, state.host.as_deref());
+            let (saw, next) = membership::describe_unstarted_member(member.id, state.host.as_deref());
             return Err(format!("{saw}: it has no version yet; {next}"));
         }
         let Some(host) = &state.host else {
@@ -234,7 +236,7 @@ fn member_versions(observed: &Observed) -> Result<Vec<Version>, String> {
             format!(
                 "{} does not report its version, and all members must be up: etcdops health says how to start it; if {host} is permanently \
                  lost: etcdops replace-member {}",
-                observation::name(state),
+                observation::describe_member(state),
                 quote(host)
             )
         };
@@ -253,7 +255,7 @@ impl Action for UpgradePath {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        self.path(context, observations).map_err(Undone::Conflict)
+        self.path(context, observations).map_err(NotDone::Conflict)
     }
 }
 
@@ -262,7 +264,7 @@ mod tests {
     use super::{has_v2_keys, member_versions, versions_of_apt};
     use crate::op::http::HttpResponse;
     use crate::op::{Observation, Observations};
-    use crate::step::membership::tests::{answering, member, observed};
+    use crate::step::membership::tests::{member, mock_observations, observed};
 
     #[test]
     fn keys_of_the_v2_api_are_those_that_a_member_serves() {
@@ -276,7 +278,7 @@ mod tests {
         let served = |responses: &[Observation]| {
             let urls = || ["http://a:2379", "http://b:2379", "http://c:2379"].into_iter().take(responses.len());
             let queries = Observations::required_queries(|observations| has_v2_keys(urls(), observations));
-            has_v2_keys(urls(), &answering(queries, responses))
+            has_v2_keys(urls(), &mock_observations(queries, responses))
         };
         assert_eq!(served(std::slice::from_ref(&off)), None);
         assert_eq!(served(&[off.clone(), empty.clone()]), Some(false));

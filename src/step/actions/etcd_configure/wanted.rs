@@ -13,15 +13,16 @@ use crate::host::settings::{ConfigState, renamed, variable_of};
 use crate::step::StepContext;
 
 /// The setting with which etcd finds the members of a new cluster through DNS.
-pub(super) const BY_DNS: &str = "discovery-srv";
+pub(super) const DISCOVERY_SRV: &str = "discovery-srv";
 
-pub(super) fn of(
+pub(super) fn compute_settings(
     action: &EtcdConfigure,
     context: &StepContext<'_>,
     config: &ConfigState,
 ) -> Result<WantedSettings, String> {
     let without = action.unset.iter().map(|name| config.key_for(name)).collect();
-    let mut wanted = WantedSettings { set: action.own_settings(context), without, ready_within: action.ready_within };
+    let mut wanted =
+        WantedSettings { set: action.explicit_settings(context), without, ready_within: action.ready_within };
     if let Some(version) = &action.for_version {
         let version: upgrade::WantedVersion = version.parse().map_err(|error: NoVersion| error.to_string())?;
         let own = renamed::for_version(config, version.version())?;
@@ -33,9 +34,9 @@ pub(super) fn of(
     };
     let members = members.known().ok_or("the members are not known yet")?;
     let own = wanted.set.get("name").map_or("", String::as_str);
-    let members = &with_name(members, own);
+    let members = &fill_missing_name(members, own);
     // etcd refuses an initial cluster together with any kind of discovery.
-    let by_dns = wanted.set.contains_key(BY_DNS);
+    let by_dns = wanted.set.contains_key(DISCOVERY_SRV);
     if !by_dns {
         wanted.set.insert("initial-cluster".to_owned(), members.clone());
     }
@@ -71,30 +72,30 @@ fn add_urls(
     };
     // A container's internal ports may differ from its published ports.
     let exact = action.urls_of_inventory && config.container.is_none();
-    if !config.value("initial-advertise-peer-urls").is_some_and(|urls| same(urls, &own)) {
+    if !config.value("initial-advertise-peer-urls").is_some_and(|urls| has_same_urls(urls, &own)) {
         default_to("initial-advertise-peer-urls", own.join(","));
     }
-    let hears_peers = |urls: &str| own.iter().all(|at| AdvertisedUrl::by_peers(at).is_served_by(Some(urls)));
-    if config.value("listen-peer-urls").is_none_or(|urls| lacks_tls(urls, own[0]) || exact && !hears_peers(urls)) {
-        let same_addresses = config.value("listen-peer-urls").map(with_tls).filter(|urls| exact && hears_peers(urls));
+    let serves_peers = |urls: &str| own.iter().all(|at| AdvertisedUrl::by_peers(at).is_served_by(Some(urls)));
+    if config.value("listen-peer-urls").is_none_or(|urls| lacks_tls(urls, own[0]) || exact && !serves_peers(urls)) {
+        let same_addresses = config.value("listen-peer-urls").map(with_tls).filter(|urls| exact && serves_peers(urls));
         default_to("listen-peer-urls", same_addresses.map_or_else(|| listen_urls(&own), Ok)?);
     }
     let client = context.host.and_then(|host| host.client_url.as_deref()).map(on_its_host);
     let Some(client) = client.as_deref().map(|url| url.trim_end_matches('/')) else {
         return Ok(());
     };
-    let hears_clients = |urls: &str| AdvertisedUrl::by_clients(client, false).is_served_by(Some(urls));
+    let serves_clients = |urls: &str| AdvertisedUrl::by_clients(client, false).is_served_by(Some(urls));
     let kept = config.value("listen-client-urls");
-    let kept = kept.filter(|urls| !lacks_tls(urls, client) && (!exact || hears_clients(urls)));
-    let same_addresses = config.value("listen-client-urls").map(with_tls).filter(|urls| exact && hears_clients(urls));
+    let kept = kept.filter(|urls| !lacks_tls(urls, client) && (!exact || serves_clients(urls)));
+    let same_addresses = config.value("listen-client-urls").map(with_tls).filter(|urls| exact && serves_clients(urls));
     let listens = kept.map(str::to_owned).or(same_addresses).map_or_else(|| listen_urls(&[client]), Ok)?;
     if kept.is_none() {
         default_to("listen-client-urls", listens.clone());
     }
     let is_useless = |urls: &str| {
         // Others cannot use a loopback address, which the sample config of a package advertises.
-        only_loopback(urls) && !only_loopback(client)
-            || lost_clear_text(urls, &listens, client)
+        is_loopback_only(urls) && !is_loopback_only(client)
+            || advertises_unserved_http(urls, &listens, client)
             || action.urls_of_inventory && !urls.split(',').any(|url| url.trim().trim_end_matches('/') == client)
     };
     if config.value("advertise-client-urls").is_none_or(is_useless) {
@@ -105,7 +106,7 @@ fn add_urls(
 
 impl EtcdConfigure {
     /// The settings in the step's own parameters.
-    fn own_settings(&self, context: &StepContext<'_>) -> BTreeMap<String, String> {
+    fn explicit_settings(&self, context: &StepContext<'_>) -> BTreeMap<String, String> {
         let mut set = self.settings.clone();
         let name = self.name.as_deref();
         let name = name.or_else(|| self.initial_cluster.as_ref().map(|_| context.host_name()));
@@ -124,17 +125,17 @@ impl EtcdConfigure {
     }
 
     /// The settings that the step asks for, whatever the host has now.
-    pub(super) fn asked(&self, context: &StepContext<'_>) -> BTreeMap<String, String> {
-        let mut set = self.own_settings(context);
-        if let Some(members) = self.initial_cluster.as_ref().filter(|_| !set.contains_key(BY_DNS)) {
+    pub(super) fn requested_settings(&self, context: &StepContext<'_>) -> BTreeMap<String, String> {
+        let mut set = self.explicit_settings(context);
+        if let Some(members) = self.initial_cluster.as_ref().filter(|_| !set.contains_key(DISCOVERY_SRV)) {
             set.insert("initial-cluster".to_owned(), members.to_string());
         }
         set
     }
 
     /// The settings as lines of an environment file, for a person to write.
-    pub(super) fn lines_by_hand(&self, context: &StepContext<'_>) -> Vec<String> {
-        let set = self.asked(context);
+    pub(super) fn env_file_lines(&self, context: &StepContext<'_>) -> Vec<String> {
+        let set = self.requested_settings(context);
         let mut lines: Vec<String> =
             set.iter().map(|(key, value)| format!("{}=\"{value}\"", variable_of(key))).collect();
         if set.contains_key("initial-cluster") {
@@ -145,7 +146,7 @@ impl EtcdConfigure {
 }
 
 /// Adds the member's own name where it is missing: records of earlier versions lack it if the inventory had no peer URL for the host.
-fn with_name(members: &str, own: &str) -> String {
+fn fill_missing_name(members: &str, own: &str) -> String {
     let named = members.split(',').map(|member| match member.strip_prefix('=') {
         Some(url) => format!("{own}={url}"),
         None => member.to_owned(),
@@ -166,18 +167,18 @@ fn with_tls(listens: &str) -> String {
 }
 
 /// Whether the host advertises an HTTP URL although etcd will serve remote clients only over TLS.
-fn lost_clear_text(advertised: &str, listens: &str, client: &str) -> bool {
+fn advertises_unserved_http(advertised: &str, listens: &str, client: &str) -> bool {
     let mut advertised = advertised.split(',').filter_map(parse_url);
     let mut listeners = listens.split(',').filter_map(parse_url);
-    let is_open = |place: Address| !place.is_https && (!place.is_loopback() || only_loopback(client));
-    client.starts_with("https:") && advertised.any(|place| !place.is_https) && !listeners.any(is_open)
+    let is_open = |address: Address| !address.is_https && (!address.is_loopback() || is_loopback_only(client));
+    client.starts_with("https:") && advertised.any(|address| !address.is_https) && !listeners.any(is_open)
 }
 
-pub(in crate::step) fn only_loopback(urls: &str) -> bool {
-    urls.split(',').filter_map(parse_url).all(|place| place.is_loopback())
+pub(in crate::step) fn is_loopback_only(urls: &str) -> bool {
+    urls.split(',').filter_map(parse_url).all(|address| address.is_loopback())
 }
 
-fn same(urls: &str, own: &[&str]) -> bool {
+fn has_same_urls(urls: &str, own: &[&str]) -> bool {
     let mut there: Vec<&str> = urls.split(',').map(|url| url.trim().trim_end_matches('/')).collect();
     let mut own: Vec<&str> = own.iter().map(|url| url.trim_end_matches('/')).collect();
     there.sort_unstable();
@@ -189,11 +190,11 @@ fn same(urls: &str, own: &[&str]) -> bool {
 fn listen_urls(urls: &[&str]) -> Result<String, String> {
     let mut found = Vec::new();
     for text in urls {
-        let mut place = parse_url(text).ok_or_else(|| format!("`{text}` is not a URL of etcd"))?;
-        if place.host.parse::<IpAddr>().is_err() {
-            "0.0.0.0".clone_into(&mut place.host);
+        let mut address = parse_url(text).ok_or_else(|| format!("`{text}` is not a URL of etcd"))?;
+        if address.host.parse::<IpAddr>().is_err() {
+            "0.0.0.0".clone_into(&mut address.host);
         }
-        let one = place.url();
+        let one = address.url();
         if !found.contains(&one) {
             found.push(one);
         }
@@ -230,21 +231,21 @@ mod tests {
         let mut found = None;
         with_context(|context| {
             let there = StepContext { host: Some(&host), ..*context };
-            found = Some(of(&configure, &there, &config).unwrap());
+            found = Some(compute_settings(&configure, &there, &config).unwrap());
         });
         let set = found.unwrap().set;
         set.into_iter().filter(|(key, _)| key.ends_with("-urls")).collect()
     }
 
     #[test]
-    fn a_joining_member_also_loses_the_settings_that_its_version_does_not_know() {
+    fn joining_removes_unsupported_settings() {
         let step = json!({ "initial_cluster": "etcd-4=http://etcd-4:2380", "for_version": "3.6" });
         let configure: EtcdConfigure = serde_json::from_value(step).unwrap();
         let setting = Setting { value: "true".to_owned(), from: SettingFrom::Flag };
         let settings = ["enable-v2", "discovery"].map(|key| (key.to_owned(), setting.clone()));
         let config = ConfigState { settings: settings.into(), ..ConfigState::default() };
         with_host_context("etcd-4", |context| {
-            assert_eq!(of(&configure, context, &config).unwrap().without, ["enable-v2", "discovery"]);
+            assert_eq!(compute_settings(&configure, context, &config).unwrap().without, ["enable-v2", "discovery"]);
         });
     }
 
@@ -254,11 +255,11 @@ mod tests {
     }
 
     #[test]
-    fn a_new_member_that_was_recorded_without_its_name_has_that_of_its_host() {
+    fn missing_member_name_defaults_to_the_host() {
         let recorded = "=http://etcd-3:2380,etcd-1=http://etcd-1:2380";
-        let whole = "etcd-1=http://etcd-1:2380,etcd-3=http://etcd-3:2380";
-        assert_eq!(with_name(recorded, "etcd-3"), whole);
-        assert_eq!(with_name(whole, "etcd-3"), whole);
+        let complete = "etcd-1=http://etcd-1:2380,etcd-3=http://etcd-3:2380";
+        assert_eq!(fill_missing_name(recorded, "etcd-3"), complete);
+        assert_eq!(fill_missing_name(complete, "etcd-3"), complete);
     }
 
     #[test]
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_cluster_has_the_urls_of_the_inventory_whatever_was_set() {
+    fn new_cluster_uses_inventory_urls() {
         let keys = ["listen-client-urls", "advertise-client-urls", "listen-peer-urls", "initial-advertise-peer-urls"];
         let changed = |client_url: &str, values: [&str; 4]| -> Vec<String> {
             let set: Vec<(&str, &str)> = keys.into_iter().zip(values).collect();

@@ -3,7 +3,7 @@ use crate::cluster::host::Host;
 use crate::host::settings::{self, Setting, SettingFrom};
 use crate::op::Observation;
 use crate::op::host::{HostResponse, LogState};
-use crate::step::Undone;
+use crate::step::NotDone;
 use crate::step::membership::tests::{ActionTestExt, with_context};
 
 fn set((key, value): &(&str, &str)) -> (String, Setting) {
@@ -27,11 +27,11 @@ fn status_line(version: Version, settings: &[(&str, &str)], log: &[&str]) -> Str
         truncated: false,
         detected_kind: None,
     };
-    summary(&service, "etcd-1", &level(&service, Some(Ok(&log))))
+    summary(&service, "etcd-1", &effective_log_level(&service, Some(Ok(&log))))
 }
 
 #[test]
-fn a_level_from_an_override_that_is_gone_lasts_until_the_restart() {
+fn removed_override_applies_until_restart() {
     let copy = "/run/etcdops/etcd/debug-log.yaml";
     for (runs_with, configured, left) in [
         (&[("log-level", "debug")][..], &[][..], true),
@@ -49,7 +49,7 @@ fn a_level_from_an_override_that_is_gone_lasts_until_the_restart() {
             ..ServiceState::default()
         };
         service.at_next_start = settings::changes(&service.settings, &configured);
-        assert_eq!(debug_until_restart(&service), left, "{runs_with:?} {configured:?}");
+        assert_eq!(is_debug_until_restart(&service), left, "{runs_with:?} {configured:?}");
         service.exists = true;
         assert_eq!(summary(&service, "etcd-1", "debug").contains("until etcd restarts"), left);
     }
@@ -84,38 +84,38 @@ fn unreadable_process_has_an_unknown_log_level() {
         process_unread: Some("cannot be read".to_owned()),
         ..ServiceState::default()
     };
-    assert!(!debug_until_restart(&service));
+    assert!(!is_debug_until_restart(&service));
     let inspect = |process| ServiceInspect { log_level: true, process, ..ServiceInspect::default() };
-    assert!(level(&service, None).starts_with("not known"));
+    assert!(effective_log_level(&service, None).starts_with("not known"));
     let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
     with_context(|context| {
-        let Err(Undone::Unknown(reason)) = inspect(true).probed(context, None, &observations) else {
+        let Err(NotDone::Unknown(reason)) = inspect(true).probe_with(context, None, &observations) else {
             panic!("what is decided by it must wait");
         };
         assert_eq!(reason, "cannot be read");
-        assert!(inspect(false).probed(context, None, &observations).is_ok());
+        assert!(inspect(false).probe_with(context, None, &observations).is_ok());
     });
 }
 
 #[test]
-fn what_runs_beside_its_unit_could_not_be_stopped() {
+fn listener_outside_the_unit_is_a_conflict() {
     let judged = |exists, active: &str, ports: &[u16]| {
         let service =
             ServiceState { exists, active: active.to_owned(), ports_open: ports.to_vec(), ..ServiceState::default() };
         let inspect = ServiceInspect { by_unit: true, ..ServiceInspect::default() };
         let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
         let mut found = None;
-        with_context(|context| found = Some(inspect.probed(context, None, &observations)));
+        with_context(|context| found = Some(inspect.probe_with(context, None, &observations)));
         found.unwrap()
     };
     for good in [judged(true, "active", &[2379, 2380]), judged(true, "inactive", &[]), judged(false, "inactive", &[])] {
         assert!(good.is_ok(), "{good:?}");
     }
-    let Err(Undone::Conflict(reason)) = judged(false, "inactive", &[2379, 2380]) else {
+    let Err(NotDone::Conflict(reason)) = judged(false, "inactive", &[2379, 2380]) else {
         panic!("it runs, and not by the unit");
     };
     assert!(reason.contains("port 2379 and 2380") && reason.contains("no unit `etcd`"), "{reason}");
-    assert!(matches!(judged(true, "inactive", &[2380]), Err(Undone::Conflict(_))));
+    assert!(matches!(judged(true, "inactive", &[2380]), Err(NotDone::Conflict(_))));
 }
 
 #[test]
@@ -130,9 +130,9 @@ fn masked_unit_conflicts_only_while_running() {
     with_context(|context| {
         let probe = |service: &ServiceState| {
             let observations = [Observation::Host(HostResponse::Service(Box::new(service.clone())))];
-            inspect.probed(context, None, &observations)
+            inspect.probe_with(context, None, &observations)
         };
-        let Err(Undone::Conflict(reason)) = probe(&service) else {
+        let Err(NotDone::Conflict(reason)) = probe(&service) else {
             panic!("it could be neither stopped nor fenced");
         };
         assert!(reason.contains("systemctl unmask etcd.service"), "{reason}");
@@ -165,7 +165,7 @@ fn latest_log_level_change_wins() {
 
 /// A loopback URL can be left over from the first start, because `member update` does not change the settings.
 #[test]
-fn a_loopback_address_is_the_members_only_if_the_inventory_has_no_better_one() {
+fn inventory_peer_url_is_preferred_to_loopback() {
     let unit = ServiceState {
         settings: [set(&("initial-advertise-peer-urls", "http://127.0.0.1:2380"))].into(),
         ..ServiceState::default()
@@ -176,12 +176,14 @@ fn a_loopback_address_is_the_members_only_if_the_inventory_has_no_better_one() {
         (None, "etcd-1=http://127.0.0.1:2380"),
     ] {
         let host = Host { peer_url: peer_url.map(str::to_owned), ..Host::named("etcd-1") };
-        with_context(|context| assert_eq!(as_member(&unit, &StepContext { host: Some(&host), ..*context }), member));
+        with_context(|context| {
+            assert_eq!(initial_cluster_entry(&unit, &StepContext { host: Some(&host), ..*context }), member)
+        });
     }
 }
 
 #[test]
-fn settings_that_are_not_understood_name_no_member() {
+fn unparsed_settings_fall_back_to_the_inventory() {
     let found = [("name", "container"), ("initial-advertise-peer-urls", "http://10.0.0.9:2380")];
     let doubts = vec![settings::Doubt::of_all("an `eval` may set anything")];
     let unit = ServiceState {
@@ -192,7 +194,7 @@ fn settings_that_are_not_understood_name_no_member() {
     let host = Host { peer_url: Some("http://10.0.0.1:2380".to_owned()), ..Host::named("etcd-1") };
     with_context(|context| {
         let context = StepContext { host: Some(&host), ..*context };
-        assert_eq!(as_member(&unit, &context), "etcd-1=http://10.0.0.1:2380");
+        assert_eq!(initial_cluster_entry(&unit, &context), "etcd-1=http://10.0.0.1:2380");
         assert!(is_configured(&unit, &context), "a restore has no reason to change its settings");
     });
 }

@@ -44,7 +44,7 @@ fn levels_have_the_names_that_the_old_logger_knows() {
         let mut body = None;
         with_context(|context| {
             let now = StepContext { attempts, ..*context };
-            body = action.called(&now, &observations).map(|call| match call.to {
+            body = action.call_with(&now, &observations).map(|call| match call.to {
                 CallTarget::Http(request) => request.body.unwrap_or_default(),
                 other => format!("{other:?}"),
             });
@@ -77,11 +77,11 @@ fn a_level_that_may_have_been_set_before_the_log_begins_is_not_known() {
     let service = ServiceState { started_at: Some(1_763_640_000), ..ServiceState::default() };
     let level = |from: &str| current(&service, &searched(from, &[]));
     assert_eq!(level("2025-11-20T12:00:02Z"), Level::Known("INFO".to_owned()));
-    let Level::Doubtful(reason) = level("2025-11-20T12:17:00Z") else {
+    let Level::Unknown(reason) = level("2025-11-20T12:17:00Z") else {
         panic!("it was started 17 minutes before");
     };
     assert!(reason.contains("started before 2025-11-20T12:17:00Z"), "{reason}");
-    assert!(matches!(level("never"), Level::Doubtful(_)), "the log is empty");
+    assert!(matches!(level("never"), Level::Unknown(_)), "the log is empty");
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn the_last_level_since_the_start_counts() {
         let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
         match current(&service, &logged(&lines)) {
             Level::Known(level) => level,
-            Level::Doubtful(_) => String::new(),
+            Level::Unknown(_) => String::new(),
         }
     };
     assert_eq!(set(&["11:00:00", "12:00:02"]), "DEBUG");
@@ -117,6 +117,6 @@ fn the_last_level_since_the_start_counts() {
     assert_eq!(level_set_since(&other, Some(&before), &later), None, "another process was asked");
     assert_eq!(level_set_since(&service_then, None, &later), None, "no member was asked");
     let unread = ServiceState { process_unread: Some("cannot be read".to_owned()), ..service };
-    let doubtful = Level::Doubtful("cannot be read".to_owned());
+    let doubtful = Level::Unknown("cannot be read".to_owned());
     assert_eq!(current(&unread, &logged(&[])), doubtful);
 }

@@ -34,13 +34,15 @@ fn the_fullest_disk_decides() {
     with_context(|context| {
         let disk = needs(2048.0);
         let has = |free| has(free, None);
-        assert_eq!(disk.asks(context).len(), 2);
-        assert!(disk.judged(context, &[has(4096), has(2048)]).is_ok());
-        let not = disk.judged(context, &[has(4096), has(1000)]);
-        assert!(matches!(not, Err(Unmet::No { saw, .. }) if saw.contains("etcd-2")));
-        let not = disk.judged(context, &[has(40), has(1000)]);
-        assert!(matches!(not, Err(Unmet::No { saw, .. }) if saw.contains("etcd-1") && saw.contains("etcd-2")));
-        assert!(matches!(disk.judged(context, &[]), Err(Unmet::Unknown(_))));
+        assert_eq!(disk.queries(context).len(), 2);
+        assert!(disk.evaluate_with(context, &[has(4096), has(2048)]).is_ok());
+        let not = disk.evaluate_with(context, &[has(4096), has(1000)]);
+        assert!(matches!(not, Err(Unmet::Failed { detail: saw, .. }) if saw.contains("etcd-2")));
+        let not = disk.evaluate_with(context, &[has(40), has(1000)]);
+        assert!(
+            matches!(not, Err(Unmet::Failed { detail: saw, .. }) if saw.contains("etcd-1") && saw.contains("etcd-2"))
+        );
+        assert!(matches!(disk.evaluate_with(context, &[]), Err(Unmet::Unknown(_))));
     });
 }
 
@@ -48,17 +50,17 @@ fn the_fullest_disk_decides() {
 fn bastion_needs_space_for_backups() {
     with_context(|context| {
         let disk = DiskSpace { backup_store: 5000.0, ..needs(1000.0) };
-        assert_eq!(disk.asks(context).last(), Some(&Query::BackupStore(BackupStoreOp::FreeSpace)));
+        assert_eq!(disk.queries(context).last(), Some(&Query::BackupStore(BackupStoreOp::FreeSpace)));
         let judged = |free_space| {
             let observations = [
                 has(4096, None),
                 has(4096, None),
                 Observation::BackupStore(BackupStoreResponse::FreeSpace(free_space)),
             ];
-            disk.judged(context, &observations)
+            disk.evaluate_with(context, &observations)
         };
         assert!(judged(5000).is_ok());
-        assert!(matches!(judged(4999), Err(Unmet::No { saw, .. }) if saw.contains("this machine")));
+        assert!(matches!(judged(4999), Err(Unmet::Failed { detail: saw, .. }) if saw.contains("this machine")));
     });
 }
 
@@ -78,7 +80,7 @@ fn needs_on_the_same_file_system_are_summed() {
             ..needs(1000.0)
         };
         let paths: Vec<String> = disk
-            .asks(context)
+            .queries(context)
             .into_iter()
             .map(|query| match query {
                 Query::Host { op: HostOp::Disk(op::Disk { path }), .. } => path,
@@ -87,9 +89,9 @@ fn needs_on_the_same_file_system_are_summed() {
             .collect();
         assert_eq!(paths, ["/srv/data", "/srv/log", "/var/lib/etcdops"]);
         let apart = [has(1000, Some("1")), has(500, Some("2")), has(300, Some("3"))];
-        assert!(disk.judged(context, &apart).is_ok());
+        assert!(disk.evaluate_with(context, &apart).is_ok());
         let together = [has(1499, Some("1")), has(1499, Some("1")), has(300, Some("3"))];
-        let Err(Unmet::No { saw, .. }) = disk.judged(context, &together) else {
+        let Err(Unmet::Failed { detail: saw, .. }) = disk.evaluate_with(context, &together) else {
             panic!("1500 are needed");
         };
         assert_eq!(saw, "etcd-1 has only 1.5 KiB free for /srv/data and /srv/log, 1.5 KiB needed");
@@ -114,10 +116,10 @@ fn binaries_need_space_where_they_are_installed() {
         let judge = |free: [u64; 3], devices: [&str; 3]| {
             let observations: Vec<_> =
                 free.iter().zip(devices).map(|(free, device)| has(*free, Some(device))).collect();
-            disk.judged(context, &observations)
+            disk.evaluate_with(context, &observations)
         };
         assert!(judge([100, 200, 300], ["1", "2", "3"]).is_ok());
-        let Err(Unmet::No { saw, .. }) = judge([100, 199, 300], ["1", "2", "3"]) else {
+        let Err(Unmet::Failed { detail: saw, .. }) = judge([100, 199, 300], ["1", "2", "3"]) else {
             panic!("200 are needed");
         };
         assert_eq!(saw, "etcd-1 has only 199 B free for /opt/bin, 200 B needed");
@@ -133,18 +135,18 @@ fn helper_host_needs_additional_space() {
         let disk = DiskSpace { own: 300.0, helper: Some("etcd-2".to_owned()), helping: 500.0, ..needs(1000.0) };
         let on = |free| has(free, Some("1"));
         let judge = |disk: &DiskSpace, free: &[u64]| {
-            disk.judged(context, &free.iter().map(|free| on(*free)).collect::<Vec<_>>())
+            disk.evaluate_with(context, &free.iter().map(|free| on(*free)).collect::<Vec<_>>())
         };
         assert!(judge(&disk, &[1300, 1300, 1800, 1800]).is_ok());
-        let Err(Unmet::No { saw, .. }) = judge(&disk, &[1300, 1300, 1799, 1799]) else {
+        let Err(Unmet::Failed { detail: saw, .. }) = judge(&disk, &[1300, 1300, 1799, 1799]) else {
             panic!("each would fit, and both do not");
         };
         assert!(saw.starts_with("etcd-2 has only"), "{saw}");
         // A helper that is not among the hosts needs space only for uploads and for what it restores.
         let apart = DiskSpace { of: vec!["etcd-1".to_owned()], ..disk };
-        assert_eq!(apart.asks(context).len(), 3);
+        assert_eq!(apart.queries(context).len(), 3);
         assert!(judge(&apart, &[1300, 1300, 800]).is_ok());
-        assert!(matches!(judge(&apart, &[1300, 1300, 799]), Err(Unmet::No { .. })));
+        assert!(matches!(judge(&apart, &[1300, 1300, 799]), Err(Unmet::Failed { .. })));
     });
 }
 
@@ -172,16 +174,16 @@ fn moved_data_frees_its_source_and_needs_space_at_its_destination() {
         ..needs(1000.0)
     };
     with_context(|context| {
-        assert_eq!(disk.asks(context).len(), 5, "what leaves, their disks, and that of the keeper");
+        assert_eq!(disk.queries(context).len(), 5, "what leaves, their disks, and that of the keeper");
         let judge = |disk: &DiskSpace, one: u64, free_space: u64| {
             let responses = [old(700, 600), old(700, 600), has(one, None), has(400, None), has(free_space, None)];
-            disk.judged(context, &responses)
+            disk.evaluate_with(context, &responses)
         };
         assert!(judge(&disk, 400, 1400).is_ok());
         for (one, free_space, fragment) in
             [(399, 1400, "etcd-1 has only 399 B free"), (400, 1399, "etcd-3 has only 1.4 KiB free for /srv/old")]
         {
-            let Err(Unmet::No { saw, hint }) = judge(&disk, one, free_space) else {
+            let Err(Unmet::Failed { detail: saw, hint }) = judge(&disk, one, free_space) else {
                 panic!("{fragment}: it passed");
             };
             assert!(saw.contains(fragment) && hint.is_some_and(|hint| hint.ends_with("or so")), "{saw}");
@@ -195,7 +197,7 @@ fn moved_data_frees_its_source_and_needs_space_at_its_destination() {
         };
         let responses =
             |free_space| [old(700, 600), has(400, None), has(free_space, Some("1")), has(free_space, Some("1"))];
-        assert!(both.judged(context, &responses(1700)).is_ok());
-        assert!(matches!(both.judged(context, &responses(1699)), Err(Unmet::No { .. })));
+        assert!(both.evaluate_with(context, &responses(1700)).is_ok());
+        assert!(matches!(both.evaluate_with(context, &responses(1699)), Err(Unmet::Failed { .. })));
     });
 }

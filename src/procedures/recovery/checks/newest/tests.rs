@@ -15,7 +15,7 @@ use crate::procedures::recovery::checks::startable::Startable;
 use crate::step::StepContext;
 use crate::step::condition::tests::ConditionTestExt;
 use crate::step::condition::{Unmet, Verdict};
-use crate::step::membership::tests::{observed, three, with_context};
+use crate::step::membership::tests::{observed, three_voters, with_context};
 
 /// The data directory of member `number` of five.
 fn member_data(number: u64, commit: u64, last: (u64, u64), term: u64) -> DataDirState {
@@ -105,17 +105,17 @@ fn newest(is: &str, dead: &[u64]) -> Newest {
 
 /// The verdict when the dead are silent.
 fn judge(context: &StepContext<'_>, condition: &Newest, data_dirs: Vec<Observation>) -> Verdict {
-    let wanted = condition.asks(context).len();
+    let wanted = condition.queries(context).len();
     let mut observations = vec![no_members()];
     observations.extend(data_dirs);
     observations.resize_with(wanted, || gone(Fault::Connect));
-    condition.judged(context, &observations)
+    condition.evaluate_with(context, &observations)
 }
 
 #[track_caller]
 fn refused(verdict: Verdict, word: &str) -> String {
     match verdict {
-        Err(Unmet::No { saw, hint }) => {
+        Err(Unmet::Failed { detail: saw, hint }) => {
             let text = format!("{saw} -> {}", hint.unwrap_or_default());
             assert!(text.contains(word), "{text}");
             text
@@ -232,16 +232,16 @@ fn unread_data_dir_may_be_newer() {
 fn no_survivor_is_forced_while_a_member_knows_a_leader() {
     on_five(|context| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
-        let mut observations = vec![Observation::Cluster(Box::new(observed(three())))];
+        let mut observations = vec![Observation::Cluster(Box::new(observed(three_voters())))];
         observations.push(read(member_data(1, 9, (2, 9), 2)));
-        refused(condition.judged(context, &observations), "knows a leader");
+        refused(condition.evaluate_with(context, &observations), "knows a leader");
     });
 }
 
 #[test]
 fn a_remembered_leader_is_waited_out() {
     for (timeout, fragment) in [(None, "wait 3s"), (Some("5000"), "wait 11s")] {
-        let Err(Unmet::No { hint, .. }) = super::remembered_leader("etcd-2", timeout) else { panic!("it passed") };
+        let Err(Unmet::Failed { hint, .. }) = super::remembered_leader("etcd-2", timeout) else { panic!("it passed") };
         assert!(hint.unwrap().contains(fragment), "{fragment}");
     }
 }
@@ -250,21 +250,21 @@ fn a_remembered_leader_is_waited_out() {
 fn a_forced_start_may_be_finished() {
     on_five(|context| {
         let alone = || DataDirState { voters: vec![Id(1)], ..member_data(1, 9, (2, 9), 2) };
-        let serves = Observation::Cluster(Box::new(observed(three())));
+        let serves = Observation::Cluster(Box::new(observed(three_voters())));
         // It leads, and a learner is left to be removed; or its host was restarted, and it does not run.
         for cluster in [serves.clone(), no_members()] {
             let judged = |forced, data_dir| {
                 let condition = Newest { forced, ..newest("etcd-1", &[2, 3, 4, 5]) };
                 let mut observations = vec![cluster.clone(), read(data_dir)];
-                observations.resize_with(condition.asks(context).len(), || gone(Fault::Connect));
-                condition.judged(context, &observations)
+                observations.resize_with(condition.queries(context).len(), || gone(Fault::Connect));
+                condition.evaluate_with(context, &observations)
             };
             assert!(judged(true, alone()).is_ok());
-            assert!(matches!(judged(false, alone()), Err(Unmet::No { .. })), "a cluster of one is not lost");
+            assert!(matches!(judged(false, alone()), Err(Unmet::Failed { .. })), "a cluster of one is not lost");
         }
         let condition = Newest { forced: true, ..newest("etcd-1", &[2, 3, 4, 5]) };
         let others = [serves, read(member_data(1, 9, (2, 9), 2))];
-        refused(condition.judged(context, &others), "knows a leader");
+        refused(condition.evaluate_with(context, &others), "knows a leader");
     });
 }
 
@@ -272,12 +272,12 @@ fn a_forced_start_may_be_finished() {
 fn host_reachable_from_any_peer_is_not_dead() {
     on_five(|context| {
         let condition = newest("etcd-1", &[2, 3, 4, 5]);
-        let queries = condition.asks(context);
+        let queries = condition.queries(context);
         let with = |place: usize, observation: Observation| {
             let mut observations = vec![no_members(), read(member_data(1, 9, (2, 9), 2))];
             observations.resize_with(queries.len(), || gone(Fault::Connect));
             observations[place] = observation;
-            condition.judged(context, &observations)
+            condition.evaluate_with(context, &observations)
         };
         let place = |wanted: &dyn Fn(&Query) -> bool| queries.iter().position(wanted).unwrap();
         let shell = place(&|query| *query == Query::service("etcd-2"));
@@ -303,7 +303,7 @@ fn too_few_voters_are_not_started() {
         let condition = Startable { hosts: names(&[1, 2, 3]), seen: 0, of_cluster: None };
         let judge = |third: Observation| {
             let observations = [read(member_data(1, 9, (2, 9), 2)), read(member_data(2, 9, (2, 9), 2)), third];
-            condition.judged(context, &observations)
+            condition.evaluate_with(context, &observations)
         };
         assert!(judge(read(member_data(3, 1, (1, 1), 1))).is_ok());
         let wiped = DataDirState { has_unit: true, ..DataDirState::default() };
@@ -325,7 +325,7 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
         let start = |seen_at: u64, cluster: u64| {
             let of_cluster = Some(Id(cluster).to_string());
             let condition = Startable { hosts: names(&[1, 2, 3, 4, 5]), seen: seen_at, of_cluster };
-            condition.judged(context, &observations)
+            condition.evaluate_with(context, &observations)
         };
         refused(start(36, 0xc1), "at revision 1, but the cluster was last seen at revision 36");
         assert!(start(1, 0xc1).is_ok());
@@ -351,9 +351,9 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
 fn dead_hosts_are_checked_from_all_others() {
     on_five(|context| {
         let condition = Dead { hosts: names(&[5]), asked_from: names(&[1, 2]), quorum: false, members: Vec::new() };
-        let queries = condition.asks(context);
+        let queries = condition.queries(context);
         let silent = || vec![gone(Fault::Connect); queries.len()];
-        let found = |condition: &Dead| match condition.judged(context, &silent()) {
+        let found = |condition: &Dead| match condition.evaluate_with(context, &silent()) {
             Ok(saw) => saw,
             other => panic!("{other:?}"),
         };
@@ -366,17 +366,20 @@ fn dead_hosts_are_checked_from_all_others() {
         };
         let mut observations = silent();
         observations[asked("etcd-2")] = ran(0);
-        refused(condition.judged(context, &observations), "etcd-5 is not dead: its client port, asked from etcd-2");
+        refused(
+            condition.evaluate_with(context, &observations),
+            "etcd-5 is not dead: its client port, asked from etcd-2",
+        );
         let mut observations = silent();
         observations[asked("etcd-5")] = gone(Fault::Sudo);
-        refused(condition.judged(context, &observations), "etcd-5 is not dead: its shell");
+        refused(condition.evaluate_with(context, &observations), "etcd-5 is not dead: its shell");
         // If another host cannot be asked, this says nothing about the dead one.
         let mut observations = silent();
         observations[asked("etcd-2")] = gone(Fault::Sudo);
-        assert!(condition.judged(context, &observations).is_ok());
+        assert!(condition.evaluate_with(context, &observations).is_ok());
         let none = Dead { hosts: Vec::new(), ..condition };
-        assert!(none.asks(context).is_empty());
-        assert!(none.judged(context, &[]).is_ok());
+        assert!(none.queries(context).is_empty());
+        assert!(none.evaluate_with(context, &[]).is_ok());
     });
 }
 
@@ -394,6 +397,6 @@ fn data_dirs_of_several_clusters_are_refused() {
         let verdict = judge(context, &named, data_dirs());
         assert!(matches!(&verdict, Ok(saw) if saw.contains("data of another cluster")), "{verdict:?}");
         let start = Startable { hosts: names(&[1, 2]), seen: 0, of_cluster: None };
-        refused(start.judged(context, &data_dirs()), "data of several clusters");
+        refused(start.evaluate_with(context, &data_dirs()), "data of several clusters");
     });
 }

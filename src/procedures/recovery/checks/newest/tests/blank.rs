@@ -18,7 +18,7 @@ fn blank_data_dir_is_neither_a_survivor_nor_started() {
         assert!(judge(context, &newest("etcd-1", dead), vec![blank(1), blank(2)]).is_ok(), "it never had any key");
 
         let start = |observed, copies: &[Observation]| {
-            Startable { hosts: names(&[1, 2, 3]), seen: observed, of_cluster: None }.judged(context, copies)
+            Startable { hosts: names(&[1, 2, 3]), seen: observed, of_cluster: None }.evaluate_with(context, copies)
         };
         refused(start(0, &[blank(1), full(2), full(3)]), "2 of 5 voters intact, 3 needed; etcd on etcd-1 restarted");
         refused(start(90, &[blank(1), blank(2), blank(3)]), "to start it as it is: etcdops start etcd-1 etcd-2 etcd-3");
@@ -36,7 +36,7 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
         let judged = |on: &[u64], third: Observation| {
             let condition =
                 OldDataDirsUsable { on: names(on), among: names(&[1, 2, 3]), ..OldDataDirsUsable::default() };
-            condition.judged(context, &[aside(1), aside(2), third])
+            condition.evaluate_with(context, &[aside(1), aside(2), third])
         };
         assert!(judged(&[1, 2], full()).is_ok(), "a host that is not named has the third copy");
         refused(judged(&[1, 2], blank(false)), "not enough of them");
@@ -49,7 +49,7 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
                 among: names(&[1, 2, 3, 4]),
                 ..OldDataDirsUsable::default()
             };
-            condition.judged(context, &[aside(1), aside(2), aside(3), blank(running)])
+            condition.evaluate_with(context, &[aside(1), aside(2), aside(3), blank(running)])
         };
         assert!(with_new_data(false).is_ok(), "etcd is stopped on the fourth host");
         refused(with_new_data(true), "not enough of them");
@@ -84,7 +84,7 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
                     last_cluster: last.map(str::to_owned),
                 };
                 let observations: Vec<Observation> = beside.into_iter().map(aside).chain([read(in_use)]).collect();
-                condition.judged(context, &observations)
+                condition.evaluate_with(context, &observations)
             };
         let nothing = DataDirState::default;
         let found = |verdict: Verdict| verdict.unwrap_or_else(|unmet| panic!("{unmet:?}"));

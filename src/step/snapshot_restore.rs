@@ -20,7 +20,7 @@ pub(crate) fn parse_initial_cluster(initial_cluster: &str) -> Result<Vec<(String
         }
         match found.iter().position(|(known, _)| known == name) {
             None => found.push((name.to_owned(), vec![url.to_owned()])),
-            Some(place) if place + 1 == found.len() => found[place].1.push(url.to_owned()),
+            Some(index) if index + 1 == found.len() => found[index].1.push(url.to_owned()),
             Some(_) => {
                 return Err(format!("two members have the name {name}: give each host's etcd a name of its own"));
             }
@@ -33,7 +33,7 @@ pub(crate) fn parse_initial_cluster(initial_cluster: &str) -> Result<Vec<(String
 }
 
 /// The tool that restores on this host, and its version.
-pub fn tool(service: &ServiceState, host: &str) -> Result<(&'static str, Version), String> {
+pub fn find_restore_tool(service: &ServiceState, host: &str) -> Result<(&'static str, Version), String> {
     if let Some(version) = service.tools.get("etcdutl") {
         return Ok(("etcdutl", *version));
     }
@@ -42,12 +42,14 @@ pub fn tool(service: &ServiceState, host: &str) -> Result<(&'static str, Version
         Some(version) => Err(format!(
             "{host} has no etcdutl, and its etcdctl {version} cannot restore (from 3.6 on only etcdutl can): install etcdutl there"
         )),
-        None => Err(format!("{host} has neither etcdutl nor etcdctl: install {} there", tool_for(service.version))),
+        None => {
+            Err(format!("{host} has neither etcdutl nor etcdctl: install {} there", restore_tool_name(service.version)))
+        }
     }
 }
 
 /// The name of the tool that restores for this version of etcd. etcdutl exists since 3.5.
-pub(crate) fn tool_for(version: Option<Version>) -> &'static str {
+pub(crate) fn restore_tool_name(version: Option<Version>) -> &'static str {
     if version.is_some_and(|version| version.series() < (3, 5)) { "etcdctl" } else { "etcdutl" }
 }
 

@@ -1,7 +1,7 @@
 //! Diagnoses an unhealthy member from its service, its log and its peers' logs. Used by `health` and by waits.
 
-use super::line::{is_about_request, is_warning, plain, sign_in};
-use super::{Explanation, Reason, because, explain, from_sign, known_sign, peers, schemes};
+use super::line::{extract_message, is_about_request, is_warning, match_sign};
+use super::{Explanation, Reason, explain, find_known_sign, from_sign, new_explanation, peers, schemes};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
@@ -12,11 +12,11 @@ use crate::op::host::search_log::{RECENT_SECONDS, RecentLine, RecentLog};
 use crate::op::{Observations, SearchLog};
 
 /// A fault counts as permanent only while its message is at most this many seconds old. An older one may have been repaired.
-pub(super) const FRESH: u64 = 12;
+pub(super) const MAX_FRESH_AGE_SECS: u64 = 12;
 
 /// What is known about one member and its host.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Party<'a> {
+pub struct MemberEvidence<'a> {
     pub host: &'a str,
     pub state: Option<&'a MemberState>,
     /// The member from the current member list, or else from the last known one.
@@ -25,9 +25,9 @@ pub struct Party<'a> {
     pub log: Option<&'a RecentLog>,
 }
 
-impl<'a> Party<'a> {
+impl<'a> MemberEvidence<'a> {
     /// The host as `observed` shows it.
-    pub fn on(host: &'a str, observed: &'a Observed) -> Self {
+    pub fn from_observed(host: &'a str, observed: &'a Observed) -> Self {
         let mut rows = observed.members.iter().filter(|state| state.host.as_deref() == Some(host));
         let state = rows.clone().find(|state| state.member.is_some()).or_else(|| rows.next());
         Self { host, state, member: state.and_then(|state| state.member.as_ref()), service: None, log: None }
@@ -43,7 +43,7 @@ impl<'a> Party<'a> {
 
     /// Whether this peer is healthy or, without quorum, at least running. Only failed connections to such peers count
     /// as evidence.
-    pub fn is_witness(&self, observed: &Observed) -> bool {
+    pub fn is_working_peer(&self, observed: &Observed) -> bool {
         if observed.quorum_verified {
             return self.member.is_some() && self.state.is_some_and(|state| state.standing == Standing::Healthy);
         }
@@ -56,61 +56,67 @@ impl<'a> Party<'a> {
 
 /// An unhealthy member, and the other hosts of its cluster.
 #[derive(Clone, Debug)]
-pub struct Case<'a> {
+pub struct Investigation<'a> {
     pub cluster: &'a ClusterConfig,
     pub observed: &'a Observed,
-    pub subject: Party<'a>,
-    pub others: Vec<Party<'a>>,
+    pub subject: MemberEvidence<'a>,
+    pub others: Vec<MemberEvidence<'a>>,
 }
 
 /// A unit is already active while its container is being created. Refused peer connections are then not a network
 /// fault.
-fn container_starts(service: &ServiceState) -> Option<Explanation> {
-    let is_early = service.main_pid.is_none() || service.age.is_some_and(|age| age < FRESH);
+fn explain_starting_container(service: &ServiceState) -> Option<Explanation> {
+    let is_early = service.main_pid.is_none() || service.age.is_some_and(|age| age < MAX_FRESH_AGE_SECS);
     (service.config.container.is_some() && is_early && service.ports_open.is_empty()).then(|| {
         let hint = Hint::when("Check again in a few seconds", etcdops("health"))
             .line(Hint::when("If this lasts", etcdops("logs").arg(HOST)));
-        because(Reason::Stopped, "the service is active, but etcd has not opened its ports yet", hint)
+        new_explanation(Reason::Stopped, "the service is active, but etcd has not opened its ports yet", hint)
     })
 }
 
-impl<'a> Case<'a> {
+impl<'a> Investigation<'a> {
     /// Queries the logs needed to diagnose the member on `host`.
-    pub fn ask(
+    pub fn gather(
         cluster: &'a ClusterConfig,
         observed: &'a Observed,
         (host, service): (&'a str, &'a ServiceState),
         observations: &'a Observations,
     ) -> Self {
-        let with_log = |party: Party<'a>| Party {
+        let with_log = |party: MemberEvidence<'a>| MemberEvidence {
             log: SearchLog::for_service(service).and_then(|search| observations.query_host(party.host, search).ok()),
             ..party
         };
         let others = cluster.hosts.iter().filter(|other| other.name != host);
-        let others = others.map(|other| Party::on(&other.name, observed));
+        let others = others.map(|other| MemberEvidence::from_observed(&other.name, observed));
         Self {
             cluster,
             observed,
-            subject: with_log(Party { service: Some(service), ..Party::on(host, observed) }),
-            others: others.map(|other| if other.is_witness(observed) { with_log(other) } else { other }).collect(),
+            subject: with_log(MemberEvidence {
+                service: Some(service),
+                ..MemberEvidence::from_observed(host, observed)
+            }),
+            others: others.map(|other| if other.is_working_peer(observed) { with_log(other) } else { other }).collect(),
         }
     }
 
     /// The cause, if it is known.
     pub fn cause(&self) -> Option<Explanation> {
         let service = self.subject.service?;
-        let on_host =
-            explain(service, self.observed.is_new_on(self.subject.host)).or_else(|| container_starts(service));
-        let sign = known_sign(service).map(|(sign, _)| sign);
+        let on_host = explain(service, self.observed.is_new_on(self.subject.host))
+            .or_else(|| explain_starting_container(service));
+        let sign = find_known_sign(service).map(|(sign, _)| sign);
         if !service.fenced && sign.is_some_and(|sign| sign.reason == Reason::PeersUnreachable) {
-            return peers::rejected_join(self).or(on_host);
+            return peers::explain_rejected_join(self).or(on_host);
         }
         let blames_peers = sign.map_or_else(|| service.start_timed_out(), |sign| sign.when == When::Starting);
         if service.fenced || on_host.is_some() && !blames_peers {
             return on_host;
         }
-        let found = self.in_own_log(service).or_else(|| schemes::mismatch(self)).or_else(|| peers::failed_link(self));
-        let found = found.or_else(|| self.ahead_of_cluster(service));
+        let found = self
+            .find_cause_in_own_log(service)
+            .or_else(|| schemes::explain_mismatch(self))
+            .or_else(|| peers::explain_failed_link(self));
+        let found = found.or_else(|| self.explain_ahead_of_cluster(service));
         // If the recent log no longer has the message, its cause was repaired.
         let is_outdated = self.subject.log.is_some() && sign.is_some_and(|sign| sign.when == When::Starting);
         found.or(on_host.filter(|_| !is_outdated))
@@ -126,14 +132,14 @@ impl<'a> Case<'a> {
             [host] => format!("The log of {host} has no known error"),
             hosts => format!("The logs of {} have no known error", hosts.join(", ")),
         };
-        let lines = service.last_log.iter().chain(self.since_start(self.subject.log).map(|line| &line.text));
+        let lines = service.last_log.iter().chain(self.lines_since_start(self.subject.log).map(|line| &line.text));
         let warning = lines.rev().find(|line| is_warning(line) && !is_about_request(line));
-        let warning = warning.map(|line| format!(". Last warning: {}", plain(line))).unwrap_or_default();
+        let warning = warning.map(|line| format!(". Last warning: {}", extract_message(line))).unwrap_or_default();
         Some(format!("The service is {}. {logs}{warning}", service.active))
     }
 
     /// The recent lines of a log that are not older than the subject's process.
-    pub(super) fn since_start(
+    pub(super) fn lines_since_start(
         &self,
         log: Option<&'a RecentLog>,
     ) -> impl DoubleEndedIterator<Item = &'a RecentLine> + use<'a> {
@@ -142,20 +148,20 @@ impl<'a> Case<'a> {
     }
 
     /// The subject's recent lines since it last had a leader, newest first.
-    pub(super) fn unresolved(&self) -> impl Iterator<Item = &'a RecentLine> + use<'a> {
+    pub(super) fn unresolved_lines(&self) -> impl Iterator<Item = &'a RecentLine> + use<'a> {
         let resolves = |line: &RecentLine| HAS_LEADER.iter().chain(&[READY]).any(|pattern| line.text.contains(pattern));
-        self.since_start(self.subject.log).rev().take_while(move |line| !resolves(line))
+        self.lines_since_start(self.subject.log).rev().take_while(move |line| !resolves(line))
     }
 
     /// A member cannot finish its start if it has committed more entries than the cluster has.
-    fn ahead_of_cluster(&self, service: &ServiceState) -> Option<Explanation> {
-        let lines = service.last_log.iter().chain(self.since_start(self.subject.log).map(|line| &line.text));
+    fn explain_ahead_of_cluster(&self, service: &ServiceState) -> Option<Explanation> {
+        let lines = service.last_log.iter().chain(self.lines_since_start(self.subject.log).map(|line| &line.text));
         let line = lines.rev().find(|line| line.contains(RAFT_STATE) && !is_about_request(line))?;
         let own: u64 = line.split_once("commit: ")?.1.split(',').next()?.parse().ok()?;
-        let witnesses = self.others.iter().filter(|other| other.is_witness(self.observed));
-        let cluster = witnesses.filter_map(|other| other.state?.raft_index).max()?;
+        let working_peers = self.others.iter().filter(|other| other.is_working_peer(self.observed));
+        let cluster = working_peers.filter_map(|other| other.state?.raft_index).max()?;
         // The others may have been queried before this member was stopped.
-        let has_settled = service.age.is_some_and(|age| age >= FRESH);
+        let has_settled = service.age.is_some_and(|age| age >= MAX_FRESH_AGE_SECS);
         (self.observed.quorum_verified && has_settled && own > cluster).then(|| Explanation {
             text: format!(
                 "etcd has committed {own} Raft entries, but the cluster has only {cluster}. It may have data that the other members lost"
@@ -163,14 +169,14 @@ impl<'a> Case<'a> {
             hint: Hint::when("Do not replace {host}. Compare the data of all members", etcdops("recover")),
             reason: Reason::AheadOfCluster,
             is_permanent: true,
-            evidence: Some(format!("Log: {}", plain(line))),
+            evidence: Some(format!("Log: {}", extract_message(line))),
         })
     }
 
     /// A fault that the running etcd reports about itself.
-    fn in_own_log(&self, service: &ServiceState) -> Option<Explanation> {
-        let (sign, line) = self.unresolved().find_map(|line| {
-            sign_in(&line.text, false).filter(|sign| sign.when.includes_running()).map(|sign| (sign, line))
+    fn find_cause_in_own_log(&self, service: &ServiceState) -> Option<Explanation> {
+        let (sign, line) = self.unresolved_lines().find_map(|line| {
+            match_sign(&line.text, false).filter(|sign| sign.when.includes_running()).map(|sign| (sign, line))
         })?;
         let found = from_sign(sign, &line.text, service, self.observed.is_new_on(self.subject.host));
         if found.reason.is_lost() {
@@ -183,7 +189,7 @@ impl<'a> Case<'a> {
         Some(Explanation {
             hint,
             reason: Reason::Impaired,
-            is_permanent: found.is_permanent && line.age <= FRESH,
+            is_permanent: found.is_permanent && line.age <= MAX_FRESH_AGE_SECS,
             ..found
         })
     }
