@@ -73,7 +73,7 @@ impl ValueKind {
 
 /// The checks that `--accept` can override.
 fn guards() -> Vec<(String, String)> {
-    let names = crate::engine::registry::acceptable();
+    let names = crate::engine::registry::list_acceptable_checks();
     names.map(|(name, doc)| (name.to_owned(), doc)).collect()
 }
 

@@ -12,7 +12,7 @@ use crate::base::id::{RunId, RunIdError, resolve};
 use crate::base::printable::escape_key;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::types::Plan;
-use crate::engine::run::begin::begin;
+use crate::engine::run::begin::begin_run;
 use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
 use crate::procedures::backup::store::{BackupStore, is_path};
@@ -116,7 +116,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         return Ok(Exit::Done);
     }
     let inventory = Inventory { settings: &settings, update: Update::Suggest };
-    let ended = carry_out(context, ConfirmMode::of(args.act.yes), &plan, &transport, begin, inventory).await;
+    let ended = carry_out(context, ConfirmMode::of(args.act.yes), &plan, &transport, begin_run, inventory).await;
     run_retention::prune(context, &settings);
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);
     if ended.as_ref().is_err_and(is_over) {

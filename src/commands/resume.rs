@@ -7,11 +7,11 @@ use self::meanwhile::query_again;
 use super::runs;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::run::begin::{self, RunContext};
-use crate::engine::run::driver::undone_services;
+use crate::engine::run::driver::find_undone_service_calls;
 use crate::engine::run::journal::Record;
 use crate::engine::run::state::State;
-use crate::engine::run::store::Stored;
-use crate::engine::run::{left, operator};
+use crate::engine::run::store::StoredRun;
+use crate::engine::run::{left_behind, operator};
 use crate::session::adopt;
 use crate::session::closing::{Inventory, conclude};
 use crate::session::inventory_change::Update;
@@ -70,12 +70,14 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         return Ok(Exit::Done);
     }
     let now = query_again(context, (&settings, &planned), stored, &transport).await?;
-    let undone = undone_services(&stored.plan, &stored.state, &transport).await;
-    let state = stored.state.when_resumed(&stored.plan, undone.iter().map(|(step, call, _)| (*step, *call)));
+    let undone = find_undone_service_calls(&stored.plan, &stored.state, &transport).await;
+    let state = stored.state.preview_resume(&stored.plan, undone.iter().map(|(step, call, _)| (*step, *call)));
     if !context.ui.is_json() {
         context.ui.talk(&remaining_steps(stored, &state));
         for (_, call, saw) in &undone {
-            context.ui.warn(&format!("repeating a step that was undone: {} ({saw})", left::on_host(call)));
+            context
+                .ui
+                .warn(&format!("repeating a step that was undone: {} ({saw})", left_behind::describe_with_host(call)));
         }
         let is_done = |path: &&String| state.is_done(path);
         let done: Vec<String> = stored.plan.steps.iter().map(|step| &step.path).filter(is_done).cloned().collect();
@@ -94,31 +96,31 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         journal: Box::new(journal),
         renderer: act::renderer(context, &stored.events, &stored.id),
         interrupt: &interrupt,
-        operator: operator::here(),
+        operator: operator::current_operator(),
     };
-    let records: Result<Vec<Record>, _> = stored.events.iter().cloned().map(Record::of).collect();
+    let records: Result<Vec<Record>, _> = stored.events.iter().cloned().map(Record::from_event).collect();
     let records = records.map_err(|error| Failure::of(Exit::Refused, &error))?;
-    let ending = begin::resume(&confirmation, &records, from, run_context).await;
+    let ending = begin::resume_run(&confirmation, &records, from, run_context).await;
     let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
     conclude(context, &stored.plan, &transport, ending, inventory).await?;
     Ok(Exit::Done)
 }
 
 /// The remaining steps, and the doubtful ones. `state`: what the resume will find.
-fn remaining_steps(stored: &Stored, state: &State) -> String {
-    let open = crate::engine::run::next::remaining(&stored.plan, state);
+fn remaining_steps(stored: &StoredRun, state: &State) -> String {
+    let open = crate::engine::run::next::list_remaining_steps(&stored.plan, state);
     let plan = &stored.plan;
     let mut lines = vec![format!("Resuming run {} ({} of {} steps remain).", stored.id, open.len(), plan.steps.len())];
     for (step, call) in plan.calls() {
         let Some(found) = stored.state.call(&step.path, call.host.as_deref()) else { continue };
-        let what = plan.in_names(&left::on_host(call));
-        if found.in_doubt() {
+        let what = plan.replace_member_ids(&left_behind::describe_with_host(call));
+        if found.is_in_doubt() {
             lines.push(format!("  Outcome unknown, will be checked first: {what}"));
         } else if let Some(CallEnd::Failed { why: reason, .. }) = &found.end {
-            lines.push(format!("  Failed, will be retried: {what}\n    {}", plan.in_names(reason)));
+            lines.push(format!("  Failed, will be retried: {what}\n    {}", plan.replace_member_ids(reason)));
         }
     }
-    for broken in &stored.state.broken {
+    for broken in &stored.state.broken_promises {
         lines.push(format!("  Broken promise, will be verified again: {}\n    {}", broken.promised, broken.found));
     }
     lines.join("\n")

@@ -8,8 +8,8 @@ use crate::base::files::read_limited;
 use crate::base::format;
 use crate::base::quote::quote;
 use crate::engine::plan::types::{FORMAT, Plan};
-use crate::engine::run::begin::begin_kept;
-use crate::engine::run::other::EarlierRun;
+use crate::engine::run::begin::begin_saved_plan;
+use crate::engine::run::other_run::EarlierRun;
 use crate::session::act::{self, act};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::closing::Inventory;
@@ -81,9 +81,9 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
     let word = |name: &str| document.get(name).and_then(Value::as_str);
     format::parse_format_version(Some(word("schema").unwrap_or_default()), FORMAT, word("made_by")).map_err(&wrong)?;
     let plan: Plan = serde_json::from_value(document).map_err(|error| wrong(error.to_string()))?;
-    let mut plan = plan.redescribed().map_err(&wrong)?;
+    let mut plan = plan.regenerate_descriptions().map_err(&wrong)?;
     let refused = |run: EarlierRun| Err(Failure::refused(run.text).cause("nothing was changed").hint(run.hint));
-    if let Some(run) = context.runs().load(&plan.run).ok().and_then(|stored| EarlierRun::of(&stored, None)) {
+    if let Some(run) = context.runs().load(&plan.run).ok().and_then(|stored| EarlierRun::from_stored(&stored, None)) {
         return refused(run);
     }
     if context.global.cluster.as_ref().is_some_and(|named| *named != plan.cluster.name) {
@@ -95,14 +95,15 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
     let transport = context.connect(&settings).await?;
     let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());
     let hosts: Vec<&str> = hosts.filter(|host| !plan.dead.iter().any(|dead| dead == host)).collect();
-    if let Some(run) = EarlierRun::on_hosts(&plan.run, &hosts, &transport).await {
+    if let Some(run) = EarlierRun::find_on_hosts(&plan.run, &hosts, &transport).await {
         return refused(run);
     }
     if !context.ui.is_json() {
         act::show_before_confirmation(context, &plan, (&[], None), args.yes);
     }
     let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
-    let ended = act::carry_out(context, act::ConfirmMode::of(args.yes), &plan, &transport, begin_kept, inventory).await;
+    let ended =
+        act::carry_out(context, act::ConfirmMode::of(args.yes), &plan, &transport, begin_saved_plan, inventory).await;
     run_retention::prune(context, &settings);
     ended?;
     Ok(Exit::Done)

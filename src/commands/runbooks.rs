@@ -8,9 +8,9 @@ use crate::base::files::{create_private_dir, replace, write_private};
 use crate::base::suggest::closest_match;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::engine::runbook::catalogue::{CatalogueEntry, CatalogueError};
-use crate::engine::runbook::check::check;
-use crate::engine::runbook::command::without_header;
-use crate::engine::runbook::parse::parse;
+use crate::engine::runbook::check::check_runbook;
+use crate::engine::runbook::command::strip_header;
+use crate::engine::runbook::parse::parse_runbook;
 use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
 use crate::engine::runbook::{reference, topics};
@@ -71,7 +71,7 @@ pub fn run(context: &Context, what: &RunbooksCommand) -> Result<Exit, Failure> {
 impl From<CatalogueError> for Failure {
     fn from(error: CatalogueError) -> Self {
         match error {
-            CatalogueError::Unknown { name, near } => {
+            CatalogueError::Unknown { name, suggestion: near } => {
                 let failure = Self::usage(format!("runbook `{name}` not found"));
                 match near {
                     Some(near) => {
@@ -90,10 +90,10 @@ impl From<CatalogueError> for Failure {
 
 fn show(context: &Context, name_or_path: &str) -> Result<Exit, Failure> {
     let mut catalogue = catalogue()?;
-    let name = catalogue.find_or_part(name_or_path)?.name.clone();
+    let name = catalogue.find_including_parts(name_or_path)?.name.clone();
     let document = catalogue.load(&name)?;
     let entry = catalogue.entry(&name)?;
-    if let Some(note) = entry.shadow_note() {
+    if let Some(note) = entry.override_note() {
         context.ui.warn(&note);
     }
     context.ui.runbook(entry, &document.runbook);
@@ -104,7 +104,7 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
     let mut catalogue = catalogue()?;
     let mut names = Vec::new();
     for name_or_path in requested {
-        names.push(catalogue.find_or_part(name_or_path)?.name.clone());
+        names.push(catalogue.find_including_parts(name_or_path)?.name.clone());
     }
     if names.is_empty() {
         names = catalogue.names().map(str::to_owned).collect();
@@ -113,10 +113,10 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
     for name in &names {
         let entry = catalogue.entry(name)?;
         let found = match &entry.document {
-            Ok(document) => check(document, &catalogue),
+            Ok(document) => check_runbook(document, &catalogue),
             Err(found) => found.clone(),
         };
-        if let Some(misfit) = catalogue.describe_misfit(entry) {
+        if let Some(misfit) = catalogue.describe_ignored_override(entry) {
             context.ui.warn(&misfit);
         }
         checked.push((entry, found));
@@ -197,7 +197,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
     }
     let mut catalogue = catalogue()?;
     let body = match from {
-        Some(name_or_path) => without_header(&catalogue.find(name_or_path)?.source.text),
+        Some(name_or_path) => strip_header(&catalogue.find(name_or_path)?.source.text),
         None => TEMPLATE.to_owned(),
     };
     let text = format!("# yaml-language-server: $schema=./{SCHEMA}\n{}", without_schema(&body));
@@ -216,7 +216,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
 
 /// The options needed to plan it: ` --set host=HOST`.
 fn needed(text: &str) -> String {
-    let Ok(document) = parse(SourceFile::new("", text)) else {
+    let Ok(document) = parse_runbook(SourceFile::new("", text)) else {
         return String::new();
     };
     let parameters = document.runbook.parameters.iter();
@@ -233,7 +233,7 @@ fn without_schema(text: &str) -> String {
 }
 
 fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> {
-    let (topics, pages) = (topics::all(), reference::all());
+    let (topics, pages) = (topics::list_topics(), reference::list_pages());
     if names.is_empty() {
         context.ui.reference(&topics, &pages, true);
         return Ok(Exit::Done);

@@ -12,8 +12,8 @@ use serde_json::json;
 
 use crate::base::files::write_private;
 use crate::engine::event::Renderer;
-use crate::engine::run::left;
-use crate::engine::run::store::{Store, StoreError, Stored};
+use crate::engine::run::left_behind;
+use crate::engine::run::store::{Store, StoreError, StoredRun};
 use crate::session::{Context, Exit, Failure, adopt, shared_runs};
 use crate::ui::Ui;
 use crate::ui::json_events::JsonEvents;
@@ -88,7 +88,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
     // Hosts may know more about these runs.
     let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
-    let open: Vec<Option<Stored>> =
+    let open: Vec<Option<StoredRun>> =
         rows.iter().map(|row| crate::session::current_run::is_open(row).then(|| load(row)).flatten()).collect();
     let connections = crate::session::current_run::Connections::of(context, open.iter().flatten()).await;
     let rows = rows.into_iter().zip(&open).map(async |(row, stored)| match stored {
@@ -143,7 +143,7 @@ async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Opti
     Ok(Exit::Done)
 }
 
-fn show(context: &Context, stored: &Stored, plan: bool) {
+fn show(context: &Context, stored: &StoredRun, plan: bool) {
     let ui = &context.ui;
     if ui.is_json() {
         let mut renderer = JsonEvents::new(ui);
@@ -167,22 +167,22 @@ fn show(context: &Context, stored: &Stored, plan: bool) {
 }
 
 /// Only the account of a running run has its progress.
-fn can_follow(context: &Context, stored: &Stored) -> bool {
-    runs_view::standing(&stored.state) == RunStanding::Running && context.runs().journal_of(&stored.id).exists()
+fn can_follow(context: &Context, stored: &StoredRun) -> bool {
+    runs_view::standing(&stored.state) == RunStanding::Running && context.runs().journal_path(&stored.id).exists()
 }
 
-fn show_plan(ui: &Ui, stored: &Stored) {
+fn show_plan(ui: &Ui, stored: &StoredRun) {
     let view = View::new(ui.screen.prose_width(), ui.paint());
     ui.data(&format!("{}\n", plan_view::render(&stored.plan, &view)));
 }
 
 /// What the run has left undone, and how to go on.
-fn show_leftovers(context: &Context, stored: &Stored) {
+fn show_leftovers(context: &Context, stored: &StoredRun) {
     let ui = &context.ui;
-    for call in left::doubtful(stored) {
+    for call in left_behind::describe_unknown_outcomes(stored) {
         ui.warn(&format!("outcome unknown: {call}"));
     }
-    for left in left::texts(&stored.plan, &stored.state) {
+    for left in left_behind::describe_leftovers(&stored.plan, &stored.state) {
         ui.warn(&format!("not reverted: {left}"));
     }
     if runs_view::standing(&stored.state).resumable() {
@@ -191,7 +191,7 @@ fn show_leftovers(context: &Context, stored: &Stored) {
 }
 
 /// The run of this account, or else the one whose journal a host has.
-async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<Stored, Failure> {
+async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<StoredRun, Failure> {
     let missing = match find(&context.runs(), name) {
         Ok(stored) => return Ok(stored),
         Err(missing) => missing,
@@ -206,7 +206,7 @@ async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<Stored, 
     copy.map(|copy| copy.stored).ok_or(missing)
 }
 
-fn find(store: &Store, run: Option<&str>) -> Result<Stored, Failure> {
+fn find(store: &Store, run: Option<&str>) -> Result<StoredRun, Failure> {
     let id = match run {
         Some(prefix) => store.find(prefix).map_err(|error| wrong(&error))?,
         None => {

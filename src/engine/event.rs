@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 pub use crate::cluster::runs::summary::{Operator, RunOutcome};
-use crate::engine::plan::promises::{Before, Shortfall};
+use crate::engine::plan::promises::{InitialState, UnmetPromise};
 use crate::engine::plan::types::Plan;
 
 /// The format of journals, named in their first line. Format 2 omits the commands of the inventory, and refers to secrets by their source.
@@ -45,15 +45,15 @@ pub enum EventKind {
     },
     /// The state of the cluster that the promises of the plan refer to.
     Baseline {
-        before: Before,
+        before: InitialState,
     },
     /// The cluster was compared with the promises after this step.
     Verified {
         step: String,
         /// A broken promise fails the run.
         enforced: bool,
-        broken: Vec<Shortfall>,
-        unverified: Vec<Shortfall>,
+        broken: Vec<UnmetPromise>,
+        unverified: Vec<UnmetPromise>,
         /// The revision that later verifications require.
         revision: Option<u64>,
     },

@@ -8,7 +8,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::run::journal::{FileJournal, Journal, Record};
 use crate::engine::run::state::State;
-use crate::engine::run::store::Stored;
+use crate::engine::run::store::StoredRun;
 use crate::engine::run::{lock, operator, summary};
 use crate::op;
 use crate::transport::Transport;
@@ -16,7 +16,7 @@ use crate::transport::Transport;
 /// Appends the last record to the journal, and to its copies on all hosts but the dead ones.
 pub(crate) async fn record(
     context: &Context,
-    stored: &Stored,
+    stored: &StoredRun,
     journal: &mut FileJournal,
     dead: &[String],
     transport: &dyn Transport,
@@ -24,13 +24,14 @@ pub(crate) async fn record(
     let event = Event {
         seq: stored.state.last_seq + 1,
         at: context.now(),
-        kind: EventKind::Abandoned { operator: operator::here() },
+        kind: EventKind::Abandoned { operator: operator::current_operator() },
     };
     let wrong = |error| Failure::of(Exit::Refused, &error);
-    let record = Record::of(event).map_err(wrong)?;
+    let record = Record::from_event(event).map_err(wrong)?;
     journal.append(&record).map_err(wrong)?;
-    let state = State::of(&stored.plan, stored.events.iter().chain([&*record]));
-    let (run, text, summary) = (stored.id.clone(), format!("{}\n", record.line()), summary::of(&stored.plan, &state));
+    let state = State::from_events(&stored.plan, stored.events.iter().chain([&*record]));
+    let (run, text, summary) =
+        (stored.id.clone(), format!("{}\n", record.line()), summary::summarize_run(&stored.plan, &state));
     let op = op::AppendJournal {
         run,
         attempt: None,
@@ -52,9 +53,9 @@ pub(crate) async fn clear_markers(
 ) -> Result<(), Failure> {
     let mut hosts: Vec<String> = cluster.hosts.iter().map(|host| host.name.clone()).collect();
     hosts.sort_unstable();
-    let left: Vec<lock::LeftMarker> = hosts.iter().map(|host| (host.clone(), None)).collect();
-    lock::clear(run, transport, &left).await;
-    let queries = hosts.iter().map(|host| lock::read(transport, host));
+    let left: Vec<lock::MarkerRef> = hosts.iter().map(|host| (host.clone(), None)).collect();
+    lock::clear_markers(run, transport, &left).await;
+    let queries = hosts.iter().map(|host| lock::read_marker(transport, host));
     let found = join_all(queries).await;
     let uncleared = hosts.iter().zip(found).filter_map(|(host, marker)| match marker {
         Ok(marker) => marker.is_some_and(|marker| marker.run == *run).then(|| format!("{host} is still locked")),

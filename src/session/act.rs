@@ -26,15 +26,15 @@ use crate::cluster::observed::{Observed, Remembered};
 use crate::engine::event::{Event, Renderer, RunOutcome};
 use crate::engine::plan::request::Request;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
-use crate::engine::run::begin::{RunContext, begin};
-use crate::engine::run::confirmation::{self, Ask, Confirmation, ConfirmationError, OperatorAnswer, Question};
-use crate::engine::run::driver::Ending;
+use crate::engine::run::begin::{RunContext, begin_run};
+use crate::engine::run::confirmation::{self, Confirmation, ConfirmationError, OperatorAnswer, Prompter, Question};
+use crate::engine::run::driver::RunResult;
+use crate::engine::run::live_progress::ProgressWriter;
 use crate::engine::run::operator;
-use crate::engine::run::prepare::prepare;
-use crate::engine::run::present::Present;
+use crate::engine::run::prepare::prepare_plan;
 use crate::engine::run::state::State;
 use crate::engine::runbook::catalogue::Catalogue;
-use crate::engine::runbook::check::check;
+use crate::engine::runbook::check::check_runbook;
 use crate::procedures::backup::store::BackupStore;
 use crate::procedures::health::notes::backup_elsewhere;
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
@@ -111,7 +111,7 @@ pub(crate) async fn run_plan(
         Box::pin(find_takeover(context, options, plan, transport).await?.complete(context, plan, transport)).await?;
     }
     let mode = if is_confirmed && !options.yes { ConfirmMode::Earlier } else { ConfirmMode::of(options.yes) };
-    let ended = carry_out(context, mode, plan, transport, begin, Inventory { settings, update }).await;
+    let ended = carry_out(context, mode, plan, transport, begin_run, Inventory { settings, update }).await;
     run_retention::prune(context, settings);
     ended
 }
@@ -148,7 +148,7 @@ impl ConfirmMode {
 
 struct Agreed;
 
-impl Ask for Agreed {
+impl Prompter for Agreed {
     fn ask<'a>(&'a self, _: &'a Question) -> BoxFuture<'a, OperatorAnswer> {
         Box::pin(std::future::ready(OperatorAnswer::Yes))
     }
@@ -189,12 +189,12 @@ pub(crate) async fn make_plan(
         super::other_stores::refuse_if_newer(context, settings).await?;
     }
     let caught_up = Box::pin(catch_up::record(context, settings, &options.dead, transport));
-    let (mut prepared, caught_up) = tokio::join!(prepare(&request, transport), caught_up);
+    let (mut prepared, caught_up) = tokio::join!(prepare_plan(&request, transport), caught_up);
     caught_up.check_cluster(settings, options)?;
     let placement = caught_up.placement.clone();
     let again = async || {
         let remembered = &Remembered { placement: placement.clone(), ..last_known(&settings.cluster.name) };
-        prepare(&Request { remembered, ..request }, transport).await
+        prepare_plan(&Request { remembered, ..request }, transport).await
     };
     if caught_up.is_changed() {
         prepared = again().await;
@@ -262,7 +262,7 @@ fn load(
             .hint(format!("etcdops runbooks check {name}"))
     };
     let document = entry.document.as_ref().map_err(|found| shown(found))?;
-    let found = check(document, catalogue);
+    let found = check_runbook(document, catalogue);
     if !found.is_empty() {
         return Err(shown(&found));
     }
@@ -345,7 +345,7 @@ fn full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
 }
 
 /// The function that starts a run: [`begin`], or its counterpart for a saved plan.
-type Begin = for<'a> fn(&'a Confirmation<'a>, RunContext<'a>) -> LocalBoxFuture<'a, Ending>;
+type Begin = for<'a> fn(&'a Confirmation<'a>, RunContext<'a>) -> LocalBoxFuture<'a, RunResult>;
 
 pub(crate) async fn carry_out(
     context: &Context,
@@ -370,7 +370,7 @@ pub(crate) async fn carry_out(
         journal: Box::new(journal),
         renderer: renderer(context, &[], &plan.run),
         interrupt: &interrupt,
-        operator: operator::here(),
+        operator: operator::current_operator(),
     };
     let ending = begin(&confirmation, run_context).await;
     conclude(context, plan, transport, ending, inventory).await
@@ -389,7 +389,7 @@ fn check_store(plan: &Plan) -> Result<(), Failure> {
 /// events, which are not shown again.
 pub(crate) fn renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box<dyn Renderer> {
     let dir = context.runs().run_dir(run);
-    Box::new(Present::new(live::renderer(&context.ui, earlier), &dir))
+    Box::new(ProgressWriter::new(live::renderer(&context.ui, earlier), &dir))
 }
 
 /// Asks the operator to confirm the remaining steps.
@@ -404,21 +404,22 @@ pub(crate) async fn obtain_confirmation<'p>(
         let steps = plan.steps.iter().map(|step| &step.path);
         let done: Vec<String> = steps.filter(|path| state.is_done(path)).cloned().collect();
         // JSON output has no plan before the run, but the question refers to it.
-        if context.ui.is_json() && !confirmation::questions(plan, state).is_empty() {
+        if context.ui.is_json() && !confirmation::list_questions(plan, state).is_empty() {
             show_before_confirmation(context, plan, (&done, None), false);
         }
         asking = asking.with_plan(full_plan(context, plan, &done));
     }
-    let asking: &dyn Ask = if mode == ConfirmMode::Earlier { &Agreed } else { &asking };
-    let confirmation =
-        confirmation::obtain(plan, state, asking, mode == ConfirmMode::Flag).await.map_err(|error| match error {
+    let asking: &dyn Prompter = if mode == ConfirmMode::Earlier { &Agreed } else { &asking };
+    let confirmation = confirmation::confirm_plan(plan, state, asking, mode == ConfirmMode::Flag).await.map_err(
+        |error| match error {
             ConfirmationError::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
-            ConfirmationError::Unanswered(_) => {
+            ConfirmationError::TimedOut(_) => {
                 Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed")
             }
             ConfirmationError::NoTerminal => no_terminal("nothing was changed"),
-        })?;
-    if mode == ConfirmMode::Prompt && !confirmation::questions(plan, state).is_empty() {
+        },
+    )?;
+    if mode == ConfirmMode::Prompt && !confirmation::list_questions(plan, state).is_empty() {
         context.ui.talk("");
     }
     Ok(confirmation)

@@ -7,14 +7,14 @@ use crate::engine::event::RunOutcome;
 use crate::engine::run::journal::FileJournal;
 use crate::engine::run::journal_copies::{self, Relation};
 use crate::engine::run::operator;
-use crate::engine::run::store::{Store, Stored};
+use crate::engine::run::store::{Store, StoredRun};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{self};
 use crate::transport::{Transport, ask_host};
 
 /// A run that can be resumed here. Nothing is written until the operator confirms.
 pub(crate) struct AdoptedRun {
-    pub(crate) stored: Stored,
+    pub(crate) stored: StoredRun,
     /// The host's copy that will replace the local journal, if any.
     host_journal: Option<String>,
     /// The length of the local journal in bytes when it was read.
@@ -22,7 +22,7 @@ pub(crate) struct AdoptedRun {
 }
 
 impl AdoptedRun {
-    pub(crate) fn own(stored: Stored) -> Self {
+    pub(crate) fn own(stored: StoredRun) -> Self {
         Self { known: stored.bytes, stored, host_journal: None }
     }
 
@@ -52,7 +52,7 @@ pub(crate) async fn find_run(
     transport: &dyn Transport,
 ) -> Result<Option<AdoptedRun>, Failure> {
     let store = context.runs();
-    let local = store.text(run).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let local = store.read_journal(run).map_err(|error| Failure::of(Exit::Refused, &error))?;
     if local.is_some()
         && let Ok(stored) = store.load(run)
     {
@@ -79,20 +79,20 @@ pub(crate) async fn find_run(
     if !others.is_empty() {
         context.ui.warn(&format!("the journal copies on {} differ. Using the copy on {host}.", others.join(", ")));
     }
-    match local.as_deref().map(|local| journal_copies::relation(local, best)) {
-        None | Some(Relation::Lags) => Ok(Some(AdoptedRun {
-            stored: restrict_to_inventory(Store::parsed(best).map_err(wrong)?, cluster)?,
+    match local.as_deref().map(|local| journal_copies::compare_journals(local, best)) {
+        None | Some(Relation::Behind) => Ok(Some(AdoptedRun {
+            stored: restrict_to_inventory(Store::parse_journal(best).map_err(wrong)?, cluster)?,
             host_journal: Some(best.to_owned()),
             known: local.map_or(0, |local| local.len() as u64),
         })),
-        Some(Relation::Same | Relation::Leads) => Ok(Some(AdoptedRun::own(store.load(run).map_err(wrong)?))),
-        Some(Relation::Forks(common)) => Err(diverged(run, host, common)),
+        Some(Relation::Same | Relation::Ahead) => Ok(Some(AdoptedRun::own(store.load(run).map_err(wrong)?))),
+        Some(Relation::Diverged(common)) => Err(diverged(run, host, common)),
     }
 }
 
 /// Sanitizes a journal from a host, whose administrator could have edited it. Descriptions are regenerated, all hosts
 /// must be in the inventory, and only the inventory's commands can run on this machine.
-fn restrict_to_inventory(mut stored: Stored, own: &ClusterConfig) -> Result<Stored, Failure> {
+fn restrict_to_inventory(mut stored: StoredRun, own: &ClusterConfig) -> Result<StoredRun, Failure> {
     let run = &stored.id;
     stored.plan.cluster.clients.clone_from(&own.clients);
     // Another inventory may list more spare hosts.
@@ -106,7 +106,7 @@ fn restrict_to_inventory(mut stored: Stored, own: &ClusterConfig) -> Result<Stor
         };
         host.freeze.clone_from(&known.freeze);
     }
-    stored.plan = stored.plan.redescribed().map_err(|reason| {
+    stored.plan = stored.plan.regenerate_descriptions().map_err(|reason| {
         Failure::refused(format!("run {run} was started by an incompatible version of etcdops"))
             .cause(reason)
             .cause("nothing was changed")
@@ -120,14 +120,16 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
     let stored = &run.stored;
     let own = match &run.host_journal {
         Some(text) => Some(text.clone()),
-        None => Store::new(dirs::runs()).text(&stored.id).map_err(|error| Failure::of(Exit::Refused, &error))?,
+        None => {
+            Store::new(dirs::runs()).read_journal(&stored.id).map_err(|error| Failure::of(Exit::Refused, &error))?
+        }
     };
     let own = own.unwrap_or_default();
     for (host, copy) in read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await {
-        match journal_copies::relation(&own, &copy) {
-            Relation::Same | Relation::Leads => {}
-            Relation::Lags => {
-                if let Ok(later) = Store::parsed(journal_copies::whole(&copy)) {
+        match journal_copies::compare_journals(&own, &copy) {
+            Relation::Same | Relation::Ahead => {}
+            Relation::Behind => {
+                if let Ok(later) = Store::parse_journal(journal_copies::trim_partial_line(&copy)) {
                     refuse_if_running(&later)?;
                 }
                 return Err(Failure::refused(format!(
@@ -137,7 +139,7 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
                 .cause("nothing was changed")
                 .hint(format!("once no other process is running it: etcdops resume {} --from {host}", stored.id)));
             }
-            Relation::Forks(common) => return Err(diverged(&stored.id, &host, common)),
+            Relation::Diverged(common) => return Err(diverged(&stored.id, &host, common)),
         }
     }
     Ok(())
@@ -145,17 +147,17 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
 
 /// Returns the hosts' record if another bastion has finished or abandoned the run. Fails if another bastion has resumed
 /// it without finishing.
-pub(crate) async fn ended_elsewhere(run: &AdoptedRun, transport: &dyn Transport) -> Result<Option<Stored>, Failure> {
+pub(crate) async fn ended_elsewhere(run: &AdoptedRun, transport: &dyn Transport) -> Result<Option<StoredRun>, Failure> {
     let Err(refused) = refuse_if_continued_elsewhere(run, transport).await else {
         return Ok(None);
     };
     let later = newer_record(&run.stored, transport).await;
-    let is_over = |later: &Stored| later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
+    let is_over = |later: &StoredRun| later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
     later.filter(is_over).map(Some).ok_or(refused)
 }
 
 /// How another bastion has ended the run.
-pub(crate) fn describe_remote_completion(later: &Stored) -> String {
+pub(crate) fn describe_remote_completion(later: &StoredRun) -> String {
     if later.state.abandoned {
         return format!("Run {} was abandoned from another machine.", later.id);
     }
@@ -164,7 +166,7 @@ pub(crate) fn describe_remote_completion(later: &Stored) -> String {
 }
 
 fn diverged(run: &RunId, host: &str, common: usize) -> Failure {
-    let own = Store::new(dirs::runs()).journal_of(run);
+    let own = Store::new(dirs::runs()).journal_path(run);
     let own = own.display();
     Failure::refused(format!(
         "the local journal of run {run} and its copy on {host} differ after record {common}"
@@ -176,7 +178,7 @@ fn diverged(run: &RunId, host: &str, common: usize) -> Failure {
 }
 
 /// Fails if a process on this machine is still executing the run.
-pub(crate) fn refuse_if_running(stored: &Stored) -> Result<(), Failure> {
+pub(crate) fn refuse_if_running(stored: &StoredRun) -> Result<(), Failure> {
     let Some(by) = &stored.state.operator else {
         return Ok(());
     };
@@ -208,21 +210,21 @@ async fn read_host_journal(host: &str, run: &RunId, transport: &dyn Transport) -
 }
 
 /// The record that hosts have of the run, if another bastion has continued it. It replaces the one on this machine if the run has ended.
-pub(crate) async fn newer_record(stored: &Stored, transport: &dyn Transport) -> Option<Stored> {
+pub(crate) async fn newer_record(stored: &StoredRun, transport: &dyn Transport) -> Option<StoredRun> {
     let store = Store::new(dirs::runs());
-    let own = store.text(&stored.id).ok()??;
+    let own = store.read_journal(&stored.id).ok()??;
     let found = adopt::read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await;
-    let longer = found.iter().map(|(_, copy)| journal_copies::whole(copy));
+    let longer = found.iter().map(|(_, copy)| journal_copies::trim_partial_line(copy));
     // The last records on this machine may have reached no host before another bastion took over.
-    let longer = longer.filter(|copy| match journal_copies::relation(&own, copy) {
-        Relation::Lags => true,
-        Relation::Forks(common) => common > 0,
-        Relation::Same | Relation::Leads => false,
+    let longer = longer.filter(|copy| match journal_copies::compare_journals(&own, copy) {
+        Relation::Behind => true,
+        Relation::Diverged(common) => common > 0,
+        Relation::Same | Relation::Ahead => false,
     });
     let longest = longer.max_by_key(|copy| copy.len())?;
-    let later = Store::parsed(longest).ok()?;
+    let later = Store::parse_journal(longest).ok()?;
     let is_over = later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
-    let goes_on = journal_copies::relation(&own, longest) == Relation::Lags;
+    let goes_on = journal_copies::compare_journals(&own, longest) == Relation::Behind;
     if !is_over && !goes_on {
         return None;
     }

@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::observed::{Observed, Standing};
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::Plan;
-use crate::engine::run::driver::Ending;
+use crate::engine::run::driver::RunResult;
 use crate::observe::losses::CurrentState;
 use crate::observe::{Depth, observe};
 use crate::procedures::health::examine::{Request, examine};
@@ -38,19 +38,19 @@ pub(crate) async fn conclude(
     context: &Context,
     plan: &Plan,
     transport: &dyn Transport,
-    ending: Ending,
+    ending: RunResult,
     inventory: Inventory<'_>,
 ) -> Result<(), Failure> {
     let ui = &context.ui;
-    if ending.is_withdrawn || matches!(ending.outcome, RunOutcome::Done | RunOutcome::Refused) {
+    if ending.is_auto_abandoned || matches!(ending.outcome, RunOutcome::Done | RunOutcome::Refused) {
         super::pins::remove_ended(context, plan).await;
     }
     let is_checked = plan.locks_hosts() && ending.outcome != RunOutcome::Refused;
-    let is_in_a_hurry = ending.outcome != RunOutcome::Done && super::signals::listen(ui).stop_now();
+    let is_in_a_hurry = ending.outcome != RunOutcome::Done && super::signals::listen(ui).is_abort_requested();
     let observed = if is_checked && !is_in_a_hurry {
         ui.status(Some("Checking the cluster"));
         Some(match ending.outcome {
-            outcome if outcome == RunOutcome::Done || ending.is_withdrawn => observe_after(plan, transport).await,
+            outcome if outcome == RunOutcome::Done || ending.is_auto_abandoned => observe_after(plan, transport).await,
             _ => observe(&plan.cluster, transport, BRIEF, Depth::Brief).await,
         })
     } else {
@@ -175,7 +175,7 @@ fn warn_if_unhealthy(ui: &Ui, observed: &Observed, health: Option<&str>) {
 }
 
 /// The error of a run that did not succeed. `cluster` is the cluster's name and its state afterwards.
-pub fn failure(ending: Ending, cluster: Option<(&str, &Observed)>) -> Failure {
+pub fn failure(ending: RunResult, cluster: Option<(&str, &Observed)>) -> Failure {
     let exit = match ending.outcome {
         _ if ending.bug => Exit::Bug,
         RunOutcome::Done | RunOutcome::DoneUncleanly | RunOutcome::Failed => Exit::Failed,
@@ -187,7 +187,10 @@ pub fn failure(ending: Ending, cluster: Option<(&str, &Observed)>) -> Failure {
     let hint = (!ending.hints.is_empty()).then(|| ending.hints.join("\n"));
     let causes = ending.causes.into_iter().chain(state);
     causes
-        .fold(Failure { needs_new_plan: ending.is_withdrawn, ..Failure::new(exit, ending.what) }, Failure::cause)
+        .fold(
+            Failure { needs_new_plan: ending.is_auto_abandoned, ..Failure::new(exit, ending.headline) },
+            Failure::cause,
+        )
         .maybe_hint(hint)
 }
 
@@ -244,15 +247,15 @@ mod tests {
 
     #[test]
     fn a_failure_says_whether_the_cluster_serves() {
-        let causes = |up: &[bool]| failure(Ending::new(RunOutcome::Failed, "x"), Some(("c", &observed(up)))).causes;
+        let causes = |up: &[bool]| failure(RunResult::new(RunOutcome::Failed, "x"), Some(("c", &observed(up)))).causes;
         assert_eq!(causes(&[true, true, false]), ["c is still serving: 2 of 3 voters up, can lose 0."]);
         assert!(causes(&[true, false, false])[0].starts_with("c has no quorum"));
     }
 
     #[test]
     fn a_bug_exits_with_70() {
-        let failed = Ending::new(RunOutcome::Failed, "no such condition");
-        assert_eq!(failure(Ending { bug: true, ..failed.clone() }, None).exit.code(), 70);
+        let failed = RunResult::new(RunOutcome::Failed, "no such condition");
+        assert_eq!(failure(RunResult { bug: true, ..failed.clone() }, None).exit.code(), 70);
         assert_eq!(failure(failed, None).exit.code(), 1);
     }
 }

@@ -1,7 +1,7 @@
 //! Confirmation prompts for commands that have no plan.
 
 use super::{Context, Exit, Failure};
-use crate::engine::run::confirmation::{Ask, ConfirmationError, OperatorAnswer, Question, QuestionKind};
+use crate::engine::run::confirmation::{ConfirmationError, OperatorAnswer, Prompter, Question, QuestionKind};
 use crate::ui::prompt::Prompt;
 
 /// Asks for a yes or no, unless `yes` was given; see [`confirm`].
@@ -24,7 +24,7 @@ pub(crate) async fn confirm(context: &Context, question: &Question, yes: bool, u
     }
     match Prompt::new(&context.ui).ask(question).await {
         OperatorAnswer::Yes => Ok(()),
-        OperatorAnswer::No | OperatorAnswer::Unanswered => {
+        OperatorAnswer::No | OperatorAnswer::TimedOut => {
             Err(Failure::new(Exit::Declined, format!("declined; {undone}")))
         }
         OperatorAnswer::NoTerminal => Err(no_terminal(undone)),

@@ -9,8 +9,8 @@ use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::connect::RealTransport;
 use crate::engine::registry;
-use crate::engine::run::left::{self, Left};
-use crate::engine::run::store::Stored;
+use crate::engine::run::left_behind::{self, Leftover};
+use crate::engine::run::store::StoredRun;
 use crate::observe;
 use crate::op::Observations;
 use crate::session::Context;
@@ -32,7 +32,7 @@ pub(crate) fn is_open(row: &RunRow) -> bool {
 
 impl Connections {
     /// Connects to the clusters of runs about which hosts may know more. Never asks for a password.
-    pub(crate) async fn of(context: &Context, runs: impl Iterator<Item = &Stored>) -> Self {
+    pub(crate) async fn of(context: &Context, runs: impl Iterator<Item = &StoredRun>) -> Self {
         if context.global.no_ssh {
             return Self::default();
         }
@@ -52,7 +52,7 @@ impl Connections {
     }
 
     /// Builds a run's row from its record and any host responses that arrive within `HOST_TIMEOUT`.
-    pub(crate) async fn row(&self, stored: &Stored) -> RunRow {
+    pub(crate) async fn row(&self, stored: &StoredRun) -> RunRow {
         let row = runs_view::row(stored);
         let Some(Some((cluster, transport))) = self.0.get(&stored.plan.cluster.name).filter(|_| is_open(&row)) else {
             return row;
@@ -67,7 +67,7 @@ impl Connections {
 }
 
 /// Returns the hosts' record if another bastion has continued the run, or else `stored`. Waits at most `HOST_TIMEOUT`.
-pub(crate) async fn latest(context: &Context, stored: Stored) -> Stored {
+pub(crate) async fn latest(context: &Context, stored: StoredRun) -> StoredRun {
     let connections = Connections::of(context, std::iter::once(&stored)).await;
     let Some((_, transport)) = connections.0.into_values().flatten().next() else {
         return stored;
@@ -78,14 +78,14 @@ pub(crate) async fn latest(context: &Context, stored: Stored) -> Stored {
 }
 
 /// Describes the run's leftovers that still exist.
-async fn remaining_leftovers(stored: &Stored, cluster: &ClusterConfig, transport: &dyn Transport) -> Vec<String> {
-    let all = left::all(&stored.plan, &stored.state);
+async fn remaining_leftovers(stored: &StoredRun, cluster: &ClusterConfig, transport: &dyn Transport) -> Vec<String> {
+    let all = left_behind::find_leftovers(&stored.plan, &stored.state);
     let asked = all.iter().map(async |left| is_left(stored, left, cluster, transport).await.then(|| left.text()));
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-async fn is_left(stored: &Stored, left: &Left<'_>, cluster: &ClusterConfig, transport: &dyn Transport) -> bool {
-    let (Some(_), Ok(action)) = (&left.call.host, registry::action(&left.probe_call.action)) else {
+async fn is_left(stored: &StoredRun, left: &Leftover<'_>, cluster: &ClusterConfig, transport: &dyn Transport) -> bool {
+    let (Some(_), Ok(action)) = (&left.call.host, registry::build_action(&left.probe_call.action)) else {
         return true;
     };
     let context = stored.plan.context(left.step, left.probe_call);

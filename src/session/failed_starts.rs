@@ -7,7 +7,7 @@ use crate::base::clock::rfc3339;
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::cluster::runs::summary::RunSummary;
 use crate::engine::event::RunOutcome;
-use crate::engine::run::store::Stored;
+use crate::engine::run::store::StoredRun;
 use crate::observe::known_runs::KnownRuns;
 use crate::procedures::health::verdict::Health;
 
@@ -29,7 +29,7 @@ pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Heal
 }
 
 /// The cluster's recent runs, newest first. Reads at most `limit` records.
-pub(crate) fn recent_runs(context: &Context, cluster: &str, limit: usize) -> impl Iterator<Item = Stored> {
+pub(crate) fn recent_runs(context: &Context, cluster: &str, limit: usize) -> impl Iterator<Item = StoredRun> {
     let store = context.runs();
     let runs = store.list().unwrap_or_default().into_iter().take(limit);
     runs.filter_map(move |run| store.load(&run).ok()).filter(move |run| {

@@ -16,7 +16,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::engine::plan::summary::NextStep;
 use crate::engine::plan::types::Plan;
-use crate::engine::run::left;
+use crate::engine::run::left_behind;
 use crate::observe::{Depth, execute_query, observe};
 use crate::op::{Observation, Query};
 use crate::procedures::health::unfenced;
@@ -73,7 +73,7 @@ impl Update {
 /// Whether the plan is a membership command, a recovery without some hosts, or a runbook that reports the new members at its end.
 fn changes_members(plan: &Plan) -> bool {
     const COMMANDS: [&str; 5] = ["add-member", "remove-member", "replace-member", "promote-member", "update-member"];
-    let leaves_hosts_out = left::replaces_cluster(plan) && !plan.dead.is_empty();
+    let leaves_hosts_out = left_behind::replaces_cluster(plan) && !plan.dead.is_empty();
     COMMANDS.contains(&plan.runbook.as_str())
         || leaves_hosts_out
         || plan.calls().any(|(_, call)| call.action.name == "members.tell")

@@ -27,7 +27,7 @@ pub(super) async fn units(plan: &Plan, transport: &dyn Transport) -> Units {
 
 /// The commands to type for a call.
 pub(crate) fn manual(plan: &Plan, step: &PlannedStep, call: &PlannedCall, units: &Units) -> Vec<String> {
-    let Ok(action) = registry::action(&call.action) else {
+    let Ok(action) = registry::build_action(&call.action) else {
         return Vec::new();
     };
     let context = plan.context(step, call);
@@ -38,7 +38,7 @@ pub(crate) fn manual(plan: &Plan, step: &PlannedStep, call: &PlannedCall, units:
     }
     if typed.is_empty() && action.risk() > Risk::ReadOnly {
         // The command depends on the result of an earlier step or query.
-        return vec![format!("# {}", plan.in_names(&action.describe(&context)))];
+        return vec![format!("# {}", plan.replace_member_ids(&action.describe(&context)))];
     }
     let lines = typed.iter();
     lines

@@ -6,7 +6,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::observed::{Observed, Standing};
 use crate::engine::plan::types::Plan;
-use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::engine::runbook::command::COMMANDS;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Check, CheckResult, Outcome};
@@ -73,7 +73,7 @@ pub(crate) async fn find(
     for (marker, hosts) in leftovers::markers(left) {
         let known = runs.find(&marker.run);
         let other = if let Some(run) = known.filter(|run| run.summary.operator.attempt() == marker.attempt()) {
-            OtherRun::summarized(&run.summary, run.source_host.clone())
+            OtherRun::from_summary(&run.summary, run.source_host.clone())
         } else {
             // An earlier version writes no summary, and a resumed run sets its marker first.
             let responses = left.iter().filter(|(_, left)| left.is_ok()).map(|(host, _)| host.as_str());
@@ -124,12 +124,15 @@ impl MarkedRun {
         let hosts = self.hosts.join(", ");
         Problem {
             severity,
-            code: if matches!(self.other.progress, RunProgress::Over) {
+            code: if matches!(self.other.progress, RunProgress::Finished) {
                 Code::RunMarkerStale
             } else {
                 Code::RunUnfinished
             },
-            text: format!("Run {run} ({doing}) {}. {who} has had {hosts} locked since {since}.", self.other.state()),
+            text: format!(
+                "Run {run} ({doing}) {}. {who} has had {hosts} locked since {since}.",
+                self.other.describe_state()
+            ),
             hint: self.other.hint(),
         }
     }
@@ -177,14 +180,14 @@ fn is_missing(evidence: &Evidence, host: &str) -> bool {
 
 /// Fails if an unfinished run locks the cluster. With `takes_over`, failed recoveries are ignored.
 pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun], takes_over: bool) -> Result<(), Failure> {
-    let is_ignored = |marked: &MarkedRun| marked.other.is_over_here() || takes_over && marked.is_failed_recovery;
+    let is_ignored = |marked: &MarkedRun| marked.other.is_known_stale() || takes_over && marked.is_failed_recovery;
     let Some(MarkedRun { marker, other, .. }) = runs.iter().find(|marked| !is_ignored(marked)) else {
         return Ok(());
     };
     let text = format!("the cluster is locked by the unfinished run {}", marker.run);
     Err(Failure::refused(text)
         .cause(format!("{}, started by {} at {}", marker.doing, marker.who, marker.since))
-        .cause(format!("That run {}.", other.state()))
+        .cause(format!("That run {}.", other.describe_state()))
         .cause("nothing was changed")
         .hint(other.hint().to_string()))
 }
@@ -268,12 +271,12 @@ mod tests {
 
     #[test]
     fn a_run_that_is_over_needs_no_resume_and_blocks_no_cure() {
-        let hints = hints(Severity::Warning, RunProgress::Over);
+        let hints = hints(Severity::Warning, RunProgress::Finished);
         assert_eq!(hints, ["etcdops stop etcd-1", "etcdops logs etcd-1", "etcdops runs abandon 2026-11-20-1304-k3f9"]);
         let hints = self::hints(Severity::Warning, RunProgress::Resumable);
         assert_eq!(hints[..2], ["etcdops stop etcd-1", "etcdops logs etcd-1"]);
         assert!(hints[2].starts_with("etcdops resume 2026-11-20-1304-k3f9\n"), "resume comes first: {hints:?}");
-        assert_eq!(refuse_if_unfinished(&[marked(RunProgress::Over)], false), Ok(()));
+        assert_eq!(refuse_if_unfinished(&[marked(RunProgress::Finished)], false), Ok(()));
         assert!(refuse_if_unfinished(&[marked(RunProgress::Unfinished(Vec::new()))], true).is_err());
     }
 }

@@ -14,7 +14,7 @@ use crate::base::encryption::{
 };
 use crate::base::secret::Secret;
 use crate::connect::RealTransport;
-use crate::engine::run::store::Stored;
+use crate::engine::run::store::StoredRun;
 use crate::etcd_files::StoredBackup;
 use crate::op::Fault;
 use crate::procedures::backup::store::list;
@@ -51,7 +51,7 @@ impl Context {
         &self,
         settings: &Settings,
         transport: &RealTransport,
-        stored: &Stored,
+        stored: &StoredRun,
     ) -> Result<(), Failure> {
         let open = stored.plan.steps.iter().filter(|step| !stored.state.is_done(&step.path));
         let sent = open

@@ -5,13 +5,13 @@ use super::{Exit, Failure};
 use crate::base::suggest::{closest_host, closest_match};
 use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::request::Refusal;
-use crate::engine::registry::acceptable;
+use crate::engine::registry::list_acceptable_checks;
 use crate::engine::runbook::embedded::is_built_in;
 
 /// Refuses hosts and guards that do not exist.
 pub(crate) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
     check_hosts("--dead", &options.dead, cluster)?;
-    let checks: Vec<&str> = acceptable().map(|(name, _)| name).collect();
+    let checks: Vec<&str> = list_acceptable_checks().map(|(name, _)| name).collect();
     if let Some(unknown) = options.accept.iter().find(|name| !checks.contains(&name.as_str())) {
         return Err(Failure::usage(format!("cannot use --accept {unknown}: no such check can be overridden"))
             .cause(format!("valid names: {}", checks.join(", ")))
@@ -31,7 +31,7 @@ pub(crate) fn check_hosts(flag: &str, names: &[String], cluster: &ClusterConfig)
 
 /// The error for a runbook that cannot be planned, with all reasons at once.
 pub fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
-    let exit = if refusals.iter().all(|refusal| refusal.usage) { Exit::Usage } else { Exit::Refused };
+    let exit = if refusals.iter().all(|refusal| refusal.is_usage_error) { Exit::Usage } else { Exit::Refused };
     let goal = goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
     let refusals = causes_only(refusals);
     let reasons = distinct(refusals.iter().map(|one| reason(runbook, one)));
@@ -85,7 +85,7 @@ fn reason(runbook: &str, refusal: &Refusal) -> (String, Vec<String>) {
     let mut more: Vec<String> = lines.collect();
     more.extend(refusal.detail.check.as_ref().map(|check| format!("required: {}", check.required)));
     if refusal.detail.in_runbook && !is_built_in(runbook) {
-        more.push(format!("in step `{}` of the runbook", refusal.at));
+        more.push(format!("in step `{}` of the runbook", refusal.location));
     }
     (first, more)
 }
@@ -104,13 +104,13 @@ fn distinct<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
 mod tests {
     use super::*;
     use crate::cluster::inventory::ClusterEntry;
-    use crate::engine::plan::request::Detail;
+    use crate::engine::plan::request::RefusalDetail;
 
     fn refusal(reason: &str, hint: Option<&str>) -> Refusal {
         Refusal {
             hint: hint.map(str::to_owned),
             accept: Some("disk".to_owned()),
-            detail: Box::new(Detail { title: "Restart a".to_owned(), ..Detail::default() }),
+            detail: Box::new(RefusalDetail { title: "Restart a".to_owned(), ..RefusalDetail::default() }),
             ..Refusal::at("each[a]/restart", reason)
         }
     }

@@ -89,7 +89,7 @@ pub(crate) fn save(context: &Context, before: Option<&LastKnown>, record: &LastK
 pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observed, transport: &dyn Transport) {
     let cluster = &plan.cluster;
     let calls: Vec<&PlannedCall> = plan.calls().map(|(_, call)| call).collect();
-    let rewrites = summary::effects(calls.iter().copied()).iter().any(Effect::rewrites_history);
+    let rewrites = summary::collect_effects(calls.iter().copied()).iter().any(Effect::rewrites_history);
     if !rewrites && !calls.iter().any(|call| call.action.name.starts_with("member.")) {
         return;
     }

@@ -22,7 +22,7 @@ pub(crate) fn prune(context: &Context, settings: &Settings) {
     let name = &settings.cluster.name;
     let own = rows.iter().filter(|row| row.cluster.as_ref() == Some(name));
     let old = own.skip(max_runs).filter(|row| may_go(row));
-    let gone = old.filter(|row| row.id.parse().is_ok_and(|run| store.forget(&run))).count();
+    let gone = old.filter(|row| row.id.parse().is_ok_and(|run| store.delete(&run))).count();
     if gone > 0 {
         context.ui.info(&format!(
             "Removed {} of {name} from this machine, keeping the newest {} (runs.keep in the inventory).",

@@ -16,7 +16,7 @@ use crate::cluster::observed::Observed;
 use crate::cluster::runs::summary::RunSummary;
 use crate::connect::RealTransport;
 use crate::engine::plan::types::{CALL_TIMEOUT, Plan};
-use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::findings::Gap;
 use crate::observe::known_runs::{HostLeftovers, KnownRun, KnownRuns};
 use crate::op::{self, NoProgress};
@@ -123,11 +123,11 @@ pub(crate) fn named<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r KnownRun>
 /// Fails if the run may still be active. Otherwise returns its ID and a host with its journal, so that `--from` is not
 /// needed.
 pub(crate) fn to_take_over(run: &KnownRun) -> Result<(String, Option<String>), Failure> {
-    let other = OtherRun::summarized(&run.summary, run.source_host.clone());
+    let other = OtherRun::from_summary(&run.summary, run.source_host.clone());
     if !matches!(other.progress, RunProgress::Elsewhere | RunProgress::Running) {
         return Ok((other.run.to_string(), other.from));
     }
-    Err(Failure::refused(format!("run {} of {} {}", other.run, run.summary.operator.who, other.state()))
+    Err(Failure::refused(format!("run {} of {} {}", other.run, run.summary.operator.who, other.describe_state()))
         .cause("nothing was changed")
         .hint(other.hint().to_string()))
 }
@@ -147,7 +147,7 @@ pub(super) async fn share_settled_hosts(context: &Context, plan: &Plan, transpor
     if plan.locks_hosts() || !plan.parameters.contains_key("member") {
         return;
     }
-    let (Ok(stored), Ok(Some(text))) = (store.load(&plan.run), store.text(&plan.run)) else { return };
+    let (Ok(stored), Ok(Some(text))) = (store.load(&plan.run), store.read_journal(&plan.run)) else { return };
     let summary = stored.summary();
     if !summary.changes.settled.is_empty() {
         let (run, summary) = (plan.run.clone(), summary.into());

@@ -40,7 +40,7 @@ fn begin(ui: &Arc<Ui>) -> Arc<Interrupt> {
             while signals.recv().await.is_some() {
                 if kind == SignalKind::hangup() {
                     // The terminal is gone; a change under way is completed.
-                    if !interrupt.stop_after_this() {
+                    if !interrupt.is_stop_requested() {
                         interrupt.press();
                     }
                     continue;
@@ -63,6 +63,6 @@ mod tests {
     async fn a_ctrl_c_between_two_runs_stops_the_second_one() {
         let ui = Ui::new(OutputOptions::default());
         listen(&ui).press();
-        assert!(listen(&ui).stop_after_this());
+        assert!(listen(&ui).is_stop_requested());
     }
 }

@@ -2,7 +2,7 @@
 //! can be resumed.
 
 use super::marked_runs::MarkedRun;
-use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::known_runs::KnownRuns;
 use crate::procedures::health::notes::Note;
@@ -21,8 +21,8 @@ pub(crate) fn note(runs: &KnownRuns) -> Option<Note> {
 
 fn newest(runs: &KnownRuns, locks_hosts: bool) -> Option<(OtherRun, String)> {
     runs.unfinished().filter(|run| run.summary.locks_hosts == locks_hosts).find_map(|run| {
-        let other = OtherRun::summarized(&run.summary, run.source_host.clone());
-        let text = format!("Run {} ({}) {}.", other.run, run.summary.title, other.state());
+        let other = OtherRun::from_summary(&run.summary, run.source_host.clone());
+        let text = format!("Run {} ({}) {}.", other.run, run.summary.title, other.describe_state());
         matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_)).then_some((other, text))
     })
 }

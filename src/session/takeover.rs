@@ -15,9 +15,9 @@ use crate::cluster::runs::summary::RunSummary;
 use crate::engine::event::{CallEnd, Outcome, RunOutcome};
 use crate::engine::plan::promises::Promise;
 use crate::engine::plan::types::{Plan, PlannedCall};
-use crate::engine::run::left;
-use crate::engine::run::other::{OtherRun, RunProgress};
-use crate::engine::run::store::Stored;
+use crate::engine::run::left_behind;
+use crate::engine::run::other_run::{OtherRun, RunProgress};
+use crate::engine::run::store::StoredRun;
 use crate::observe::known_runs::{KnownRun, KnownRuns};
 use crate::procedures::health::leftovers;
 use crate::procedures::recovery::planner::FailedAttempt;
@@ -35,7 +35,7 @@ fn is_part_of_recovery(run: &RunSummary) -> bool {
 
 /// Whether the run belongs to a recovery, and its process is known to have ended.
 pub(crate) fn is_possible(run: &KnownRun) -> bool {
-    let progress = OtherRun::summarized(&run.summary, None).progress;
+    let progress = OtherRun::from_summary(&run.summary, None).progress;
     is_part_of_recovery(&run.summary) && !matches!(progress, RunProgress::Running | RunProgress::Elsewhere)
 }
 
@@ -57,7 +57,7 @@ async fn load(
     }
 }
 
-fn list_owed_calls(stored: &Stored) -> impl Iterator<Item = &PlannedCall> {
+fn list_owed_calls(stored: &StoredRun) -> impl Iterator<Item = &PlannedCall> {
     let cluster = &stored.plan.cluster;
     let has_effect = |call: &&PlannedCall| match call.action.name.as_str() {
         "config.thaw" => {
@@ -66,7 +66,10 @@ fn list_owed_calls(stored: &Stored) -> impl Iterator<Item = &PlannedCall> {
         "clients.start" => cluster.clients.is_some(),
         name => name != "note",
     };
-    left::owed(&stored.plan, &stored.state).into_iter().flat_map(|step| &step.calls).filter(has_effect)
+    left_behind::find_release_steps(&stored.plan, &stored.state)
+        .into_iter()
+        .flat_map(|step| &step.calls)
+        .filter(has_effect)
 }
 
 /// The runs that a plan takes over.
@@ -100,8 +103,9 @@ impl Takeover {
                     || plan.calls().any(|(_, call)| call.action.name == owed.action.name && call.host == owed.host)
             };
             let missing = list_owed_calls(stored).filter(|owed| !is_planned(owed));
-            warnings
-                .extend(missing.map(|owed| format!("This plan omits a cleanup of that run: {}", left::on_host(owed))));
+            warnings.extend(missing.map(|owed| {
+                format!("This plan omits a cleanup of that run: {}", left_behind::describe_with_host(owed))
+            }));
         }
         warnings
     }
@@ -128,7 +132,7 @@ impl Takeover {
 }
 
 /// The unsuccessful attempts to start or recover members since the last success, newest first.
-pub(crate) struct Attempts(Vec<Stored>);
+pub(crate) struct Attempts(Vec<StoredRun>);
 
 impl Attempts {
     /// A journal that cannot be read is left out.
@@ -159,7 +163,7 @@ impl Attempts {
     pub(crate) fn list_failures(&self) -> Vec<FailedAttempt> {
         let failed =
             self.0.iter().filter(|stored| matches!(stored.state.ended, Some(RunOutcome::Failed | RunOutcome::InDoubt)));
-        let describe = |Stored { id, plan, state, .. }: &Stored| {
+        let describe = |StoredRun { id, plan, state, .. }: &StoredRun| {
             // Other steps, such as a change of the membership or a download, depend on more than their own host.
             let is_local = |call: &PlannedCall| {
                 !["member.", "backup.", "leader."].iter().any(|area| call.action.name.starts_with(area))
@@ -167,7 +171,9 @@ impl Attempts {
             let errors = plan.calls().filter(|(_, call)| is_local(call)).filter_map(|(step, call)| {
                 // A call that a safety check has held back says nothing about its host.
                 match &state.call(&step.path, call.host.as_deref()).filter(|call| call.attempts > 0)?.end {
-                    Some(CallEnd::Failed { why: reason, .. }) => Some((call.host.clone()?, plan.in_names(reason))),
+                    Some(CallEnd::Failed { why: reason, .. }) => {
+                        Some((call.host.clone()?, plan.replace_member_ids(reason)))
+                    }
                     _ => None,
                 }
             });
@@ -179,7 +185,11 @@ impl Attempts {
                 hosts: plan.hosts().into_iter().map(str::to_owned).collect(),
                 restores: plan.calls().any(|(_, call)| call.action.name == "etcd.restore"),
                 stayed_full,
-                wrong_data: state.broken.iter().find(|one| one.promise == Promise::Data).map(|one| one.found.clone()),
+                wrong_data: state
+                    .broken_promises
+                    .iter()
+                    .find(|one| one.promise == Promise::Data)
+                    .map(|one| one.found.clone()),
                 errors: errors.collect(),
             }
         };

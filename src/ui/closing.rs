@@ -29,7 +29,7 @@ impl Closing<'_> {
             Some(result) => format!("{result} in {took}."),
             None => format!("{}: done in {took}.", plan.title),
         };
-        let result = escape_controls(&plan.in_names(&result));
+        let result = escape_controls(&plan.replace_member_ids(&result));
         let Some(health) = self.health.map(escape_controls) else {
             return text::wrap("", &result, width);
         };
@@ -105,7 +105,7 @@ pub fn next_steps(plan: &Plan, ui: &Ui) -> Option<String> {
 /// Each next step as `Text: command`, or as a sentence.
 pub(super) fn next_step_texts(plan: &Plan) -> Vec<String> {
     let texts = plan.summary.next_steps.iter().map(|step| {
-        let text = plan.in_names(step.text.trim());
+        let text = plan.replace_member_ids(step.text.trim());
         match &step.command {
             Some(command) => format!("{}: {command}", text.trim_end_matches(['.', ':'])),
             None => text,

@@ -23,7 +23,7 @@ use crate::cluster::observed::{Cause, CauseKind, MemberState, Observed};
 use crate::engine::event::Renderer;
 use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::runbook::catalogue::{Catalogue, RunbookOrigin};
-use crate::engine::runbook::parse::parse;
+use crate::engine::runbook::parse::parse_runbook;
 use crate::etcd_files::manifest::tests::sample as kept;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::op::data_dir::DataDirState;
@@ -237,7 +237,8 @@ fn runbooks() {
     }
     let (name, parameter) = runbook.parameters.pop_first().unwrap();
     runbook.parameters.insert(format!("{name} {line}"), parameter);
-    let mistakes = parse(SourceFile::new(NAME, format!("title: {line}\nsteps: [{{id: \"{line}\"}}]\n"))).unwrap_err();
+    let mistakes =
+        parse_runbook(SourceFile::new(NAME, format!("title: {line}\nsteps: [{{id: \"{line}\"}}]\n"))).unwrap_err();
     entry.name = line.clone();
     entry.origin = RunbookOrigin::User(line.clone().into());
     entry.source.text = format!("# {line}\n{}", entry.source.text);

@@ -102,7 +102,7 @@ impl Lines {
 
     /// The text with members named as in the plan.
     pub(super) fn in_names(&self, text: &str) -> String {
-        self.plan.as_ref().map_or_else(|| text.to_owned(), |plan| plan.in_names(text))
+        self.plan.as_ref().map_or_else(|| text.to_owned(), |plan| plan.replace_member_ids(text))
     }
 
     /// `3/12 etcd-2: stop etcd`.

@@ -16,7 +16,7 @@ use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};
 use super::text::{self, escape_controls};
 use crate::cluster::model::{Model, ModelMember};
-use crate::engine::plan::types::{Checked, Plan, PlannedStep};
+use crate::engine::plan::types::{CheckedCondition, Plan, PlannedStep};
 use crate::step::Risk;
 
 /// The style of a plan.
@@ -41,7 +41,7 @@ impl View<'_> {
 
 /// The whole plan, without a line feed at its end.
 pub fn render(plan: &Plan, view: &View<'_>) -> String {
-    let open = plan.open_steps(|path| view.done.contains(path));
+    let open = plan.pending_steps(|path| view.done.contains(path));
     let parts = [
         head(plan, view),
         observed(plan, view),
@@ -146,7 +146,7 @@ fn requires(plan: &Plan, view: &View<'_>) -> String {
     section(view, "Checks", &lines.join("\n"))
 }
 
-fn check_line(check: &Checked, view: &View<'_>) -> String {
+fn check_line(check: &CheckedCondition, view: &View<'_>) -> String {
     let mut body = escape_controls(&check.text);
     if !check.saw.is_empty() {
         let _ = write!(body, " (found: {})", escape_controls(&check.saw));

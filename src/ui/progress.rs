@@ -28,7 +28,7 @@ pub(super) fn phases(plan: &Plan) -> Vec<Phase> {
     let mut phases = plan.phases();
     if plan.summary.phases.is_empty() {
         for (phase, step) in phases.iter_mut().zip(&plan.steps) {
-            let title = plan.in_names(&in_one_line(plan, step));
+            let title = plan.replace_member_ids(&in_one_line(plan, step));
             (phase.running, phase.done, phase.title) = (title.clone(), title.clone(), title);
         }
     }
@@ -85,7 +85,7 @@ impl Progress {
             self.plan = Some(Arc::new((**plan).clone()));
         }
         if let Some(plan) = &self.plan {
-            self.state.add(plan, event);
+            self.state.apply(plan, event);
         }
     }
 
@@ -95,7 +95,7 @@ impl Progress {
 
     fn wrapped(&self, head: &str, body: &str, reserved: usize) -> String {
         let columns = self.ui.screen.data_columns.map_or(usize::MAX, |columns| columns.saturating_sub(reserved));
-        let body = self.plan.as_ref().map_or_else(|| body.to_owned(), |plan| plan.in_names(body));
+        let body = self.plan.as_ref().map_or_else(|| body.to_owned(), |plan| plan.replace_member_ids(body));
         text::wrap(head, &self.ui.with_cluster_flags(&escape_controls(&body)), columns)
     }
 
@@ -120,7 +120,7 @@ impl Progress {
 
     fn step_started(&mut self, at: Timestamp, plan: &Plan, index: usize) {
         let step = &plan.steps[index];
-        let is_cleanup = step.gives_back() && plan.steps[..index].iter().any(|step| !self.state.is_done(&step.path));
+        let is_cleanup = step.releases_hold() && plan.steps[..index].iter().any(|step| !self.state.is_done(&step.path));
         if !is_cleanup && self.current.as_ref().is_some_and(|current| current.phase.steps.contains(&index)) {
             return;
         }
@@ -274,7 +274,7 @@ impl Renderer for Progress {
                 }
             }
             EventKind::Waiting { host, text, .. } if self.is_live() => {
-                self.ui.bars.reason(host.as_deref().unwrap_or_default(), &plan.in_names(text));
+                self.ui.bars.reason(host.as_deref().unwrap_or_default(), &plan.replace_member_ids(text));
             }
             EventKind::Waiting { host, text, .. } => self.waiting(event.at, host.as_deref(), text),
             EventKind::Progress { host, done, total, .. } if self.is_live() => {

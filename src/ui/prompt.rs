@@ -19,7 +19,7 @@ use self::terminal::Terminal;
 use super::{Ui, text};
 use crate::base::printable::sanitize_for_terminal;
 use crate::base::secret::Secret;
-use crate::engine::run::confirmation::{Ask, OperatorAnswer, Question, QuestionKind};
+use crate::engine::run::confirmation::{OperatorAnswer, Prompter, Question, QuestionKind};
 
 /// The time limit for the answer to a question.
 pub const TIMEOUT: Duration = Duration::from_secs(600);
@@ -40,7 +40,7 @@ pub struct Prompt {
     plan: Option<String>,
 }
 
-impl Ask for Prompt {
+impl Prompter for Prompt {
     fn ask<'a>(&'a self, question: &'a Question) -> Pin<Box<dyn Future<Output = OperatorAnswer> + Send + 'a>> {
         Box::pin(self.ask_for_confirmation(question))
     }
@@ -165,7 +165,7 @@ impl Prompt {
     fn unanswered(&self) -> OperatorAnswer {
         let minutes = self.timeout.as_secs().div_ceil(60);
         self.ui.talk(&format!("No answer within {}.", text::count(usize::try_from(minutes).unwrap_or(0), "minute")));
-        OperatorAnswer::Unanswered
+        OperatorAnswer::TimedOut
     }
 }
 
@@ -344,7 +344,7 @@ mod tests {
         assert_eq!(within(Duration::from_millis(10), answered).await, Typed::Late);
         let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
         assert_eq!(TIMEOUT, Duration::from_mins(10));
-        assert_eq!(Prompt::new(&ui).unanswered(), OperatorAnswer::Unanswered);
+        assert_eq!(Prompt::new(&ui).unanswered(), OperatorAnswer::TimedOut);
         assert!(captured.talk().contains("No answer within 10 minutes."));
     }
 }

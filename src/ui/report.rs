@@ -12,9 +12,9 @@ use super::{closing, runs_view, step_output};
 use crate::cluster::model::{Model, ModelMember};
 use crate::engine::event::{CallEnd, EventKind, RunOutcome};
 use crate::engine::plan::types::Plan;
-use crate::engine::run::left;
+use crate::engine::run::left_behind;
 use crate::engine::run::state::CallState;
-use crate::engine::run::store::Stored;
+use crate::engine::run::store::StoredRun;
 use crate::step::Risk;
 
 use rows::{CallRow, calls};
@@ -62,7 +62,7 @@ struct RunSummary {
 }
 
 /// The whole report.
-pub fn render(stored: &Stored, form: ReportForm) -> String {
+pub fn render(stored: &StoredRun, form: ReportForm) -> String {
     let standing = runs_view::row(stored).state;
     let outcome = RunSummary { label: standing.label().0, is_good: standing == runs_view::RunStanding::Done };
     let parts = parts(stored);
@@ -73,7 +73,7 @@ pub fn render(stored: &Stored, form: ReportForm) -> String {
     }
 }
 
-fn parts(stored: &Stored) -> Vec<ReportPart> {
+fn parts(stored: &StoredRun) -> Vec<ReportPart> {
     let plan = &stored.plan;
     let calls = calls(stored);
     let mut parts = vec![ReportPart::Facts(facts(stored))];
@@ -134,14 +134,14 @@ fn code_spans(text: &str) -> Vec<(&str, bool)> {
     parts.into_iter().zip([false, true].into_iter().cycle()).collect()
 }
 
-fn facts(stored: &Stored) -> Vec<(&'static str, String)> {
+fn facts(stored: &StoredRun) -> Vec<(&'static str, String)> {
     let plan = &stored.plan;
     let mut facts = vec![("Run", plan.run.to_string()), ("Cluster", plan.cluster.name.clone())];
     facts.push(("Runbook", format!("{} (etcdops {})", plan.runbook, plan.made_by)));
     let mut parameters = plan_view::parameters(plan);
     parameters.retain(|parameter| parameter.split_once('=').is_none_or(|(_, value)| !value.is_empty()));
     if !parameters.is_empty() {
-        facts.push(("Parameters", plan.in_names(&parameters.join(" "))));
+        facts.push(("Parameters", plan.replace_member_ids(&parameters.join(" "))));
     }
     if !plan.dead.is_empty() {
         facts.push(("Declared dead", plan.dead.join(", ")));
@@ -166,8 +166,9 @@ fn facts(stored: &Stored) -> Vec<(&'static str, String)> {
 }
 
 /// The warnings of the run, and the reason for its end unless a step shows it.
-fn messages(stored: &Stored) -> Vec<String> {
-    let has_cause = stored.state.broken.is_empty() && stored.state.calls.values().any(|call| call.output().is_none());
+fn messages(stored: &StoredRun) -> Vec<String> {
+    let has_cause =
+        stored.state.broken_promises.is_empty() && stored.state.calls.values().any(|call| call.output().is_none());
     let last = stored.events.iter().rposition(|event| matches!(event.kind, EventKind::Ended { .. }));
     let texts = stored.events.iter().enumerate().flat_map(|(index, event)| match &event.kind {
         EventKind::Ended { outcome: RunOutcome::Done, .. } => Vec::new(),
@@ -195,12 +196,16 @@ fn lost(plan: &Plan, calls: &[CallRow]) -> Vec<String> {
     lost
 }
 
-fn remains(stored: &Stored) -> Vec<String> {
+fn remains(stored: &StoredRun) -> Vec<String> {
     let (plan, state) = (&stored.plan, &stored.state);
-    let doubtful = left::doubtful(stored).into_iter();
+    let doubtful = left_behind::describe_unknown_outcomes(stored).into_iter();
     let mut remains: Vec<String> =
         doubtful.map(|call| format!("Check a step whose outcome is unknown: {call}")).collect();
-    remains.extend(left::texts(plan, state).into_iter().map(|left| format!("Revert a temporary change: {left}")));
+    remains.extend(
+        left_behind::describe_leftovers(plan, state)
+            .into_iter()
+            .map(|left| format!("Revert a temporary change: {left}")),
+    );
     if runs_view::standing(state).resumable() {
         remains.push(format!("Resume the run: etcdops resume {}", plan.run));
     }
@@ -282,7 +287,7 @@ mod tests {
     use crate::engine::run::state::State;
     use crate::ui::sample;
 
-    fn stored(name: &str) -> Stored {
+    fn stored(name: &str) -> StoredRun {
         let mut events = sample::events();
         let end = |event: &Event| matches!(&event.kind, EventKind::CallEnded { step, .. } if step.ends_with("/stop"));
         let place = events.iter().position(end).unwrap();
@@ -294,7 +299,13 @@ mod tests {
         let mut plan = sample::plan();
         plan.title = format!("Restart {name}");
         plan.notes = vec![name.to_owned()];
-        Stored { id: plan.run.clone(), state: State::replayed(&plan, &events).unwrap(), plan, events, bytes: 0 }
+        StoredRun {
+            id: plan.run.clone(),
+            state: State::try_from_events(&plan, &events).unwrap(),
+            plan,
+            events,
+            bytes: 0,
+        }
     }
 
     #[test]

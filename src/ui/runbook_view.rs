@@ -31,7 +31,7 @@ impl RunbookRow {
             name: entry.name.clone(),
             from: entry.origin.to_string(),
             built_in: entry.origin == RunbookOrigin::Embedded,
-            shadows: entry.shadows,
+            shadows: entry.is_override,
             title: runbook.map(|runbook| short(&runbook.title)),
             parameters: runbook.map(|runbook| runbook.parameters.keys().cloned().collect()).unwrap_or_default(),
         }

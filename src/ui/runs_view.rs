@@ -8,7 +8,7 @@ use crate::base::clock::rfc3339;
 use crate::cluster::runs::summary::{Operator, RunOutcome, RunSummary};
 use crate::engine::run::operator;
 use crate::engine::run::state::State;
-use crate::engine::run::store::{Store, StoreError, Stored};
+use crate::engine::run::store::{Store, StoreError, StoredRun};
 
 /// The state of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,7 +88,7 @@ pub struct RunRow {
 }
 
 /// The row of a run that could be read.
-pub fn row(stored: &Stored) -> RunRow {
+pub fn row(stored: &StoredRun) -> RunRow {
     summarized(&stored.summary())
 }
 
@@ -194,14 +194,14 @@ pub fn table(rows: &[RunRow]) -> Table {
 mod tests {
     use super::*;
     use crate::engine::event::Event;
-    use crate::engine::run::left;
+    use crate::engine::run::left_behind;
     use crate::ui::paint::Paint;
     use crate::ui::sample;
 
-    fn stored(events: Vec<Event>) -> Stored {
+    fn stored(events: Vec<Event>) -> StoredRun {
         let plan = sample::plan();
-        let state = State::of(&plan, &events);
-        Stored { bytes: 0, id: plan.run.clone(), plan, events, state }
+        let state = State::from_events(&plan, &events);
+        StoredRun { bytes: 0, id: plan.run.clone(), plan, events, state }
     }
 
     #[test]
@@ -226,6 +226,6 @@ RUN                   STATE       STEPS  CLUSTER    TITLE              BY
         events.truncate(11);
         let stored = stored(events);
         assert_eq!(standing(&stored.state), RunStanding::Elsewhere);
-        assert_eq!(left::doubtful(&stored), ["etcd-2: start etcd"]);
+        assert_eq!(left_behind::describe_unknown_outcomes(&stored), ["etcd-2: start etcd"]);
     }
 }

@@ -74,8 +74,8 @@ pub(super) fn only_waits(call: &PlannedCall) -> bool {
 /// The description of the condition, or its name if it has none yet.
 pub(super) fn wording(plan: &Plan, step: &PlannedStep, call: &PlannedCall, condition: &Invocation) -> String {
     let context = plan.context(step, call);
-    let words = registry::condition(condition).map(|condition| condition.describe(&context));
-    escape_controls(&plan.in_names(&words.unwrap_or_else(|_| late_wording(condition))))
+    let words = registry::build_condition(condition).map(|condition| condition.describe(&context));
+    escape_controls(&plan.replace_member_ids(&words.unwrap_or_else(|_| late_wording(condition))))
 }
 
 /// A condition that waits for the output of an earlier step.

@@ -86,8 +86,8 @@ pub fn inventory(bytes: &[u8]) {
 }
 
 pub fn runbook(bytes: &[u8]) {
-    if let Ok(document) = runbook::parse::parse(SourceFile::new("x.yaml", String::from_utf8_lossy(bytes))) {
-        let _ = runbook::check::check(&document, &EMBEDDED);
+    if let Ok(document) = runbook::parse::parse_runbook(SourceFile::new("x.yaml", String::from_utf8_lossy(bytes))) {
+        let _ = runbook::check::check_runbook(&document, &EMBEDDED);
     }
 }
 

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use crate::support::schema::mistakes;
 use etcdops::base::yaml::{SourceFile, render};
 use etcdops::engine::runbook::catalogue::Catalogue;
-use etcdops::engine::runbook::check::check;
+use etcdops::engine::runbook::check::check_runbook;
 use etcdops::engine::runbook::embedded::{EMBEDDED, PARTS};
-use etcdops::engine::runbook::parse::parse;
+use etcdops::engine::runbook::parse::parse_runbook;
 use etcdops::engine::runbook::schema::json_schema;
 use proptest::prelude::*;
 use serde_json::Value;
@@ -20,9 +20,9 @@ fn dir(name: &str) -> PathBuf {
 
 fn told(name: &str, text: &str) -> String {
     let source = SourceFile::new(name, text);
-    let found = match parse(source.clone()) {
+    let found = match parse_runbook(source.clone()) {
         Err(found) => found,
-        Ok(document) => check(&document, &Catalogue::embedded()),
+        Ok(document) => check_runbook(&document, &Catalogue::embedded()),
     };
     render(&found, &source, false, None)
 }
@@ -273,12 +273,12 @@ proptest! {
             text = mutated(&text, kind, at, length, &put);
         }
         let source = SourceFile::new("x.yaml", text);
-        let found = match parse(source.clone()) {
+        let found = match parse_runbook(source.clone()) {
             Err(found) => {
                 prop_assert!(!found.is_empty());
                 found
             }
-            Ok(document) => check(&document, &Catalogue::embedded()),
+            Ok(document) => check_runbook(&document, &Catalogue::embedded()),
         };
         for one in &found {
             prop_assert!(one.span.end <= source.text.len());

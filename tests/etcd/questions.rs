@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etcdops::engine::run::confirmation::{Ask, Question, QuestionKind};
+use etcdops::engine::run::confirmation::{Prompter, Question, QuestionKind};
 use etcdops::ui::prompt::Prompt;
 use etcdops::ui::screen::{ColorWhen, Screen};
 use etcdops::ui::{OutputOptions, Ui};

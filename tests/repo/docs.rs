@@ -7,8 +7,8 @@ use clap::error::ErrorKind;
 use etcdops::base::yaml::{SourceFile, render};
 use etcdops::cluster::inventory::Inventory;
 use etcdops::engine::runbook::catalogue::Catalogue;
-use etcdops::engine::runbook::check::check;
-use etcdops::engine::runbook::parse::parse;
+use etcdops::engine::runbook::check::check_runbook;
+use etcdops::engine::runbook::parse::parse_runbook;
 
 pub(super) struct Page {
     pub(super) path: PathBuf,
@@ -134,9 +134,9 @@ fn inventories_are_read() {
 #[test]
 fn the_runbooks_of_the_guide_are_valid() {
     for source in page("docs/guide/runbooks.md").blocks("title:") {
-        let found = match parse(source.clone()) {
+        let found = match parse_runbook(source.clone()) {
             Err(found) => found,
-            Ok(document) => check(&document, &Catalogue::embedded()),
+            Ok(document) => check_runbook(&document, &Catalogue::embedded()),
         };
         assert!(found.is_empty(), "{}", render(&found, &source, false, None));
     }

@@ -8,7 +8,7 @@ const INTRODUCTION: &str = "This page lists everything that a runbook can use. I
     start with the [guide](runbooks.md).";
 
 pub(super) fn markdown() -> String {
-    let (topics, pages) = (topics::all(), reference::all());
+    let (topics, pages) = (topics::list_topics(), reference::list_pages());
     let mut blocks = vec!["# Runbook reference".to_owned(), wrap(INTRODUCTION, "")];
     let (mut index, mut sections) = (Vec::new(), Vec::new());
     let groups = [

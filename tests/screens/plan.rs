@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use etcdops::cluster::version::Version;
 use etcdops::engine::plan::request::Refusal;
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::confirmation::questions;
+use etcdops::engine::run::confirmation::list_questions;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::types::Runbook;
@@ -81,7 +81,7 @@ fn own(size: usize, text: &str) -> Plan {
 }
 
 fn screen(plan: &Plan, done: &[String]) -> String {
-    let [question] = questions(plan, &State::default()).try_into().unwrap();
+    let [question] = list_questions(plan, &State::default()).try_into().unwrap();
     let view = View { done, ..View::new(80, Paint::PLAIN) };
     format!("{}\n\n{}", short::render(plan, &view, true), prompt_line(&question).trim_end())
 }

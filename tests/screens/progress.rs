@@ -10,13 +10,13 @@ use etcdops::engine::event::{Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::engine::plan::request::Request;
 use etcdops::engine::plan::summary::{NextStep, Phase};
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::begin::{RunContext, begin, resume};
-use etcdops::engine::run::confirmation::obtain;
+use etcdops::engine::run::begin::{RunContext, begin_run, resume_run};
+use etcdops::engine::run::confirmation::confirm_plan;
 use etcdops::engine::run::interrupt::Interrupt;
 use etcdops::engine::run::journal::{Journal, JournalError, Record};
-use etcdops::engine::run::prepare::prepare;
+use etcdops::engine::run::prepare::prepare_plan;
 use etcdops::engine::run::state::State;
-use etcdops::engine::run::store::Stored;
+use etcdops::engine::run::store::StoredRun;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::observe::{Depth, observe};
 use etcdops::session::closing::failure;
@@ -98,7 +98,7 @@ impl Run {
             remembered: &Remembered::default(),
             accept: &[],
         };
-        let plan = *world.drive(prepare(&request, &world)).unwrap().unwrap();
+        let plan = *world.drive(prepare_plan(&request, &world)).unwrap().unwrap();
         Self { world, plan, records: Records::default() }
     }
 
@@ -130,7 +130,7 @@ impl Run {
         let (world, plan, interrupt) = (&self.world, &self.plan, Interrupt::default());
         let (earlier, records) = (self.stored().events, self.records.0.lock().unwrap().clone());
         let ending = world.drive(async {
-            let confirmation = obtain(plan, &State::default(), &Prompt::new(&ui), true).await.unwrap();
+            let confirmation = confirm_plan(plan, &State::default(), &Prompt::new(&ui), true).await.unwrap();
             let context = RunContext {
                 transport: world,
                 journal: Box::new(self.records.clone()),
@@ -139,9 +139,9 @@ impl Run {
                 operator: Operator { who: "ops@bastion".to_owned(), machine: "m".to_owned(), pid: 1, pid_started: 1 },
             };
             if records.is_empty() {
-                begin(&confirmation, context).await
+                begin_run(&confirmation, context).await
             } else {
-                resume(&confirmation, &records, None, context).await
+                resume_run(&confirmation, &records, None, context).await
             }
         });
         let (ending, name) = (ending.unwrap(), plan.cluster.name.as_str());
@@ -174,10 +174,10 @@ impl Run {
         })
     }
 
-    fn stored(&self) -> Stored {
+    fn stored(&self) -> StoredRun {
         let events: Vec<Event> = self.records.0.lock().unwrap().iter().map(|record| (**record).clone()).collect();
-        let state = State::of(&self.plan, &events);
-        Stored { id: self.plan.run.clone(), plan: self.plan.clone(), events, state, bytes: 0 }
+        let state = State::from_events(&self.plan, &events);
+        StoredRun { id: self.plan.run.clone(), plan: self.plan.clone(), events, state, bytes: 0 }
     }
 
     fn shown(&self) -> String {

@@ -99,7 +99,7 @@ fn before_the_run(plan: &Plan) -> String {
         return String::new();
     }
     let mut screen = short::render(plan, &View::new(COLUMNS, Paint::PLAIN), true).trim_end().to_owned();
-    for question in confirmation::questions(plan, &State::default()) {
+    for question in confirmation::list_questions(plan, &State::default()) {
         let response = match &question.kind {
             QuestionKind::YesNo | QuestionKind::Plan => "y",
             QuestionKind::Typed(name) | QuestionKind::TypedPlan(name) => name,
@@ -111,7 +111,7 @@ fn before_the_run(plan: &Plan) -> String {
 
 fn faults_of(plan: &Plan, screen: &str) -> Vec<String> {
     let mut faults = Vec::new();
-    let questions = confirmation::questions(plan, &State::default()).len();
+    let questions = confirmation::list_questions(plan, &State::default()).len();
     if questions != usize::from(plan.changes_anything()) {
         faults.push(format!("{questions} questions"));
     }

@@ -42,12 +42,12 @@ use etcdops::cluster::observed::Remembered;
 use etcdops::engine::event::{Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::engine::plan::request::Request;
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::begin::{RunContext, begin, resume};
-use etcdops::engine::run::confirmation::{Ask, OperatorAnswer, Question, obtain};
-use etcdops::engine::run::driver::Ending;
+use etcdops::engine::run::begin::{RunContext, begin_run, resume_run};
+use etcdops::engine::run::confirmation::{OperatorAnswer, Prompter, Question, confirm_plan};
+use etcdops::engine::run::driver::RunResult;
 use etcdops::engine::run::interrupt::Interrupt;
 use etcdops::engine::run::journal::{Journal, JournalError, Record};
-use etcdops::engine::run::prepare::{Prepared, prepare};
+use etcdops::engine::run::prepare::{PlanResult, prepare_plan};
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::op::{Call, CallTarget, HostOp, NoProgress, ProgressSink};
@@ -55,7 +55,7 @@ use etcdops::transport::{self, Transport};
 
 struct Nobody;
 
-impl Ask for Nobody {
+impl Prompter for Nobody {
     fn ask<'a>(&'a self, _question: &'a Question) -> Pin<Box<dyn Future<Output = OperatorAnswer> + Send + 'a>> {
         Box::pin(async { OperatorAnswer::NoTerminal })
     }
@@ -99,7 +99,7 @@ fn operator() -> Operator {
     Operator { who: "op@bastion".to_owned(), machine: "m".to_owned(), pid: 1, pid_started: 1 }
 }
 
-fn planned(world: &World, cluster: &ClusterConfig, name: &str, parameters: &BTreeMap<String, Value>) -> Prepared {
+fn planned(world: &World, cluster: &ClusterConfig, name: &str, parameters: &BTreeMap<String, Value>) -> PlanResult {
     accepting(world, cluster, (name, parameters), &[])
 }
 
@@ -108,7 +108,7 @@ fn accepting(
     cluster: &ClusterConfig,
     asked: (&str, &BTreeMap<String, Value>),
     accept: &[String],
-) -> Prepared {
+) -> PlanResult {
     through(world, world, cluster, asked, accept)
 }
 
@@ -118,7 +118,7 @@ fn through(
     cluster: &ClusterConfig,
     (name, parameters): (&str, &BTreeMap<String, Value>),
     accept: &[String],
-) -> Prepared {
+) -> PlanResult {
     let mut catalogue = Catalogue::embedded();
     let name = &catalogue.find(name).unwrap().name.clone();
     let document = catalogue.load(name).unwrap();
@@ -136,13 +136,13 @@ fn through(
         remembered: &Remembered::default(),
         accept,
     };
-    world.drive(prepare(&request, transport)).expect("planning ends")
+    world.drive(prepare_plan(&request, transport)).expect("planning ends")
 }
 
-fn carried_out(world: &World, plan: &Plan, kept: &KeptJournal) -> Option<Ending> {
+fn carried_out(world: &World, plan: &Plan, kept: &KeptJournal) -> Option<RunResult> {
     let interrupt = Interrupt::default();
     let run = async {
-        let confirmation = obtain(plan, &State::default(), &Nobody, true).await.unwrap();
+        let confirmation = confirm_plan(plan, &State::default(), &Nobody, true).await.unwrap();
         let means = RunContext {
             transport: world,
             journal: Box::new(kept.clone()),
@@ -152,14 +152,14 @@ fn carried_out(world: &World, plan: &Plan, kept: &KeptJournal) -> Option<Ending>
         };
         let events = kept.events.lock().unwrap().clone();
         if events.is_empty() {
-            begin(&confirmation, means).await
+            begin_run(&confirmation, means).await
         } else {
-            resume(&confirmation, &events, None, means).await
+            resume_run(&confirmation, &events, None, means).await
         }
     };
     let driven = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| world.drive(run)));
     let events = kept.events.lock().unwrap();
-    State::replayed(plan, events.iter().map(|record| &**record)).expect("what it has written it can read again");
+    State::try_from_events(plan, events.iter().map(|record| &**record)).expect("what it has written it can read again");
     driven.ok().flatten()
 }
 

@@ -15,8 +15,8 @@ use etcdops::cluster::version::Version;
 use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::summary::NextStep;
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::confirmation::{QuestionKind, questions};
-use etcdops::engine::run::prepare::prepare;
+use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
+use etcdops::engine::run::prepare::prepare_plan;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use serde_json::{Value, json};
@@ -63,7 +63,7 @@ impl Asked<'_> {
             remembered: &self.remembered,
             accept: &owned(self.accept),
         };
-        let prepared = world.drive(prepare(&request, world)).expect("planning ends");
+        let prepared = world.drive(prepare_plan(&request, world)).expect("planning ends");
         prepared.map(|plan| *plan)
     }
 
@@ -103,7 +103,7 @@ fn afterwards(plan: &Plan) -> String {
 
 /// The result of the condition.
 fn saw(plan: &Plan, condition: &str) -> String {
-    let of = |checked: &&etcdops::engine::plan::types::Checked| checked.condition.name == condition;
+    let of = |checked: &&etcdops::engine::plan::types::CheckedCondition| checked.condition.name == condition;
     plan.requires.iter().find(of).unwrap().saw.clone()
 }
 
@@ -175,7 +175,7 @@ fn a_snapshot_does_not_take_the_place_of_v2_data_without_typed_consent() {
     assert_eq!(refusal.accept.as_deref(), Some("v2_data"));
     let accepted = Asked { accept: &["v2_data"], ..Asked::default() };
     let plan = accepted.planned(&world, &cluster);
-    let typed = questions(&plan, &State::default()).pop().unwrap();
+    let typed = list_questions(&plan, &State::default()).pop().unwrap();
     assert_eq!(typed.kind, QuestionKind::TypedPlan(cluster.name.clone()));
     assert!(plan.requires.iter().any(|check| check.accepted && check.saw.contains(words)));
     assert!(loss(&plan).contains("all data of the v2 API"), "{}", loss(&plan));

@@ -136,7 +136,7 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
     let mut untitled = plan.clone();
     untitled.steps.iter_mut().for_each(|step| step.title = None);
     (untitled.summary.phases, untitled.summary.downtime) = (Vec::new(), None);
-    if plan.redescribed() != Ok(untitled) {
+    if plan.regenerate_descriptions() != Ok(untitled) {
         tally.fail(scenario, "undisturbed", "told anew, the plan says something else", None);
     }
     if plan.steps.iter().any(|step| step.outage.is_some()) {
@@ -198,8 +198,8 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
 fn given_back_inside(plan: &Plan) -> Vec<String> {
     let mut found = Vec::new();
     for hold in plan.holds() {
-        let (take, give) = (&plan.steps[hold.take], &plan.steps[hold.give]);
-        for inside in &plan.steps[hold.take + 1..hold.give] {
+        let (take, give) = (&plan.steps[hold.acquire], &plan.steps[hold.release]);
+        for inside in &plan.steps[hold.acquire + 1..hold.release] {
             let same = |call: &PlannedCall| {
                 let own = |given: &PlannedCall| given.host == call.host && given.action == call.action;
                 give.calls.iter().any(own)

@@ -11,12 +11,12 @@ pub(super) fn findings() -> Vec<Finding> {
     };
     let mut found = Vec::new();
     for entry in catalogue.entries() {
-        let Some(note) = entry.shadow_note() else { continue };
+        let Some(note) = entry.override_note() else { continue };
         if let Some(error) = catalogue.first_error(entry) {
             found.push(warning(format!("{note}, but is invalid ({error})")));
         } else {
             found.push(finding("here", "runbook", CheckVerdict::Ok, note));
-            found.extend(catalogue.describe_misfit(entry).map(warning));
+            found.extend(catalogue.describe_ignored_override(entry).map(warning));
         }
     }
     found

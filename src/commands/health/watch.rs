@@ -8,7 +8,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use super::{LATE, Mode, Rounds, examine, exit, once, with_flags};
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberState, Observed, Standing};
-use crate::engine::run::other::{OtherRun, RunProgress};
+use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::observe::{Depth, observe};
 use crate::procedures::health::events::{Events, same_member};
 use crate::procedures::health::problems::name;
@@ -108,7 +108,7 @@ impl Screen<'_> {
     fn run_in_progress(&self) -> Option<String> {
         let mut runs = failed_starts::recent_runs(self.context, &self.settings.cluster.name, RECENT_RUNS);
         let run =
-            runs.find(|run| run.plan.locks_hosts() && OtherRun::recorded(run).progress == RunProgress::Running)?;
+            runs.find(|run| run.plan.locks_hosts() && OtherRun::from_stored(run).progress == RunProgress::Running)?;
         Some(format!("{} ({})", run.plan.title, run.id))
     }
 

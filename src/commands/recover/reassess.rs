@@ -11,7 +11,7 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
     let has_failed = matches!(failure.exit, Exit::Failed | Exit::InDoubt);
     // A backup or a salvage is the operator's own choice of data, and the refusal of a full recovery is the planner's.
     let is_unfit = failure.exit == Exit::Refused && matches!(method, Method::Start | Method::Survivor(_));
-    if !has_failed && !is_unfit || crate::session::signals::listen(&restorer.context.ui).stop_now() {
+    if !has_failed && !is_unfit || crate::session::signals::listen(&restorer.context.ui).is_abort_requested() {
         return failure;
     }
     let Ok(survey) = survey_again(restorer).await else { return failure };

@@ -8,7 +8,7 @@ use super::choice::Rehearsed;
 use super::place::Workspace;
 use crate::base::files::create_private_dir;
 use crate::engine::event::{Event, EventKind, Outcome};
-use crate::engine::run::store::{Store, Stored};
+use crate::engine::run::store::{Store, StoredRun};
 use crate::playground::{self, Options, PlaygroundError, drill, layout};
 use crate::procedures::backup::store::link_or_copy;
 use crate::session::Context;
@@ -132,14 +132,14 @@ fn environment(own: &Environment, binaries: &Binaries, place: &Workspace) -> Vec
     all
 }
 
-fn record(place: &Workspace) -> Option<Stored> {
+fn record(place: &Workspace) -> Option<StoredRun> {
     let dir: PathBuf = place.dir_for("state").join("etcdops/runs");
     let store = Store::new(dir);
     let newest = store.list().ok()?.into_iter().next()?;
     store.load(&newest).ok()
 }
 
-fn final_message(stored: &Stored) -> Option<String> {
+fn final_message(stored: &StoredRun) -> Option<String> {
     stored.events.iter().rev().find_map(|event| match &event.kind {
         EventKind::Ended { text, .. } => Some(text.clone()),
         _ => None,
@@ -147,7 +147,7 @@ fn final_message(stored: &Stored) -> Option<String> {
 }
 
 /// From the first stop of etcd until the started members have been waited for: then clients can return.
-fn downtime(stored: &Stored) -> Option<Duration> {
+fn downtime(stored: &StoredRun) -> Option<Duration> {
     let does = |step: &str, action: &str| {
         let step = stored.plan.steps.iter().find(|planned| planned.path == step);
         step.is_some_and(|step| step.calls.iter().any(|call| call.action.name == action))

@@ -2,8 +2,8 @@
 
 use crate::base::id::RunId;
 use crate::engine::event::RunOutcome;
-use crate::engine::run::store::Stored;
-use crate::engine::run::{left, lock};
+use crate::engine::run::store::StoredRun;
+use crate::engine::run::{left_behind, lock};
 use crate::observe::known_runs::KnownRun;
 use crate::session::adopt::{self, AdoptedRun};
 use crate::session::{Context, Exit, Failure, shared_runs};
@@ -41,7 +41,7 @@ pub(super) async fn find(
 }
 
 /// The named run, or the newest unfinished one of the cluster that is chosen.
-async fn find_own(context: &Context, prefix: Option<&str>) -> Result<Stored, Failure> {
+async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, Failure> {
     let store = context.runs();
     let wrong = |error: &dyn std::error::Error| {
         Failure::of(Exit::Usage, error).hint("if it was started on another machine: etcdops resume RUN --from HOST")
@@ -60,7 +60,7 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<Stored, Fai
     }
     let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == RunStanding::Running).collect();
     let has_replaced =
-        |row: &RunRow| load(&row.id).is_ok_and(|run| left::may_have_changed_cluster_id(&run.plan, &run.state));
+        |row: &RunRow| load(&row.id).is_ok_and(|run| left_behind::may_have_changed_cluster_id(&run.plan, &run.state));
     open.retain(|row| {
         let recovery = recovery_since(&rows, row, has_replaced);
         if let Some(recovery) = recovery {
@@ -107,7 +107,7 @@ fn newest<'r>(open: &[&'r RunRow], chosen: Option<&str>) -> Result<&'r RunRow, F
 
 /// The run whose marker is on the host.
 async fn run_of_marker(host: &str, transport: &dyn Transport) -> Result<RunId, Failure> {
-    let marker = lock::read(transport, host).await?;
+    let marker = lock::read_marker(transport, host).await?;
     let run = marker.map(|marker| marker.run);
     run.ok_or_else(|| {
         Failure::usage(format!("no unfinished run has locked {host}")).cause("nothing was changed").hint(

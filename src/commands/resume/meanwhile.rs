@@ -5,8 +5,8 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{Observed, Standing};
 use crate::engine::plan::types::PlannedStep;
-use crate::engine::run::left;
-use crate::engine::run::store::Stored;
+use crate::engine::run::left_behind;
+use crate::engine::run::store::StoredRun;
 use crate::observe::{Depth, observe};
 use crate::procedures::health::problems::name;
 use crate::session::settings::Settings;
@@ -18,7 +18,7 @@ use crate::transport::Transport;
 pub(super) async fn query_again(
     context: &Context,
     (settings, planned): (&Settings, &ClusterConfig),
-    stored: &Stored,
+    stored: &StoredRun,
     transport: &dyn Transport,
 ) -> Result<Option<Model>, Failure> {
     let cluster = &stored.plan.cluster;
@@ -48,7 +48,7 @@ pub(super) async fn query_again(
     if let Some(change) = change_since(expected, &now) {
         context.ui.warn(&format!("{} has changed since the run stopped: {change}", cluster.name));
     }
-    if now.quorum_verified && left::expects_silence(&stored.plan, &stored.state) {
+    if now.quorum_verified && left_behind::expects_cluster_down(&stored.plan, &stored.state) {
         return Err(served_again(&stored.id, &now));
     }
     if let Some(loss) = loses_later_writes(stored, &now) {
@@ -58,11 +58,11 @@ pub(super) async fn query_again(
 }
 
 /// Refuses a run whose cluster has been replaced by something else than the run itself.
-fn of_another_cluster(stored: &Stored, expected: &Model, now: &Observed) -> Option<Failure> {
+fn of_another_cluster(stored: &StoredRun, expected: &Model, now: &Observed) -> Option<Failure> {
     let (planned, found) = (expected.cluster_id?, now.cluster_id?);
     // The plan of such a run may describe either side of the split.
     let fences_side = stored.plan.calls().any(|(_, call)| call.fences_side());
-    if planned == found || fences_side || left::may_have_changed_cluster_id(&stored.plan, &stored.state) {
+    if planned == found || fences_side || left_behind::may_have_changed_cluster_id(&stored.plan, &stored.state) {
         return None;
     }
     let run = &stored.id;
@@ -90,8 +90,8 @@ fn change_since(then: &Model, now: &Observed) -> Option<String> {
 }
 
 /// What a recovery loses if its cluster has been serving since it stopped. The question about the loss was answered when the run began.
-fn loses_later_writes(stored: &Stored, now: &Observed) -> Option<String> {
-    let is_lost = now.quorum_verified && left::will_replace_cluster(&stored.plan, &stored.state);
+fn loses_later_writes(stored: &StoredRun, now: &Observed) -> Option<String> {
+    let is_lost = now.quorum_verified && left_behind::will_replace_cluster(&stored.plan, &stored.state);
     is_lost.then(|| {
         let revision = now.highest_revision().map(|revision| format!(" at revision {revision}"));
         format!(
@@ -123,10 +123,15 @@ mod tests {
     #[test]
     fn a_run_is_refused_on_the_cluster_that_a_recovery_has_made_since() {
         let plan = sample::plan();
-        let mut stored =
-            Stored { id: plan.run.clone(), plan: plan.clone(), events: Vec::new(), state: State::default(), bytes: 0 };
+        let mut stored = StoredRun {
+            id: plan.run.clone(),
+            plan: plan.clone(),
+            events: Vec::new(),
+            state: State::default(),
+            bytes: 0,
+        };
         let with = |id| Observed { cluster_id: id, ..Observed::default() };
-        let refused = |stored: &Stored, id| of_another_cluster(stored, &plan.baseline.model, &with(id));
+        let refused = |stored: &StoredRun, id| of_another_cluster(stored, &plan.baseline.model, &with(id));
         assert_eq!(refused(&stored, plan.baseline.cluster_id), None);
         assert_eq!(refused(&stored, None), None, "no member answers");
         let failure = refused(&stored, Some(Id(7))).unwrap();
@@ -146,7 +151,7 @@ mod tests {
     fn a_recovery_of_a_cluster_that_serves_loses_what_was_written_since_it_began() {
         let mut plan = sample::plan();
         "etcd.swap".clone_into(&mut plan.steps[1].calls[0].action.name);
-        let stored = Stored { id: plan.run.clone(), plan, events: Vec::new(), state: State::default(), bytes: 0 };
+        let stored = StoredRun { id: plan.run.clone(), plan, events: Vec::new(), state: State::default(), bytes: 0 };
         let now = |quorum_verified| Observed { quorum_verified, ..Observed::default() };
         let loss = loses_later_writes(&stored, &now(true)).unwrap();
         assert!(loss.contains("Writes since the start of the run will also be lost"), "{loss}");

@@ -16,8 +16,8 @@ use crate::connect::RealTransport;
 use crate::engine::plan::types::CALL_TIMEOUT;
 use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::run::journal::FileJournal;
-use crate::engine::run::store::Stored;
-use crate::engine::run::{left, lock};
+use crate::engine::run::store::StoredRun;
+use crate::engine::run::{left_behind, lock};
 use crate::observe::{Depth, observe};
 use crate::procedures::health::leftovers;
 use crate::session::abandon::{clear_markers, record};
@@ -84,22 +84,22 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
 }
 
 /// Clears the markers of a finished run on hosts that could not be reached when it ended. `false`: there are none.
-pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &Stored) -> Result<bool, Failure> {
+pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> Result<bool, Failure> {
     let plan = &stored.plan;
     let settings = context.settings_of(&plan.cluster).await?;
     let transport = context.connect(&settings).await?;
     let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());
-    let queries = hosts.map(async |host| (host, lock::read(&transport, host).await));
+    let queries = hosts.map(async |host| (host, lock::read_marker(&transport, host).await));
     let found = join_all(queries).await;
     let ours = found.into_iter().filter_map(|(host, marker)| {
         let marker = marker.ok()??;
         (marker.run == plan.run).then(|| (host.to_owned(), None))
     });
-    let markers: Vec<lock::LeftMarker> = ours.collect();
+    let markers: Vec<lock::MarkerRef> = ours.collect();
     if markers.is_empty() {
         return Ok(false);
     }
-    let left = lock::clear(&plan.run, &transport, &markers).await;
+    let left = lock::clear_markers(&plan.run, &transport, &markers).await;
     if !left.is_empty() {
         return Err(Failure::new(Exit::Failed, format!("failed to remove the lock of run {}", stored.id))
             .cause(format!("Still locked: {}", left.join(", ")))
@@ -115,12 +115,14 @@ pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &S
 }
 
 /// Asks for a typed confirmation: the run can never be resumed, and what it holds stays.
-async fn confirm_abandon(context: &Context, stored: &Stored, restarts: &Restarts, yes: bool) -> Result<(), Failure> {
+async fn confirm_abandon(context: &Context, stored: &StoredRun, restarts: &Restarts, yes: bool) -> Result<(), Failure> {
     let name = &stored.plan.cluster.name;
-    let mut detail: Vec<String> =
-        left::doubtful(stored).into_iter().map(|call| format!("Outcome unknown: {call}")).collect();
+    let mut detail: Vec<String> = left_behind::describe_unknown_outcomes(stored)
+        .into_iter()
+        .map(|call| format!("Outcome unknown: {call}"))
+        .collect();
     let stopped = restarts.hosts();
-    for left in left::all(&stored.plan, &stored.state) {
+    for left in left_behind::find_leftovers(&stored.plan, &stored.state) {
         let is_started = left.call.host.as_ref().is_some_and(|host| stopped.contains(&host.as_str())) && left.is_hold;
         let what = if is_started || control_plane::is_start(left.probe_call) {
             "Will be started again"
@@ -141,7 +143,7 @@ async fn confirm_abandon(context: &Context, stored: &Stored, restarts: &Restarts
 async fn give_up(
     context: &Context,
     (settings, transport): (&Settings, &RealTransport),
-    stored: &Stored,
+    stored: &StoredRun,
     restarts: &Restarts,
     yes: bool,
     mut journal: FileJournal,
@@ -175,7 +177,7 @@ async fn give_up(
     started?;
     cleared?;
     if let Err(failure) = clean::offer(context, settings, transport, &stored.id, yes).await {
-        for (host, path) in left::files(&stored.plan, &stored.state) {
+        for (host, path) in left_behind::find_leftover_files(&stored.plan, &stored.state) {
             ui.warn(&format!("{host} may still have {path}"));
         }
         ui.warn(&format!("failed to search for old data: {}", failure.what));
@@ -184,7 +186,7 @@ async fn give_up(
 }
 
 /// Reports members that the run has added and that do not vote yet.
-async fn report_unfinished_members(context: &Context, stored: &Stored, transport: &dyn Transport) {
+async fn report_unfinished_members(context: &Context, stored: &StoredRun, transport: &dyn Transport) {
     let cluster = &stored.plan.cluster;
     let added = added_members(stored);
     if added.is_empty() {
@@ -200,7 +202,7 @@ async fn report_unfinished_members(context: &Context, stored: &Stored, transport
     }
 }
 
-fn added_members(stored: &Stored) -> Vec<Id> {
+fn added_members(stored: &StoredRun) -> Vec<Id> {
     let adds = stored.plan.steps.iter().flat_map(|step| {
         let calls = step.calls.iter().filter(|call| call.action.name == "member.add");
         calls.filter_map(|call| stored.state.call(&step.path, call.host.as_deref()))
@@ -232,9 +234,9 @@ fn unfinished_member(member: &Member, cluster: &ClusterConfig) -> Option<(String
 }
 
 /// Reports the hosts that the run has fenced: etcd stays stopped there, also at the next boot.
-fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::HostLeftovers]) {
+fn report_fenced_hosts(context: &Context, stored: &StoredRun, left: &[leftovers::HostLeftovers]) {
     let ui = &context.ui;
-    let own = left::fenced_hosts(&stored.plan, &stored.state);
+    let own = left_behind::fenced_hosts(&stored.plan, &stored.state);
     let fenced =
         left.iter().filter(|(host, left)| own.contains(host.as_str()) && left.as_ref().is_ok_and(|left| left.fenced));
     let fenced: Vec<&str> = fenced.map(|(host, _)| host.as_str()).collect();
@@ -242,7 +244,7 @@ fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::Ho
         let hosts = fenced.join(", ");
         ui.warn(&format!("etcd is stopped and fenced on {hosts}, and will not start by itself"));
         let restores = stored.plan.calls().any(|(_, call)| call.action.name.starts_with("etcd.restore"));
-        let is_restored = restores && left::has_replaced_cluster(&stored.plan, &stored.state);
+        let is_restored = restores && left_behind::has_replaced_cluster(&stored.plan, &stored.state);
         ui.hint(if is_restored {
             "to see all options, including the data from before the run: etcdops recover\nto start with the restored data: etcdops recover --start"
         } else {
@@ -251,9 +253,9 @@ fn report_fenced_hosts(context: &Context, stored: &Stored, left: &[leftovers::Ho
     }
 }
 
-fn report_manual_steps(context: &Context, stored: &Stored) {
+fn report_manual_steps(context: &Context, stored: &StoredRun) {
     let ui = &context.ui;
-    for step in left::owed(&stored.plan, &stored.state) {
+    for step in left_behind::find_release_steps(&stored.plan, &stored.state) {
         for call in step.calls.iter().filter(|call| call.action.name != "note" && !control_plane::is_start(call)) {
             let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
             ui.warn(&format!("manual cleanup needed: {place}{}", call.describe));

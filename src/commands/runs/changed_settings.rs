@@ -3,8 +3,8 @@
 use crate::base::diff;
 use crate::base::quote::{join, quote};
 use crate::engine::plan::types::CALL_TIMEOUT;
-use crate::engine::run::left;
-use crate::engine::run::store::Stored;
+use crate::engine::run::left_behind;
+use crate::engine::run::store::StoredRun;
 use crate::host::settings::ConfigState;
 use crate::host::settings::manifest::runs_etcd;
 use crate::op::host::PathState;
@@ -14,9 +14,9 @@ use crate::session::Context;
 use crate::transport::{Transport, ask_host};
 
 /// Names each file that the run has changed and that is not as before again, and where the old one is kept.
-pub(super) async fn report(context: &Context, stored: &Stored, transport: &dyn Transport) {
+pub(super) async fn report(context: &Context, stored: &StoredRun, transport: &dyn Transport) {
     let ui = &context.ui;
-    for ((name, path), change) in left::changed_settings(&stored.plan, &stored.state) {
+    for ((name, path), change) in left_behind::changed_settings(&stored.plan, &stored.state) {
         let Some(host) = stored.plan.cluster.host(name) else { continue };
         let kept = format!("{}/{}/replaced/{}", host.state_root(), stored.id, path.replace('/', "+"));
         let hosts = [host];

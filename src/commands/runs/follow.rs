@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::engine::event::Event;
-use crate::engine::run::present;
-use crate::engine::run::store::Stored;
+use crate::engine::run::live_progress;
+use crate::engine::run::store::StoredRun;
 use crate::session::{Context, Exit, Failure, signals};
 use crate::ui::lines::Lines;
 use crate::ui::live;
@@ -19,7 +19,7 @@ const EVERY: Duration = Duration::from_millis(300);
 const MOST: usize = 100;
 
 /// Shows all records, and new ones as they come. Ctrl-C ends this command, not the run.
-pub(super) async fn until_its_end(context: &Context, mut stored: Stored, plan: bool) -> Result<Exit, Failure> {
+pub(super) async fn until_its_end(context: &Context, mut stored: StoredRun, plan: bool) -> Result<Exit, Failure> {
     let ui = &context.ui;
     if plan && !ui.is_json() {
         show_plan(ui, &stored);
@@ -37,7 +37,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: Stored, plan: b
         if runs_view::standing(&stored.state) != RunStanding::Running || ui.data_closed() {
             break;
         }
-        for event in present::read(&store.run_dir(&stored.id)) {
+        for event in live_progress::read(&store.run_dir(&stored.id)) {
             if !now.contains(&event) {
                 renderer.show(&event);
                 now.push(event);
@@ -52,7 +52,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: Stored, plan: b
                 return Ok(Exit::Done);
             }
         }
-        let length = std::fs::metadata(store.journal_of(&stored.id)).map_or(0, |record| record.len());
+        let length = std::fs::metadata(store.journal_path(&stored.id)).map_or(0, |record| record.len());
         if length != stored.bytes || runs_view::standing(&stored.state) != RunStanding::Running {
             stored = store.load(&stored.id).map_err(|error| wrong(&error))?;
         }

@@ -21,7 +21,7 @@ pub(super) async fn give_up(
     yes: bool,
 ) -> Result<Exit, Failure> {
     let hosts = cluster.hosts.iter().map(|host| host.name.as_str());
-    let queries = hosts.map(async |host| (host, lock::read(transport, host).await));
+    let queries = hosts.map(async |host| (host, lock::read_marker(transport, host).await));
     let (mut standing, mut silent): (Vec<(&str, Marker)>, Vec<String>) = (Vec::new(), Vec::new());
     for (host, marker) in join_all(queries).await {
         match marker {

@@ -9,24 +9,24 @@ use serde_json::{Value, json};
 
 use crate::base::expr::{EngineValue, Expr, Template, strip_delimiters};
 use crate::cluster::host::Host;
-use crate::engine::runbook::scope::{plain, plain_of};
+use crate::engine::runbook::scope::{collapse_entities, try_collapse_entities};
 use crate::step::deferred::{DEFERRED_KEY, Slot};
 
 use super::scope::ExpressionCache;
 
 /// The steps whose output expressions can read. Maps a step ID to the step's path and hosts.
 #[derive(Clone, Debug, Default)]
-pub struct Earlier {
+pub struct EarlierSteps {
     steps: Arc<BTreeMap<String, (String, Vec<String>)>>,
 }
 
-impl Earlier {
+impl EarlierSteps {
     pub fn add(&mut self, id: &str, path: &str, hosts: Vec<String>) {
         Arc::make_mut(&mut self.steps).insert(id.to_owned(), (path.to_owned(), hosts));
     }
 
     /// The slot for `steps.ID.FIELD`, seen from a call on `host`.
-    fn slot(&self, reference: &str, host: Option<&str>) -> Result<Slot, String> {
+    fn resolve_slot(&self, reference: &str, host: Option<&str>) -> Result<Slot, String> {
         let mut parts = reference.splitn(3, '.');
         let (Some("steps"), Some(id), Some(field)) = (parts.next(), parts.next(), parts.next()) else {
             return Err(format!("`{reference}` names no output: write steps.ID.FIELD"));
@@ -55,13 +55,13 @@ pub struct Scope<'a> {
     cache: Rc<ExpressionCache<'a>>,
     /// Parameters, facts, loop items and `host`.
     roots: Roots,
-    names: Rc<LetNames>,
-    pub earlier: Earlier,
+    let_names: Rc<LetNames>,
+    pub earlier: EarlierSteps,
     /// Caches the value of `facts` for each host.
-    facts_on: Rc<RefCell<BTreeMap<String, EngineValue>>>,
-    here: Option<String>,
+    facts_by_host: Rc<RefCell<BTreeMap<String, EngineValue>>>,
+    current_host: Option<String>,
     /// Caches the `let` variables for each host (`None` outside a host). Reset whenever another variable changes.
-    values: Rc<RefCell<BTreeMap<Option<String>, Roots>>>,
+    let_values: Rc<RefCell<BTreeMap<Option<String>, Roots>>>,
 }
 
 impl<'a> Scope<'a> {
@@ -69,11 +69,11 @@ impl<'a> Scope<'a> {
         Self {
             cache,
             roots,
-            names: Rc::new(LetNames::new(names)),
-            earlier: Earlier::default(),
-            facts_on: Rc::default(),
-            here: None,
-            values: Rc::default(),
+            let_names: Rc::new(LetNames::new(names)),
+            earlier: EarlierSteps::default(),
+            facts_by_host: Rc::default(),
+            current_host: None,
+            let_values: Rc::default(),
         }
     }
 
@@ -83,25 +83,25 @@ impl<'a> Scope<'a> {
 
     pub fn set(&mut self, name: &str, value: EngineValue) {
         self.roots.insert(name.to_owned(), value);
-        self.values = Rc::default();
+        self.let_values = Rc::default();
     }
 
     /// Updates `cluster`, `inventory` and the other roots, which change with the model from step to step.
-    pub fn follow(&mut self, cache: Rc<ExpressionCache<'a>>) {
+    pub fn update_cache(&mut self, cache: Rc<ExpressionCache<'a>>) {
         if !Rc::ptr_eq(&self.cache, &cache) {
             self.cache = cache;
-            self.values = Rc::default();
+            self.let_values = Rc::default();
         }
     }
 
     /// Evaluates an expression, which must not depend on step output.
-    pub fn decide(&self, text: &str) -> Result<Value, String> {
-        let wrong = |reason: String| format!("`{text}`: {reason}");
-        let expression = Expr::parse(strip_delimiters(text).0).map_err(|error| wrong(error.to_string()))?;
-        let context = self.context(&expression, 0).map_err(wrong)?;
-        match expression.lookup(&context) {
+    pub fn eval_expression(&self, text: &str) -> Result<Value, String> {
+        let to_error = |reason: String| format!("`{text}`: {reason}");
+        let expression = Expr::parse(strip_delimiters(text).0).map_err(|error| to_error(error.to_string()))?;
+        let variables = self.collect_variables(&expression, 0).map_err(to_error)?;
+        match expression.lookup(&variables) {
             Some(value) if !value.is_object() && !value.is_array() => Ok(value.clone()),
-            _ => expression.eval_with(&context).map_err(|error| wrong(error.to_string())),
+            _ => expression.eval_with(&variables).map_err(|error| to_error(error.to_string())),
         }
     }
 
@@ -109,10 +109,10 @@ impl<'a> Scope<'a> {
     #[must_use]
     pub fn on_host(&self, name: &str, host: Option<&Host>) -> Self {
         let mut here = self.clone();
-        here.here = Some(name.to_owned());
+        here.current_host = Some(name.to_owned());
         if let Some(facts) = self.roots.get("facts") {
-            let mut known = self.facts_on.borrow_mut();
-            let own = known.entry(name.to_owned()).or_insert_with(|| facts_of(facts.value(), name).into());
+            let mut known = self.facts_by_host.borrow_mut();
+            let own = known.entry(name.to_owned()).or_insert_with(|| select_host_facts(facts.value(), name).into());
             here.roots.insert("facts".to_owned(), own.clone());
         }
         if let Some(host) = host {
@@ -122,12 +122,12 @@ impl<'a> Scope<'a> {
     }
 
     pub fn host(&self) -> Option<&str> {
-        self.here.as_deref()
+        self.current_host.as_deref()
     }
 
     /// Renders a template, which must not depend on step output.
-    pub fn text(&self, text: &str) -> Result<String, String> {
-        match self.value(&Value::from(text))? {
+    pub fn eval_text(&self, text: &str) -> Result<String, String> {
+        match self.eval_value(&Value::from(text))? {
             Value::String(text) => Ok(text),
             Value::Object(object) if object.contains_key(DEFERRED_KEY) => Err(format!("`{text}` is not known yet")),
             other => Ok(other.to_string()),
@@ -135,95 +135,97 @@ impl<'a> Scope<'a> {
     }
 
     /// Evaluates all strings inside a value.
-    pub fn value(&self, value: &Value) -> Result<Value, String> {
+    pub fn eval_value(&self, value: &Value) -> Result<Value, String> {
         match value {
-            Value::String(text) => self.template(text, 0),
+            Value::String(text) => self.eval_template(text, 0),
             Value::Array(items) => {
-                items.iter().map(|item| self.value(item)).collect::<Result<_, _>>().map(Value::Array)
+                items.iter().map(|item| self.eval_value(item)).collect::<Result<_, _>>().map(Value::Array)
             }
             Value::Object(object) => object
                 .iter()
-                .map(|(key, inner)| Ok((key.clone(), self.value(inner)?)))
+                .map(|(key, inner)| Ok((key.clone(), self.eval_value(inner)?)))
                 .collect::<Result<_, String>>()
                 .map(Value::Object),
             plain => Ok(plain.clone()),
         }
     }
 
-    fn template(&self, text: &str, depth: u8) -> Result<Value, String> {
+    fn eval_template(&self, text: &str, depth: u8) -> Result<Value, String> {
         if !text.contains("${{") {
             return Ok(Value::from(text));
         }
         let template = Template::parse(text).map_err(|error| format!("`{text}`: {error}"))?;
-        let is_late = template.references().iter().any(|reference| self.names.is_late(reference));
-        let mut whole = String::new();
-        let mut done = 0;
+        let is_deferred = template.references().iter().any(|reference| self.let_names.is_deferred(reference));
+        let mut rendered = String::new();
+        let mut offset = 0;
         for (expression, start) in template.expressions() {
-            let value = self.part(expression, depth)?;
+            let value = self.eval_interpolation(expression, depth)?;
             let (open, close) = (start - "${{".len(), start + expression.as_str().len() + "}}".len());
-            if !is_late && open == 0 && close == text.len() {
+            if !is_deferred && open == 0 && close == text.len() {
                 return Ok(value);
             }
-            whole.push_str(&text[done..open]);
-            whole.push_str(&value.as_str().map_or_else(|| value.to_string(), str::to_owned));
-            done = close;
+            rendered.push_str(&text[offset..open]);
+            rendered.push_str(&value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+            offset = close;
         }
-        whole.push_str(&text[done..]);
-        Ok(if is_late { json!({ DEFERRED_KEY: whole }) } else { Value::String(whole) })
+        rendered.push_str(&text[offset..]);
+        Ok(if is_deferred { json!({ DEFERRED_KEY: rendered }) } else { Value::String(rendered) })
     }
 
     /// Evaluates one `${{ … }}` of a template. Hosts and members become their names, and step outputs become slots.
-    fn part(&self, expression: &Expr, depth: u8) -> Result<Value, String> {
+    fn eval_interpolation(&self, expression: &Expr, depth: u8) -> Result<Value, String> {
         let written = expression.as_str().trim();
         if written.starts_with("steps.") {
             if expression.references() != [written] {
                 return Err(format!("`{written}`: step output cannot be part of a larger expression"));
             }
-            return Ok(Value::String(self.earlier.slot(written, self.host())?.text()));
+            return Ok(Value::String(self.earlier.resolve_slot(written, self.host())?.text()));
         }
-        if self.names.late.contains(written) {
-            let late = self.template(&self.names.texts[written], depth + 1)?;
+        if self.let_names.deferred.contains(written) {
+            let late = self.eval_template(&self.let_names.texts[written], depth + 1)?;
             return Ok(late[DEFERRED_KEY].clone());
         }
-        let context = self.context(expression, depth)?;
-        match expression.lookup(&context).and_then(plain_of) {
+        let variables = self.collect_variables(expression, depth)?;
+        match expression.lookup(&variables).and_then(try_collapse_entities) {
             Some(value) => Ok(value),
-            None => expression.eval_with(&context).map(plain).map_err(|error| format!("`{written}`: {error}")),
+            None => {
+                expression.eval_with(&variables).map(collapse_entities).map_err(|error| format!("`{written}`: {error}"))
+            }
         }
     }
 
     /// Resolves the variables that an expression reads.
-    fn context<'e>(&self, expression: &'e Expr, depth: u8) -> Result<Vec<(&'e str, EngineValue)>, String> {
-        let mut context: Vec<(&str, EngineValue)> = Vec::new();
+    fn collect_variables<'e>(&self, expression: &'e Expr, depth: u8) -> Result<Vec<(&'e str, EngineValue)>, String> {
+        let mut variables: Vec<(&str, EngineValue)> = Vec::new();
         for root in expression.roots() {
-            if context.iter().any(|(known, _)| *known == root) {
+            if variables.iter().any(|(known, _)| *known == root) {
                 continue;
             }
             let value = match self.roots.get(root).cloned().or_else(|| self.cache.root(root)) {
                 Some(value) => Some(value),
-                None => self.named(root, depth)?,
+                None => self.eval_let(root, depth)?,
             };
-            context.extend(value.map(|value| (root, value)));
+            variables.extend(value.map(|value| (root, value)));
         }
-        Ok(context)
+        Ok(variables)
     }
 
-    fn named(&self, name: &str, depth: u8) -> Result<Option<EngineValue>, String> {
-        let Some(text) = self.names.texts.get(name) else {
+    fn eval_let(&self, name: &str, depth: u8) -> Result<Option<EngineValue>, String> {
+        let Some(text) = self.let_names.texts.get(name) else {
             return Ok(None);
         };
-        let known = self.values.borrow().get(&self.here).and_then(|values| values.get(name).cloned());
+        let known = self.let_values.borrow().get(&self.current_host).and_then(|values| values.get(name).cloned());
         if known.is_some() {
             return Ok(known);
         }
         if depth >= MAX_LET_DEPTH {
             return Err(format!("`let` names form a cycle: {name}"));
         }
-        let value = EngineValue::from(self.template(text, depth + 1)?);
+        let value = EngineValue::from(self.eval_template(text, depth + 1)?);
         // Deferred values are not cached, because their slots depend on the steps planned so far.
-        if !self.names.late.contains(name) {
-            let mut values = self.values.borrow_mut();
-            let here = values.entry(self.here.clone()).or_default();
+        if !self.let_names.deferred.contains(name) {
+            let mut values = self.let_values.borrow_mut();
+            let here = values.entry(self.current_host.clone()).or_default();
             here.insert(name.to_owned(), value.clone());
         }
         Ok(Some(value))
@@ -234,39 +236,39 @@ impl<'a> Scope<'a> {
 struct LetNames {
     texts: BTreeMap<String, String>,
     /// The names whose values contain outputs of earlier steps.
-    late: BTreeSet<String>,
+    deferred: BTreeSet<String>,
 }
 
 impl LetNames {
     fn new(texts: &BTreeMap<String, String>) -> Self {
-        let mut names = Self { texts: texts.clone(), late: BTreeSet::new() };
+        let mut names = Self { texts: texts.clone(), deferred: BTreeSet::new() };
         // Iterate to a fixed point, because variables can refer to each other.
-        while let Some(late) = names.another_late() {
-            names.late.insert(late);
+        while let Some(late) = names.find_next_deferred() {
+            names.deferred.insert(late);
         }
         names
     }
 
-    fn another_late(&self) -> Option<String> {
-        let reads_late = |text: &str| {
+    fn find_next_deferred(&self) -> Option<String> {
+        let reads_deferred = |text: &str| {
             let template = Template::parse(text);
-            template.is_ok_and(|template| template.references().iter().any(|reference| self.is_late(reference)))
+            template.is_ok_and(|template| template.references().iter().any(|reference| self.is_deferred(reference)))
         };
-        let mut others = self.texts.iter().filter(|(name, _)| !self.late.contains(*name));
-        others.find(|(_, text)| reads_late(text)).map(|(name, _)| name.clone())
+        let mut others = self.texts.iter().filter(|(name, _)| !self.deferred.contains(*name));
+        others.find(|(_, text)| reads_deferred(text)).map(|(name, _)| name.clone())
     }
 
-    fn is_late(&self, reference: &str) -> bool {
-        reference.starts_with("steps.") || self.late.contains(first(reference))
+    fn is_deferred(&self, reference: &str) -> bool {
+        reference.starts_with("steps.") || self.deferred.contains(first_segment(reference))
     }
 }
 
-fn first(path: &str) -> &str {
+fn first_segment(path: &str) -> &str {
     path.split('.').next().unwrap_or(path)
 }
 
 /// Returns `facts` with this host's entry of each `all` list merged into the top level of its fact.
-fn facts_of(facts: &Value, host: &str) -> Value {
+fn select_host_facts(facts: &Value, host: &str) -> Value {
     let mut facts = facts.clone();
     for fact in facts.as_object_mut().into_iter().flat_map(|facts| facts.values_mut()) {
         let all = fact.get("all").and_then(Value::as_array);
@@ -284,8 +286,8 @@ fn facts_of(facts: &Value, host: &str) -> Value {
 const MAX_LET_DEPTH: u8 = 16;
 
 /// Accepts a single name or a list of names.
-pub fn names(value: Value) -> Result<Vec<String>, String> {
-    match plain(value) {
+pub fn parse_names(value: Value) -> Result<Vec<String>, String> {
+    match collapse_entities(value) {
         Value::String(name) => Ok(vec![name]),
         Value::Array(items) => items
             .iter()
@@ -304,10 +306,10 @@ mod tests {
     use crate::cluster::model::Model;
     use crate::cluster::observed::{Observed, Remembered};
     use crate::engine::plan::scope::{NO_BACKUPS, ValueSources};
-    use crate::engine::runbook::scope::entity;
+    use crate::engine::runbook::scope::make_entity;
 
     #[test]
-    fn a_host_is_its_name_also_beside_the_output_of_an_earlier_step() {
+    fn host_renders_as_its_name_in_deferred_templates() {
         let sources = ValueSources {
             config: &ClusterEntry::empty("c").config,
             observed: &Observed::default(),
@@ -319,9 +321,9 @@ mod tests {
         let cache = Rc::new(ExpressionCache::new(sources, Model::default()));
         let place = BTreeMap::from([("place".to_owned(), "${{ steps.take.path }} of ${{ host }}".to_owned())]);
         let mut scope = Scope::new(cache, Roots::new(), &place);
-        scope.set("host", entity("etcd-1", json!({ "up": true }).as_object().unwrap().clone()).into());
+        scope.set("host", make_entity("etcd-1", json!({ "up": true }).as_object().unwrap().clone()).into());
         scope.earlier.add("take", "take", Vec::new());
-        let value = |text: &str| scope.value(&json!(text)).unwrap();
+        let value = |text: &str| scope.eval_value(&json!(text)).unwrap();
         assert_eq!(value("on ${{ host }}"), json!("on etcd-1"));
         assert_eq!(value("at ${{ place }}"), json!({ DEFERRED_KEY: "at ${{ take#path }} of etcd-1" }));
         assert_eq!(value("${{ [host] | length }}"), json!(1));

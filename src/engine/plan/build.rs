@@ -23,7 +23,7 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
-use super::phases::{Marker, phases};
+use super::phases::{PhaseStart, build_phases};
 use super::request::{Refusal, Request};
 use super::summary::Summary;
 use super::targets::Targets;
@@ -40,56 +40,57 @@ use crate::step::{Invocation, Risk, StepContext};
 
 use super::bind::{Roots, Scope};
 use super::scope::{ExpressionCache, NO_BACKUPS, ValueSources};
-use super::types::{CALL_TIMEOUT, Checked, Plan, PlannedStep, SCHEMA};
+use super::types::{CALL_TIMEOUT, CheckedCondition, Plan, PlannedStep, SCHEMA};
 use super::{drift, hosts, parameters};
-use crate::engine::runbook::scope::plain;
+use crate::engine::runbook::scope::collapse_entities;
 use crate::host::service::ServiceState;
 use crate::op::{BackupStoreOp, Observations, QueryResult};
 
 #[derive(Debug)]
-pub enum Built {
+pub enum BuildResult {
     Plan(Box<Plan>),
     /// These queries must run before the plan can be built.
     Missing(Vec<Query>),
     Refused(Vec<Refusal>),
 }
 
-pub fn build(request: &Request<'_>, known: &Observations) -> Built {
-    let (Ok(observed), Some(backups)) = (known.cluster(), known.try_read(&Query::BackupStore(BackupStoreOp::List)))
+pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildResult {
+    let (Ok(observed), Some(backups)) =
+        (observations.cluster(), observations.try_read(&Query::BackupStore(BackupStoreOp::List)))
     else {
-        return Built::Missing(known.take_missing());
+        return BuildResult::Missing(observations.take_missing());
     };
-    let (mut cluster, gone) = hosts::known(request, observed, known);
-    let taken = hosts::taken(request, observed, known);
-    cluster.hosts.retain(|host| !taken.contains(&host.name));
-    let written = request.cluster;
+    let (mut cluster, gone) = hosts::resolve_cluster(request, observed, observations);
+    let foreign_hosts = hosts::find_foreign_hosts(request, observed, observations);
+    cluster.hosts.retain(|host| !foreign_hosts.contains(&host.name));
+    let inventory = request.cluster;
     let request = &Request { cluster: &cluster, ..*request };
-    let mut builder = Builder { backups, ..Builder::new(request, known, observed) };
+    let mut builder = Builder { backups, ..Builder::new(request, observations, observed) };
     for host in gone {
         builder.note_once(&format!(
             "{host} is unreachable and has no member, so it is skipped. If it is gone for good, remove it from the inventory."
         ));
     }
-    for host in taken {
+    for host in foreign_hosts {
         builder.note_once(&format!("{host} has the data of another cluster, so it is skipped."));
     }
     builder.build();
     builder.request_service_states();
     let mut unusable_hosts = builder.check_requirements();
     if unusable_hosts.is_empty() {
-        unusable_hosts = builder.misplaced(written);
+        unusable_hosts = builder.check_misplaced(inventory);
     }
     if unusable_hosts.is_empty() {
-        unusable_hosts = builder.check_targets(written);
+        unusable_hosts = builder.check_targets(inventory);
     }
-    builder.report_hosts_once();
+    builder.dedup_host_refusals();
     if unusable_hosts.is_empty() {
         builder.check_root_role();
         builder.check_findings();
     }
-    let missing = known.take_missing();
+    let missing = observations.take_missing();
     if !missing.is_empty() {
-        return Built::Missing(missing);
+        return BuildResult::Missing(missing);
     }
     let causes: Vec<Refusal> = builder.refusals.iter().filter(|one| one.detail.causes_others).cloned().collect();
     let mut refusals = match &builder.without_peer_url {
@@ -102,28 +103,28 @@ pub fn build(request: &Request<'_>, known: &Observations) -> Built {
         for refusal in &mut refusals {
             refusal.detail.title.clone_from(&builder.title);
         }
-        return Built::Refused(refusals);
+        return BuildResult::Refused(refusals);
     }
-    Built::Plan(Box::new(builder.finish().with_lasting_losses()))
+    BuildResult::Plan(Box::new(builder.finish().without_temporary_losses()))
 }
 
 /// The queries for the runbook's facts that can start before the cluster responds.
 pub fn list_prefetch_queries(request: &Request<'_>) -> Vec<Query> {
-    let (known, observed) = (Observations::default(), Observed::default());
-    let _scope = Builder::new(request, &known, &observed).enter(request.runbook, request.parameters);
-    known.take_missing()
+    let (observations, observed) = (Observations::default(), Observed::default());
+    let _scope = Builder::new(request, &observations, &observed).create_scope(request.runbook, request.parameters);
+    observations.take_missing()
 }
 
 struct Builder<'a> {
     request: &'a Request<'a>,
-    known: &'a Observations,
+    observations: &'a Observations,
     observed: &'a Observed,
     backups: Result<&'a BackupList, &'a CallError>,
     model: Model,
     expression_cache: Option<Rc<ExpressionCache<'a>>>,
     title: String,
     parameters: BTreeMap<String, Value>,
-    requires: Vec<Checked>,
+    requires: Vec<CheckedCondition>,
     steps: Vec<PlannedStep>,
     notes: Vec<String>,
     accepted: BTreeSet<String>,
@@ -137,21 +138,21 @@ struct Builder<'a> {
     /// The first host that caused a refusal because its peer URL is not known.
     without_peer_url: Option<String>,
     /// Set once a step is refused. Later simulation errors would only be consequences, so they are not reported.
-    impossible: bool,
+    is_model_invalid: bool,
     /// The member that leadership was last moved away from.
-    moved_from: Option<String>,
+    leader_moved_from: Option<String>,
     /// Runbooks being included, outermost first.
-    including: Vec<String>,
+    include_stack: Vec<String>,
     /// The number of steps that were visited, counting each round of a loop.
-    expanded: usize,
+    expanded_steps: usize,
     /// The host and release action of each hold around the current step.
-    held: Vec<(Option<String>, Invocation)>,
+    pending_releases: Vec<(Option<String>, Invocation)>,
     /// The `if_stuck` of the current step, or of the innermost group that has one.
-    stuck: Option<String>,
+    if_stuck: Option<String>,
     targets: Targets,
     loss: LossLimit,
     summary: Summary,
-    markers: Vec<Marker>,
+    markers: Vec<PhaseStart>,
     /// Whether an enclosing step has a `phase` marker, in which case nested markers are ignored.
     in_marked_step: bool,
     /// The path of the outermost loop around the current step.
@@ -161,7 +162,7 @@ struct Builder<'a> {
 impl<'a> Builder<'a> {
     /// The state of etcd's service on a host, or `None` if it has not been queried yet.
     fn service(&self, host: &str) -> Option<QueryResult<'a, ServiceState>> {
-        self.known.try_read(&Query::service(host))
+        self.observations.try_read(&Query::service(host))
     }
 
     /// A host that is declared dead is not contacted, because that would only wait for a timeout.
@@ -169,10 +170,10 @@ impl<'a> Builder<'a> {
         self.request.is_dead(host) || matches!(self.service(host), Some(Err(_)))
     }
 
-    fn new(request: &'a Request<'a>, known: &'a Observations, observed: &'a Observed) -> Self {
+    fn new(request: &'a Request<'a>, observations: &'a Observations, observed: &'a Observed) -> Self {
         Self {
             request,
-            known,
+            observations,
             observed,
             backups: Ok(&NO_BACKUPS),
             model: observed.model(),
@@ -188,12 +189,12 @@ impl<'a> Builder<'a> {
             inaccessible: BTreeMap::new(),
             required_services: BTreeSet::new(),
             without_peer_url: None,
-            impossible: false,
-            moved_from: None,
-            including: vec![request.name.to_owned()],
-            expanded: 0,
-            held: Vec::new(),
-            stuck: None,
+            is_model_invalid: false,
+            leader_moved_from: None,
+            include_stack: vec![request.name.to_owned()],
+            expanded_steps: 0,
+            pending_releases: Vec::new(),
+            if_stuck: None,
             summary: Summary::default(),
             targets: Targets::default(),
             loss: LossLimit::default(),
@@ -207,32 +208,32 @@ impl<'a> Builder<'a> {
 
     fn build(&mut self) {
         let request = self.request;
-        let Some(mut scope) = self.enter(request.runbook, request.parameters) else {
+        let Some(mut scope) = self.create_scope(request.runbook, request.parameters) else {
             return;
         };
         self.parameters = request
             .runbook
             .parameters
             .keys()
-            .filter_map(|name| Some((name.clone(), plain(scope.root(name)?.clone()))))
+            .filter_map(|name| Some((name.clone(), collapse_entities(scope.root(name)?.clone()))))
             .collect();
-        match scope.text(&request.runbook.title) {
+        match scope.eval_text(&request.runbook.title) {
             Ok(title) => self.title = title,
             Err(reason) => self.refusals.push(Refusal::in_runbook("title", reason)),
         }
-        self.requires("", &request.runbook.requires, &scope);
-        self.walk(&request.runbook.steps, "", &[], &mut scope);
+        self.check_requires("", &request.runbook.requires, &scope);
+        self.plan_steps(&request.runbook.steps, "", &[], &mut scope);
     }
 
     /// Binds a runbook's parameters and facts. Returns `None` if any of them is refused or still needs a query.
-    fn enter(&mut self, runbook: &Runbook, given: &BTreeMap<String, Value>) -> Option<Scope<'a>> {
+    fn create_scope(&mut self, runbook: &Runbook, given: &BTreeMap<String, Value>) -> Option<Scope<'a>> {
         let cache = self.expression_cache();
         let mut roots = Roots::new();
-        match parameters::bind(&runbook.parameters, given, &cache) {
+        match parameters::bind_parameters(&runbook.parameters, given, &cache) {
             Ok(bound) => {
                 for (name, value) in bound {
                     let kind = runbook.parameters[&name].kind;
-                    roots.insert(name, cache.parameter(kind, &value).into());
+                    roots.insert(name, cache.parameter_value(kind, &value).into());
                 }
             }
             Err(problems) => {
@@ -241,7 +242,7 @@ impl<'a> Builder<'a> {
             }
         }
         let mut scope = Scope::new(cache, roots, &runbook.names);
-        let facts = self.facts(&runbook.facts, &scope)?;
+        let facts = self.eval_facts(&runbook.facts, &scope)?;
         scope.set("facts", Value::Object(facts).into());
         Some(scope)
     }
@@ -278,7 +279,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Replaces member IDs with names for display.
-    fn in_names(&self, text: &str) -> String {
+    fn replace_member_ids(&self, text: &str) -> String {
         member_lookup::in_names(&self.observed.members, text)
     }
 
@@ -330,7 +331,7 @@ impl<'a> Builder<'a> {
         let timer_notes = self.describe_revert_timers();
         self.notes.extend(timer_notes);
         self.warn_about_api_servers();
-        self.summary.phases = phases(self.markers, &self.steps);
+        self.summary.phases = build_phases(self.markers, &self.steps);
         Plan {
             schema: SCHEMA.to_owned(),
             made_by: env!("CARGO_PKG_VERSION").to_owned(),
@@ -339,7 +340,7 @@ impl<'a> Builder<'a> {
             title: self.title,
             parameters: self.parameters,
             cluster: self.request.cluster.clone(),
-            baseline: drift::baseline(self.observed, self.known, &hosts),
+            baseline: drift::capture_baseline(self.observed, self.observations, &hosts),
             requires: self.requires,
             steps: self.steps,
             accepted: self.accepted.into_iter().collect(),

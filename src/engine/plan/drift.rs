@@ -8,9 +8,9 @@ use super::types::Baseline;
 use crate::op::Observations;
 
 /// Identifies a service by its unit file, drop-ins and data directory. Drop-ins written by etcdops are ignored.
-pub fn identity(service: &ServiceState) -> String {
-    let ours = |path: &&String| !path.contains("etcdops");
-    let drop_ins: Vec<&str> = service.drop_ins.iter().filter(ours).map(String::as_str).collect();
+pub fn fingerprint_service(service: &ServiceState) -> String {
+    let is_external = |path: &&String| !path.contains("etcdops");
+    let drop_ins: Vec<&str> = service.drop_ins.iter().filter(is_external).map(String::as_str).collect();
     format!(
         "{}|{}|{}",
         service.unit_file.as_deref().unwrap_or("no unit"),
@@ -19,7 +19,7 @@ pub fn identity(service: &ServiceState) -> String {
     )
 }
 
-pub fn baseline<'a>(
+pub fn capture_baseline<'a>(
     observed: &Observed,
     known: &Observations,
     hosts: impl IntoIterator<Item = &'a String>,
@@ -29,17 +29,18 @@ pub fn baseline<'a>(
         .iter()
         .filter_map(|state| Some((state.member.as_ref()?.id.to_string(), state.alarms.clone()?)))
         .collect();
-    let services = hosts.into_iter().filter_map(|host| Some((host.clone(), identity(known.service(host).ok()?))));
+    let services =
+        hosts.into_iter().filter_map(|host| Some((host.clone(), fingerprint_service(known.service(host).ok()?))));
     Baseline { cluster_id: observed.cluster_id, model: observed.model(), alarms, services: services.collect() }
 }
 
 /// The differences that forbid the run. Leader, term, revision and sizes may differ.
-pub fn differences(then: &Baseline, now: &Baseline) -> Vec<String> {
+pub fn find_differences(then: &Baseline, now: &Baseline) -> Vec<String> {
     let mut found = Vec::new();
     if then.cluster_id != now.cluster_id {
         found.push("the cluster ID has changed".to_owned());
     }
-    found.extend(membership(&then.model, &now.model));
+    found.extend(find_membership_changes(&then.model, &now.model));
     // Only compare the alarms of members that responded both times.
     if then.alarms.iter().any(|(member, were)| now.alarms.get(member).is_some_and(|are| are != were)) {
         found.push("the alarms have changed".to_owned());
@@ -54,7 +55,7 @@ pub fn differences(then: &Baseline, now: &Baseline) -> Vec<String> {
     found
 }
 
-fn membership(then: &Model, now: &Model) -> Vec<String> {
+fn find_membership_changes(then: &Model, now: &Model) -> Vec<String> {
     let mut found = Vec::new();
     for was in &then.members {
         match now.members.iter().find(|is| is.id == was.id) {
@@ -67,7 +68,12 @@ fn membership(then: &Model, now: &Model) -> Vec<String> {
                 found.push(format!("{} runs a different version", was.name));
             }
             Some(is) if is.up != was.up => {
-                found.push(format!("{} was {}, now it is {}", was.name, up(was.up), up(is.up)));
+                found.push(format!(
+                    "{} was {}, now it is {}",
+                    was.name,
+                    describe_health(was.up),
+                    describe_health(is.up)
+                ));
             }
             Some(_) => {}
         }
@@ -77,7 +83,7 @@ fn membership(then: &Model, now: &Model) -> Vec<String> {
     found
 }
 
-fn up(is_up: bool) -> &'static str {
+fn describe_health(is_up: bool) -> &'static str {
     if is_up { "healthy" } else { "not healthy" }
 }
 
@@ -88,7 +94,7 @@ mod tests {
     use crate::cluster::model::ModelMember;
     use crate::cluster::version::Version;
 
-    fn before() -> Baseline {
+    fn sample_baseline() -> Baseline {
         let member = |number: u64| ModelMember {
             id: Some(Id(number)),
             name: format!("etcd-{number}"),
@@ -107,25 +113,25 @@ mod tests {
         }
     }
 
-    fn after(change: impl FnOnce(&mut Baseline)) -> String {
-        let mut now = before();
+    fn drift_after(change: impl FnOnce(&mut Baseline)) -> String {
+        let mut now = sample_baseline();
         change(&mut now);
-        differences(&before(), &now).join("; ")
+        find_differences(&sample_baseline(), &now).join("; ")
     }
 
     #[test]
     fn each_kind_of_drift_is_refused() {
         let service = |is: &str| {
             let is = is.to_owned();
-            after(move |now| {
+            drift_after(move |now| {
                 now.services.insert("etcd-1".to_owned(), is);
             })
         };
-        for (told, expected) in [
-            (after(|now| now.cluster_id = Some(Id(8))), "the cluster ID has changed"),
-            (after(|now| drop(now.model.members.pop())), "etcd-3 is no longer a member"),
+        for (actual, expected) in [
+            (drift_after(|now| now.cluster_id = Some(Id(8))), "the cluster ID has changed"),
+            (drift_after(|now| drop(now.model.members.pop())), "etcd-3 is no longer a member"),
             (
-                after(|now| {
+                drift_after(|now| {
                     let mut new = now.model.members[0].clone();
                     (new.id, new.name) = (Some(Id(4)), "etcd-4".to_owned());
                     now.model.members.push(new);
@@ -134,31 +140,31 @@ mod tests {
             ),
             (
                 // The same name and URLs under another ID.
-                after(|now| now.model.members[0].id = Some(Id(9))),
+                drift_after(|now| now.model.members[0].id = Some(Id(9))),
                 "etcd-1 is no longer a member; etcd-1 is a new member",
             ),
             (
-                after(|now| now.model.members[0].peer_urls = vec!["http://other:2380".to_owned()]),
+                drift_after(|now| now.model.members[0].peer_urls = vec!["http://other:2380".to_owned()]),
                 "etcd-1 has different peer URLs",
             ),
-            (after(|now| now.model.members[1].learner = true), "etcd-2 changed between learner and voter"),
+            (drift_after(|now| now.model.members[1].learner = true), "etcd-2 changed between learner and voter"),
             (
-                after(|now| now.model.members[1].version = Some(Version::new(3, 5, 35))),
+                drift_after(|now| now.model.members[1].version = Some(Version::new(3, 5, 35))),
                 "etcd-2 runs a different version",
             ),
-            (after(|now| now.model.members[2].up = false), "etcd-3 was healthy, now it is not healthy"),
+            (drift_after(|now| now.model.members[2].up = false), "etcd-3 was healthy, now it is not healthy"),
             (
-                after(|now| drop(now.alarms.insert("1".to_owned(), vec!["NOSPACE".to_owned()]))),
+                drift_after(|now| drop(now.alarms.insert("1".to_owned(), vec!["NOSPACE".to_owned()]))),
                 "the alarms have changed",
             ),
             (service("/etc/etcd.service||/var/lib/etcd"), "etcd-1: the unit or its data directory has changed"),
-            (after(|now| now.services.clear()), "etcd-1: failed to inspect the service"),
+            (drift_after(|now| now.services.clear()), "etcd-1: failed to inspect the service"),
         ] {
-            assert_eq!(told, expected);
+            assert_eq!(actual, expected);
         }
-        assert_eq!(after(|_| {}), "");
-        assert_eq!(after(|now| now.alarms.clear()), "", "no member reports other alarms");
-        assert_eq!(after(|now| drop(now.alarms.insert("2".to_owned(), Vec::new()))), "");
+        assert_eq!(drift_after(|_| {}), "");
+        assert_eq!(drift_after(|now| now.alarms.clear()), "", "no member reports other alarms");
+        assert_eq!(drift_after(|now| drop(now.alarms.insert("2".to_owned(), Vec::new()))), "");
     }
 
     #[test]
@@ -186,10 +192,10 @@ mod tests {
                 ..MemberState::unreachable("http://etcd-1:2379")
             };
             let observed = Observed { members: vec![found], member_list_known: true, ..Observed::default() };
-            baseline(&observed, &Observations::default(), &[])
+            capture_baseline(&observed, &Observations::default(), &[])
         };
         assert_eq!(
-            differences(&baseline_with(true, 2, 20_480), &baseline_with(false, 5, 4_096_000)),
+            find_differences(&baseline_with(true, 2, 20_480), &baseline_with(false, 5, 4_096_000)),
             Vec::<String>::new()
         );
     }

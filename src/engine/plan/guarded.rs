@@ -17,23 +17,23 @@ pub struct Concern {
     pub text: String,
     pub hint: Hint,
     /// The override without which the change is refused, or `None` for a warning.
-    pub forbids: Option<Override>,
+    pub required_override: Option<Override>,
 }
 
 impl Concern {
-    fn of(problem: &Problem, forbids: Option<Override>) -> Self {
-        Self { text: problem.text.clone(), hint: problem.hint.clone(), forbids }
+    fn from_problem(problem: &Problem, required_override: Option<Override>) -> Self {
+        Self { text: problem.text.clone(), hint: problem.hint.clone(), required_override }
     }
 
     /// A check that failed to run blocks the change. A check that this setup does not support is only a warning.
     fn not_checked(subject: &str, gap: &Gap, forbids: Option<Override>) -> Option<Self> {
-        let forbids = match gap {
+        let required_override = match gap {
             Gap::NotRequested(_) => return None,
             Gap::Unavailable(_) => None,
             Gap::Failed(_) => forbids,
         };
         let text = not_checked_text(subject, gap.reason());
-        Some(Self { text, hint: Hint::when("test the connection", etcdops("config check")), forbids })
+        Some(Self { text, hint: Hint::when("test the connection", etcdops("config check")), required_override })
     }
 }
 
@@ -43,7 +43,7 @@ pub(super) fn not_checked_text(subject: &str, reason: &str) -> String {
 
 /// A call that makes a change which findings can forbid.
 #[derive(Clone, Copy)]
-pub struct Guarded<'p> {
+pub struct GuardedCall<'p> {
     pub change: Change,
     pub step: &'p PlannedStep,
     pub call: &'p PlannedCall,
@@ -51,16 +51,16 @@ pub struct Guarded<'p> {
     later: &'p [PlannedStep],
 }
 
-impl<'p> Guarded<'p> {
+impl<'p> GuardedCall<'p> {
     /// The guarded calls of a plan, in order. A recovery has none: it replaces the cluster that the findings are
     /// about, and has its own assessment.
     pub fn all(steps: &'p [PlannedStep]) -> impl Iterator<Item = Self> {
         let guarded: &[PlannedStep] = if steps.iter().any(replaces_cluster) { &[] } else { steps };
-        guarded.iter().enumerate().flat_map(move |(place, step)| {
-            step.calls.iter().filter(move |_| !step.gives_back()).filter_map(move |call| {
+        guarded.iter().enumerate().flat_map(move |(index, step)| {
+            step.calls.iter().filter(move |_| !step.releases_hold()).filter_map(move |call| {
                 let declared = || action_kind(&call.action.name)?.change;
                 let change = call.takes_member_down.then_some(Change::Stop).or_else(declared)?;
-                Some(Self { change, step, call, earlier: &steps[..place], later: &steps[place + 1..] })
+                Some(Self { change, step, call, earlier: &steps[..index], later: &steps[index + 1..] })
             })
         })
     }
@@ -93,11 +93,11 @@ impl<'p> Guarded<'p> {
 
     /// What the report means for the change. `model` is the cluster right before it.
     pub fn concerns(&self, report: &Report, links: &Links, model: &Model) -> Vec<Concern> {
-        let mut found: Vec<Concern> = self.loses_quorum(report, links, model).into_iter().collect();
+        let mut found: Vec<Concern> = self.check_quorum(report, links, model).into_iter().collect();
         found.extend(report.results.iter().filter_map(|result| match &result.outcome {
             Outcome::Passed => None,
-            Outcome::Failed(problem) => self.finding(result, problem, model),
-            Outcome::NotChecked(gap) => self.gap(result, gap, model),
+            Outcome::Failed(problem) => self.concern_for_problem(result, problem, model),
+            Outcome::NotChecked(gap) => self.concern_for_gap(result, gap, model),
         }));
         found
     }
@@ -107,7 +107,7 @@ impl<'p> Guarded<'p> {
     pub fn expected_links(&self, report: &Report, now: &Model, model: &Model) -> Links {
         let is_tested = |member: &&ModelMember| {
             let is_up = now.members.iter().any(|present| present.up && present.id == member.id);
-            is_up && !member.host.as_deref().is_some_and(|host| calls_on(self.earlier, host).any(rewrites))
+            is_up && !member.host.as_deref().is_some_and(|host| calls_on(self.earlier, host).any(may_fix_startup))
         };
         let mut links = report.links.clone();
         for untested in model.members.iter().filter(|member| !is_tested(member)) {
@@ -120,11 +120,13 @@ impl<'p> Guarded<'p> {
         links
     }
 
-    fn finding(&self, result: &CheckResult, problem: &Problem, model: &Model) -> Option<Concern> {
+    fn concern_for_problem(&self, result: &CheckResult, problem: &Problem, model: &Model) -> Option<Concern> {
         let own = self.stopped_host(model).filter(|host| result.concerns(host));
         let forbids = match problem.code.effect() {
             Effect::None => return None,
-            Effect::Warns(changes) => return changes.contains(&self.change).then(|| Concern::of(problem, None)),
+            Effect::Warns(changes) => {
+                return changes.contains(&self.change).then(|| Concern::from_problem(problem, None));
+            }
             Effect::DisputesData(changes) => changes.contains(&self.change).then_some(Override::DataLoss),
             Effect::StopLosesData => own.map(|_| Override::DataFiles),
             Effect::RebootLosesData | Effect::DownAfterBoot if own.is_none() || !self.is_reboot() => return None,
@@ -132,18 +134,18 @@ impl<'p> Guarded<'p> {
             Effect::DownAfterBoot if self.call.action.with["starts_etcd"] == false => None,
             Effect::RebootLosesData | Effect::DownAfterBoot => Some(Override::NextBoot),
             Effect::PreventsStart(name) => {
-                self.must_start_as_it_is(own?, model)?;
+                self.require_unchanged_start(own?, model)?;
                 (!self.may_stay_down(model)).then_some(name)
             }
         };
-        Some(Concern::of(problem, forbids))
+        Some(Concern::from_problem(problem, forbids))
     }
 
-    fn gap(&self, result: &CheckResult, gap: &Gap, model: &Model) -> Option<Concern> {
+    fn concern_for_gap(&self, result: &CheckResult, gap: &Gap, model: &Model) -> Option<Concern> {
         let host = self.stopped_host(model).filter(|host| result.concerns(host))?;
         let forbids = match result.check {
             Check::Configuration => {
-                self.must_start_as_it_is(host, model)?;
+                self.require_unchanged_start(host, model)?;
                 (!self.may_stay_down(model)).then_some(Override::NextStart)
             }
             Check::DataFiles => {
@@ -155,14 +157,14 @@ impl<'p> Guarded<'p> {
         Concern::not_checked(&format!("{} of {host}", result.check.subject()), gap, forbids)
     }
 
-    fn loses_quorum(&self, report: &Report, links: &Links, model: &Model) -> Option<Concern> {
+    fn check_quorum(&self, report: &Report, links: &Links, model: &Model) -> Option<Concern> {
         let (remaining, needed) = self.remaining_voters(model)?;
         let remaining: Vec<String> = remaining.into_iter().map(|voter| link_name(voter, links)).collect();
         let none: [&str; 0] = [];
         match links.quorum_without(&remaining, &none, needed) {
             Outcome::Passed => None,
             Outcome::Failed(cause) => {
-                let leaving = self.leaving(model).into_iter().map(|member| link_name(member, links));
+                let leaving = self.leaving_members(model).into_iter().map(|member| link_name(member, links));
                 let without = and_list(&leaving.collect::<Vec<_>>());
                 let finding = report.results.iter().find_map(|result| match &result.outcome {
                     Outcome::Failed(problem) if result.check == Check::PeerLinks => Some(problem.hint.clone()),
@@ -171,7 +173,7 @@ impl<'p> Guarded<'p> {
                 Some(Concern {
                     text: format!("Quorum would be lost without {without}, because {cause}."),
                     hint: finding.unwrap_or_else(|| etcdops("health").into()),
-                    forbids: Some(Override::Peers),
+                    required_override: Some(Override::Peers),
                 })
             }
             // A member keeps voting while it is defragmented, and the procedure must work without SSH.
@@ -190,7 +192,7 @@ impl<'p> Guarded<'p> {
     }
 
     /// The members that do not serve during or after the change.
-    fn leaving<'m>(&self, model: &'m Model) -> Vec<&'m ModelMember> {
+    fn leaving_members<'m>(&self, model: &'m Model) -> Vec<&'m ModelMember> {
         let named = || model.find(self.call.action.with["member"].as_str()?).ok()?;
         match self.change {
             Change::Stop => {
@@ -211,8 +213,8 @@ impl<'p> Guarded<'p> {
     /// The healthy voters that remain during the change, and the quorum size. Returns `None` if no healthy voter
     /// leaves, or if the outcome does not depend on peer links.
     fn remaining_voters<'m>(&self, model: &'m Model) -> Option<(Vec<&'m ModelMember>, usize)> {
-        let leaving = self.leaving(model);
-        if !leaving.iter().any(|member| member.up && !member.learner) || self.is_outage_agreed() {
+        let leaving = self.leaving_members(model);
+        if !leaving.iter().any(|member| member.up && !member.learner) || self.is_outage_confirmed() {
             return None;
         }
         let remaining: Vec<&ModelMember> =
@@ -227,17 +229,17 @@ impl<'p> Guarded<'p> {
     }
 
     /// The plan announces an outage for this step, or the operator has accepted one that follows it.
-    pub fn is_outage_agreed(&self) -> bool {
+    pub fn is_outage_confirmed(&self) -> bool {
         let is_accepted = |step: &PlannedStep| step.outage.is_some() && step.allow.contains(&Allow::QuorumLoss);
         self.step.outage.is_some() || self.later.iter().any(is_accepted)
     }
 
     /// `Some` if the member serves now, and the plan does not change how it starts next.
-    fn must_start_as_it_is(&self, host: &str, model: &Model) -> Option<()> {
+    fn require_unchanged_start(&self, host: &str, model: &Model) -> Option<()> {
         model.on_host(host).filter(|member| member.up)?;
         let until_start = calls_on(self.later, host).take_while(|call| !call.starts_member());
         let while_stopped = until_start.filter(|_| !self.call.starts_member());
-        (!calls_on(self.earlier, host).chain(while_stopped).any(rewrites)).then_some(())
+        (!calls_on(self.earlier, host).chain(while_stopped).any(may_fix_startup)).then_some(())
     }
 
     /// Whether a failing next start is only a warning. That requires a confirmed outage, and that the plan leaves the
@@ -245,7 +247,7 @@ impl<'p> Guarded<'p> {
     fn may_stay_down(&self, model: &Model) -> bool {
         let mut later = calls_on(self.later, self.call.host.as_deref().unwrap_or_default());
         let is_started = self.call.starts_member() || later.any(PlannedCall::starts_member);
-        self.is_outage_agreed() && (!is_started || model.members.len() == 1)
+        self.is_outage_confirmed() && (!is_started || model.members.len() == 1)
     }
 }
 
@@ -254,7 +256,7 @@ fn calls_on<'s>(steps: &'s [PlannedStep], host: &'s str) -> impl Iterator<Item =
 }
 
 /// Whether the call may repair what keeps etcd from starting. A new override only adds a setting.
-fn rewrites(call: &PlannedCall) -> bool {
+fn may_fix_startup(call: &PlannedCall) -> bool {
     match call.action.name.as_str() {
         "service.override" => call.action.with["off"] == true,
         "certificates.renew" | "certificates.make" | "authorities.trust" => true,
@@ -286,7 +288,7 @@ mod tests {
     use crate::step::Risk;
 
     /// For each concern of a plan with these actions on etcd-1, the override that it needs.
-    fn overrides(code: Code, actions: &[&str]) -> Vec<Option<Override>> {
+    fn required_overrides(code: Code, actions: &[&str]) -> Vec<Option<Override>> {
         let step = |action: &&str| {
             let call = sample::call(Some("etcd-1"), action, action);
             let call = PlannedCall { takes_member_down: *action == "service.stop", ..call };
@@ -294,25 +296,28 @@ mod tests {
         };
         let steps: Vec<PlannedStep> = actions.iter().map(step).collect();
         let report: Report = [critical(code, "a finding", "a hint")].into_iter().collect();
-        let concerns = Guarded::all(&steps).flat_map(|one| one.concerns(&report, &report.links, &Model::default()));
-        concerns.map(|concern| concern.forbids).collect()
+        let concerns = GuardedCall::all(&steps).flat_map(|one| one.concerns(&report, &report.links, &Model::default()));
+        concerns.map(|concern| concern.required_override).collect()
     }
 
     #[test]
     fn deleted_keys_forbid_only_a_compaction() {
-        assert_eq!(overrides(Code::KeysLost, &["etcd.compact", "backup.take"]), [Some(Override::DataLoss), None]);
+        assert_eq!(
+            required_overrides(Code::KeysLost, &["etcd.compact", "backup.take"]),
+            [Some(Override::DataLoss), None]
+        );
     }
 
     #[test]
     fn deleted_files_forbid_a_stop_without_a_member_list_but_not_a_recovery() {
-        assert_eq!(overrides(Code::DataFilesLost, &["service.stop"]), [Some(Override::DataFiles)]);
-        assert_eq!(overrides(Code::DataFilesLost, &["service.stop", "etcd.swap"]), []);
+        assert_eq!(required_overrides(Code::DataFilesLost, &["service.stop"]), [Some(Override::DataFiles)]);
+        assert_eq!(required_overrides(Code::DataFilesLost, &["service.stop", "etcd.swap"]), []);
     }
 
     #[test]
     fn no_finding_forbids_a_backup_or_a_start() {
         for code in Code::ALL {
-            let found = overrides(*code, &["backup.take", "backup.fetch", "service.start"]);
+            let found = required_overrides(*code, &["backup.take", "backup.fetch", "service.start"]);
             assert!(found.iter().all(Option::is_none), "{code:?}");
         }
     }

@@ -14,42 +14,56 @@ use crate::op::{self, DataDirState, Fault, Observation, Observations, Query};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History};
 
 /// Returns the cluster configuration to plan with, and the names of the dropped hosts.
-pub(super) fn known(request: &Request<'_>, observed: &Observed, known: &Observations) -> (ClusterConfig, Vec<String>) {
+pub(super) fn resolve_cluster(
+    request: &Request<'_>,
+    observed: &Observed,
+    observations: &Observations,
+) -> (ClusterConfig, Vec<String>) {
     let mut cluster = request.cluster.clone();
     let listed = observed.members.iter().filter_map(|state| state.member.as_ref());
     let mut members: Vec<&Member> = listed.collect();
     // Without a quorum the member list may be outdated.
-    let assessment = (!observed.quorum_verified).then(|| assess_known_data_dirs(request, observed, known));
+    let assessment = (!observed.quorum_verified).then(|| assess_known_data_dirs(request, observed, observations));
     if let Some(assessment) = &assessment {
         members.extend(assessment.newest_members());
         members.extend(&request.remembered.members);
     }
-    let gone = gone(request, observed, &members, known);
+    let gone = find_retired_hosts(request, observed, &members, observations);
     cluster.hosts.retain(|host| !gone.contains(&host.name));
-    add_urls(&mut cluster, observed, &members, known);
+    add_urls(&mut cluster, observed, &members, observations);
     (cluster, gone)
 }
 
 /// Unreachable hosts without a member, such as hosts that were replaced long ago. Hosts that the request names do not
 /// count.
-fn gone(request: &Request<'_>, observed: &Observed, members: &[&Member], known: &Observations) -> Vec<String> {
+fn find_retired_hosts(
+    request: &Request<'_>,
+    observed: &Observed,
+    members: &[&Member],
+    observations: &Observations,
+) -> Vec<String> {
     let config = request.cluster;
-    let carriers: Vec<Option<&str>> = members.iter().map(|member| host_of(config, member, observed)).collect();
+    let member_hosts: Vec<Option<&str>> = members.iter().map(|member| host_of(config, member, observed)).collect();
     // A member whose host is unknown may be on any of them.
-    if carriers.is_empty() || carriers.contains(&None) {
+    if member_hosts.is_empty() || member_hosts.contains(&None) {
         return Vec::new();
     }
     let is_named = |host: &str| request.parameter_values().any(|word| word == host) || request.is_dead(host);
     let hosts = config.hosts.iter().map(|host| host.name.as_str());
-    let gone = hosts.filter(|host| !carriers.contains(&Some(*host)) && is_away(known, host) && !is_named(host));
+    let gone = hosts
+        .filter(|host| !member_hosts.contains(&Some(*host)) && is_unreachable(observations, host) && !is_named(host));
     gone.map(str::to_owned).collect()
 }
 
 /// Spare hosts that another cluster uses, unless the request names them.
-pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observations) -> Vec<String> {
+pub(super) fn find_foreign_hosts(
+    request: &Request<'_>,
+    observed: &Observed,
+    observations: &Observations,
+) -> Vec<String> {
     let footprint = Footprint { cluster: request.cluster, known: &observed.or_remembered(request.remembered) };
     let is_taken = |host: &&Host| {
-        let data_dir = known.peek::<DataDirState>(&Query::on_host(&host.name, op::ReadDataDir));
+        let data_dir = observations.peek::<DataDirState>(&Query::on_host(&host.name, op::ReadDataDir));
         data_dir.is_some_and(|data_dir| footprint.is_taken(host, data_dir))
             && request.parameter_values().all(|word| word != host.name)
     };
@@ -57,8 +71,8 @@ pub(super) fn taken(request: &Request<'_>, observed: &Observed, known: &Observat
 }
 
 /// Whether a query failed because the host could not be reached.
-fn is_away(known: &Observations, host: &str) -> bool {
-    known.all().any(|made| match made {
+fn is_unreachable(observations: &Observations, host: &str) -> bool {
+    observations.all().any(|made| match made {
         (Query::Host { host: asked, .. }, Observation::Failed(error)) => {
             asked == host && matches!(error.fault, Fault::Dns | Fault::Connect | Fault::Timeout)
         }
@@ -67,10 +81,15 @@ fn is_away(known: &Observations, host: &str) -> bool {
 }
 
 /// Assesses the data directories that were already read, without requesting more.
-fn assess_known_data_dirs<'a>(request: &Request<'a>, observed: &Observed, known: &'a Observations) -> Assessment<'a> {
+fn assess_known_data_dirs<'a>(
+    request: &Request<'a>,
+    observed: &Observed,
+    observations: &'a Observations,
+) -> Assessment<'a> {
     let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
-    let read =
-        hosts.filter_map(|host| Some((host, Ok(known.peek::<DataDirState>(&Query::on_host(host, op::ReadDataDir))?))));
+    let read = hosts.filter_map(|host| {
+        Some((host, Ok(observations.peek::<DataDirState>(&Query::on_host(host, op::ReadDataDir))?)))
+    });
     Assessment::of(request.cluster, read, History::of(&observed.or_remembered(request.remembered)))
 }
 
@@ -88,7 +107,7 @@ pub(super) fn missing_peer_url(cluster: &ClusterConfig, name: &str) -> Refusal {
 
 /// Adds URLs that the inventory lacks, from the member list or else from etcd's settings on the host. Steps need them to find the host of a
 /// member, also after that member was removed.
-fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member], known: &Observations) {
+fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member], observations: &Observations) {
     let before = cluster.clone();
     let policy = UrlPolicy::of(&before);
     let urls = before.hosts.iter().flat_map(|host| [&host.peer_url, &host.client_url]);
@@ -96,10 +115,10 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
     for host in &mut cluster.hosts {
         let here = |member: &&&Member| host_of(&before, member, observed) == Some(host.name.as_str());
         let member = members.iter().find(here).copied();
-        let service = known.peek::<ServiceState>(&Query::service(&host.name));
+        let service = observations.peek::<ServiceState>(&Query::service(&host.name));
         let mut fill = |url: &mut Option<String>, listed: Option<&str>, configured: Option<&str>| {
             if url.is_none() {
-                let found = listed.or_else(|| configured.and_then(usable_from_settings)).map(str::to_owned);
+                let found = listed.or_else(|| configured.and_then(filter_configured_url)).map(str::to_owned);
                 // If the settings were copied from another host, they contain that host's URLs.
                 *url = found.filter(|url| taken.insert(url.clone()));
             }
@@ -118,7 +137,7 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
 
 /// Rejects loopback URLs. They come from a package's sample configuration, unless the whole cluster runs on one
 /// machine.
-fn usable_from_settings(url: &str) -> Option<&str> {
+fn filter_configured_url(url: &str) -> Option<&str> {
     let url = url.trim().trim_end_matches('/');
     (!parse_url(url)?.is_loopback()).then_some(url)
 }
@@ -129,7 +148,7 @@ mod tests {
 
     use serde_json::{Value, json};
 
-    use super::known as hosts;
+    use super::resolve_cluster as hosts;
     use crate::base::id::RunId;
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::inventory::ClusterEntry;
@@ -153,10 +172,10 @@ mod tests {
     }
 
     /// Resolves an inventory of four hosts that have only client URLs.
-    fn of(
+    fn resolve_sample(
         observed: &Observed,
         members: Vec<Member>,
-        known: &Observations,
+        observations: &Observations,
         named: &str,
     ) -> (ClusterConfig, Vec<String>) {
         let host = |number: u8| Host {
@@ -176,16 +195,16 @@ mod tests {
             remembered: &remembered,
             accept: &[],
         };
-        hosts(&request, observed, known)
+        hosts(&request, observed, observations)
     }
 
-    fn set(known: &mut Observations, host: &str, peer: &str) {
+    fn set_peer_url(observations: &mut Observations, host: &str, peer: &str) {
         let setting = Setting { value: peer.to_owned(), from: SettingFrom::EnvFile("/etc/default/etcd".to_owned()) };
         let service = ServiceState {
             settings: [("initial-advertise-peer-urls".to_owned(), setting)].into(),
             ..ServiceState::default()
         };
-        known.add(Query::service(host), Observation::Host(HostResponse::Service(Box::new(service))));
+        observations.add(Query::service(host), Observation::Host(HostResponse::Service(Box::new(service))));
     }
 
     #[test]
@@ -196,44 +215,45 @@ mod tests {
             ..MemberState::unreachable("http://etcd-1:2379")
         };
         let observed = Observed { members: vec![state], quorum_verified: true, ..Observed::default() };
-        let mut known = Observations::default();
-        set(&mut known, "etcd-1", "http://unit:2380");
-        set(&mut known, "etcd-3", "http://10.0.0.3:2380/");
-        let peers = |observed: &Observed, known: &Observations| -> Vec<Option<String>> {
+        let mut observations = Observations::default();
+        set_peer_url(&mut observations, "etcd-1", "http://unit:2380");
+        set_peer_url(&mut observations, "etcd-3", "http://10.0.0.3:2380/");
+        let peers = |observed: &Observed, observations: &Observations| -> Vec<Option<String>> {
             let before = vec![member(1, "http://10.0.0.1:2380"), member(2, "http://10.0.0.2:2380")];
-            let (cluster, _) = of(observed, before, known, "");
+            let (cluster, _) = resolve_sample(observed, before, observations, "");
             cluster.hosts.into_iter().map(|host| host.peer_url).collect()
         };
         let url = |number: u8| Some(format!("http://10.0.0.{number}:2380"));
-        assert_eq!(peers(&observed, &known), [url(1), None, url(3), None]);
+        assert_eq!(peers(&observed, &observations), [url(1), None, url(3), None]);
         // If no member responds, the last known member list is used.
-        assert_eq!(peers(&Observed::default(), &known), [url(1), url(2), url(3), None]);
-        assert!(known.take_missing().is_empty(), "nothing is looked at only for this");
+        assert_eq!(peers(&Observed::default(), &observations), [url(1), url(2), url(3), None]);
+        assert!(observations.take_missing().is_empty(), "nothing is looked at only for this");
         for useless in ["http://localhost:2380", "http://10.0.0.1:2380"] {
-            set(&mut known, "etcd-4", useless);
-            assert_eq!(peers(&observed, &known)[3], None, "{useless}");
+            set_peer_url(&mut observations, "etcd-4", useless);
+            assert_eq!(peers(&observed, &observations)[3], None, "{useless}");
         }
     }
 
     #[test]
     fn unreachable_spare_host_is_dropped_unless_named() {
         let members = || (1..=3).map(|number| member(number, &format!("http://etcd-{number}:2380"))).collect();
-        let mut known = Observations::default();
-        let gone =
-            |known: &Observations, members: Vec<Member>, named: &str| of(&Observed::default(), members, known, named).1;
-        assert_eq!(gone(&known, members(), ""), [""; 0], "it has not been asked");
+        let mut observations = Observations::default();
+        let gone = |observations: &Observations, members: Vec<Member>, named: &str| {
+            resolve_sample(&Observed::default(), members, observations, named).1
+        };
+        assert_eq!(gone(&observations, members(), ""), [""; 0], "it has not been asked");
         for host in ["etcd-3", "etcd-4"] {
             let error = CallError::new(Fault::Connect, "look at the unit", host, "No route to host");
-            known.add(Query::service(host), Observation::Failed(error));
+            observations.add(Query::service(host), Observation::Failed(error));
         }
-        assert_eq!(gone(&known, members(), ""), ["etcd-4"]);
-        assert_eq!(gone(&known, members(), "etcd-4"), [""; 0]);
-        assert_eq!(gone(&known, members(), "etcd-1, etcd-4"), [""; 0], "one of a list");
-        assert_eq!(gone(&known, Vec::new(), ""), [""; 0], "the members are unknown");
-        let mut stranger = member(9, "http://elsewhere:2380");
-        stranger.client_urls = vec!["http://elsewhere:2379".to_owned()];
-        let with = [members(), vec![stranger]].concat();
-        assert_eq!(gone(&known, with, ""), [""; 0], "it may be there");
+        assert_eq!(gone(&observations, members(), ""), ["etcd-4"]);
+        assert_eq!(gone(&observations, members(), "etcd-4"), [""; 0]);
+        assert_eq!(gone(&observations, members(), "etcd-1, etcd-4"), [""; 0], "one of a list");
+        assert_eq!(gone(&observations, Vec::new(), ""), [""; 0], "the members are unknown");
+        let mut unknown_voter = member(9, "http://elsewhere:2380");
+        unknown_voter.client_urls = vec!["http://elsewhere:2379".to_owned()];
+        let with = [members(), vec![unknown_voter]].concat();
+        assert_eq!(gone(&observations, with, ""), [""; 0], "it may be there");
     }
 
     #[test]

@@ -6,7 +6,7 @@ use crate::engine::runbook::embedded::is_built_in;
 use crate::step::Risk;
 
 /// A step that has not been run yet, with its index in the plan.
-pub type OpenStep<'p> = (usize, &'p PlannedStep);
+pub type PendingStep<'p> = (usize, &'p PlannedStep);
 
 /// Whether client writes are lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,14 +38,14 @@ impl Plan {
     }
 
     /// The steps for whose path `is_done` is false.
-    pub fn open_steps(&self, is_done: impl Fn(&String) -> bool) -> Vec<OpenStep<'_>> {
+    pub fn pending_steps(&self, is_done: impl Fn(&String) -> bool) -> Vec<PendingStep<'_>> {
         self.steps.iter().enumerate().filter(|(_, step)| !is_done(&step.path)).collect()
     }
 
     /// The declared data loss, or else the loss that follows from the actions.
-    pub fn data_loss(&self, open: &[OpenStep<'_>]) -> DataLoss {
+    pub fn data_loss(&self, open: &[PendingStep<'_>]) -> DataLoss {
         let mut calls = open.iter().flat_map(|(_, step)| &step.calls);
-        let derived = || calls.find_map(lost_writes).filter(|_| !self.has_complete_summary());
+        let derived = || calls.find_map(describe_lost_writes).filter(|_| !self.has_complete_summary());
         if let Some(lost) = self.summary.data_loss.clone().or_else(derived) {
             return DataLoss::Lost(lost);
         }
@@ -59,19 +59,21 @@ impl Plan {
 
     /// Whether the step makes a change with a custom command or request, whose effect is not known.
     pub fn is_opaque(&self, step: &PlannedStep) -> bool {
-        !self.has_complete_summary() && step.risk > Risk::ReadOnly && uses(step, &["host.run", "http.request"])
+        !self.has_complete_summary()
+            && step.risk > Risk::ReadOnly
+            && uses_any_action(step, &["host.run", "http.request"])
     }
 }
 
-fn uses(step: &PlannedStep, actions: &[&str]) -> bool {
+fn uses_any_action(step: &PlannedStep, actions: &[&str]) -> bool {
     step.calls.iter().any(|call| actions.contains(&call.action.name.as_str()))
 }
 
 fn moves_files(step: &PlannedStep) -> bool {
-    uses(step, &["file.move", "file.move_aside", "file.swap", "etcd.delete_data"])
+    uses_any_action(step, &["file.move", "file.move_aside", "file.swap", "etcd.delete_data"])
 }
 
-fn lost_writes(call: &PlannedCall) -> Option<String> {
+fn describe_lost_writes(call: &PlannedCall) -> Option<String> {
     match call.action.name.as_str() {
         "etcd.swap" => Some("any writes that are not in the restored data".to_owned()),
         "etcd.force_new_cluster" => Some(format!("any writes that {} did not receive", call.host.as_deref()?)),
@@ -81,7 +83,7 @@ fn lost_writes(call: &PlannedCall) -> Option<String> {
 }
 
 /// The downtime that the quorum model predicts for these steps, if the cluster is in the state `now` before them.
-pub fn downtime(now: &Model, open: &[OpenStep<'_>]) -> Downtime {
+pub fn predict_downtime(now: &Model, open: &[PendingStep<'_>]) -> Downtime {
     let serves_now = now.has_quorum() || now.is_out_of_sight();
     let (mut down, mut back) = ((!serves_now).then_some(0), None);
     for (index, step) in open {

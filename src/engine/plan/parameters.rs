@@ -13,7 +13,7 @@ use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
 
-use crate::engine::runbook::scope::plain;
+use crate::engine::runbook::scope::collapse_entities;
 
 use super::bind::Roots;
 use super::request::Refusal;
@@ -23,7 +23,7 @@ use super::scope::{self, ExpressionCache};
 ///
 /// # Errors
 /// Returns a refusal for each invalid parameter.
-pub fn bind(
+pub fn bind_parameters(
     declared: &BTreeMap<String, Parameter>,
     given: &BTreeMap<String, Value>,
     cache: &ExpressionCache<'_>,
@@ -33,32 +33,36 @@ pub fn bind(
     let mut problems = Vec::new();
     for name in given.keys().filter(|name| !declared.contains_key(*name)) {
         let known = declared.keys().map(String::as_str);
-        problems.push(no_such(format!("unknown parameter `{name}`"), closest_match(name, known), "").into());
+        problems.push(add_suggestion(format!("unknown parameter `{name}`"), closest_match(name, known), "").into());
     }
     // Parameters that failed to bind.
     let mut missing = BTreeSet::new();
     // A default can read other parameters, so each round binds those whose dependencies are bound.
-    let mut open: Vec<(&String, &Parameter)> = declared.iter().collect();
-    while !open.is_empty() {
+    let mut unbound: Vec<(&String, &Parameter)> = declared.iter().collect();
+    while !unbound.is_empty() {
         let waits = |(name, parameter): &(&String, &Parameter)| {
             !given.contains_key(*name)
-                && reads(parameter, declared).iter().any(|read| open.iter().any(|(name, _)| *name == read))
+                && find_dependencies(parameter, declared)
+                    .iter()
+                    .any(|read| unbound.iter().any(|(name, _)| *name == read))
         };
-        let (mut later, mut now): (Vec<_>, Vec<_>) = open.iter().copied().partition(waits);
+        let (mut later, mut now): (Vec<_>, Vec<_>) = unbound.iter().copied().partition(waits);
         if now.is_empty() {
             // The defaults form a cycle. Evaluate them anyway, so that each error names the missing variable.
             now = std::mem::take(&mut later);
         }
         for (name, parameter) in now {
             // A dependency failed to bind, and that error is already reported.
-            if !given.contains_key(name) && reads(parameter, declared).iter().any(|read| missing.contains(read)) {
+            if !given.contains_key(name)
+                && find_dependencies(parameter, declared).iter().any(|read| missing.contains(read))
+            {
                 missing.insert(name.clone());
                 continue;
             }
             let known = |root: &str| variables.get(root).cloned().or_else(|| cache.root(root));
-            match bind_one(name, parameter, declared, given.get(name), cache, &known) {
+            match bind_parameter(name, parameter, declared, given.get(name), cache, &known) {
                 Ok(value) => {
-                    variables.insert(name.clone(), cache.parameter(parameter.kind, &value).into());
+                    variables.insert(name.clone(), cache.parameter_value(parameter.kind, &value).into());
                     bound.insert(name.clone(), value);
                 }
                 Err(problem) => {
@@ -67,28 +71,28 @@ pub fn bind(
                 }
             }
         }
-        open = later;
+        unbound = later;
     }
     if problems.is_empty() { Ok(bound) } else { Err(problems) }
 }
 
 /// Appends "did you mean" to an error, or `fallback` if there is no suggestion.
-fn no_such(what: String, meant: Option<&str>, other: &str) -> String {
-    match meant {
+fn add_suggestion(what: String, suggestion: Option<&str>, fallback: &str) -> String {
+    match suggestion {
         Some(close) => format!("{what}; did you mean `{close}`?"),
-        None => what + other,
+        None => what + fallback,
     }
 }
 
 /// The variables that the parameter's default reads.
-fn reads(parameter: &Parameter, declared: &BTreeMap<String, Parameter>) -> Vec<String> {
+fn find_dependencies(parameter: &Parameter, declared: &BTreeMap<String, Parameter>) -> Vec<String> {
     let Some(DefaultValue::Expression(text)) = parameter.default_value(declared) else {
         return Vec::new();
     };
     Expr::parse(&text).map(|expression| expression.roots().map(str::to_owned).collect()).unwrap_or_default()
 }
 
-fn bind_one(
+fn bind_parameter(
     name: &str,
     parameter: &Parameter,
     declared: &BTreeMap<String, Parameter>,
@@ -105,7 +109,7 @@ fn bind_one(
                 expression.roots().filter_map(|root| Some((root, known(root)?))).collect();
             let value = expression.eval_with(&variables).map_err(wrong)?;
             if value.is_null() && parameter.kind == ParameterType::Backup && text.trim() != "none" {
-                return Err(no_backup(cache));
+                return Err(explain_missing_backup(cache));
             }
             if value.is_null() && text.trim() != "none" {
                 let reason =
@@ -121,12 +125,12 @@ fn bind_one(
         }
         (None, None) => return Err(format!("parameter `{name}` is needed: --set {name}=…").into()),
     };
-    let value = plain(value);
+    let value = collapse_entities(value);
     if value.is_null() {
         return Ok(value);
     }
     let value = if parameter.many { as_list(value) } else { value };
-    let check = |value: &Value| typed(name, parameter, value, cache);
+    let check = |value: &Value| parse_parameter(name, parameter, value, cache);
     match (&value, parameter.many) {
         (Value::Array(items), true) => items.iter().map(check).collect::<Result<_, _>>().map(Value::Array),
         (Value::Array(_), false) => Err(format!("parameter `{name}` takes one value, not a list").into()),
@@ -145,7 +149,12 @@ fn as_list(value: Value) -> Value {
     }
 }
 
-fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
+fn parse_parameter(
+    name: &str,
+    parameter: &Parameter,
+    value: &Value,
+    cache: &ExpressionCache<'_>,
+) -> Result<Value, Refusal> {
     let (config, model) = (cache.sources.config, &cache.model);
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let wrong = |what: &str| Err(format!("parameter `{name}`: `{text}` is not {what}").into());
@@ -174,12 +183,14 @@ fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCac
             }
             wrong(&format!("one of: {}", parameter.values.join(", ")))
         }
-        ParameterType::Host => known_host(name, &text, cache),
-        ParameterType::Backup => known_backup(&text, cache),
-        ParameterType::Secret => secret(name, &text),
-        ParameterType::Member => match known_member(name, &text, model) {
-            Err(no) if no.usage && parameter.gone && may_be_gone(&text, config) => Ok(Value::String(text)),
-            Err(no) if no.usage && model.members.is_empty() => Err(Refusal {
+        ParameterType::Host => resolve_host(name, &text, cache),
+        ParameterType::Backup => resolve_backup(&text, cache),
+        ParameterType::Secret => parse_secret(name, &text),
+        ParameterType::Member => match resolve_member(name, &text, model) {
+            Err(refusal) if refusal.is_usage_error && parameter.gone && may_name_removed_member(&text, config) => {
+                Ok(Value::String(text))
+            }
+            Err(refusal) if refusal.is_usage_error && model.members.is_empty() => Err(Refusal {
                 hint: Some("find the cause: etcdops health\nif the cluster is lost: etcdops recover".to_owned()),
                 ..Refusal::at("", format!("cannot look up the member `{text}`, because no member responds"))
             }),
@@ -189,7 +200,7 @@ fn typed(name: &str, parameter: &Parameter, value: &Value, cache: &ExpressionCac
 }
 
 /// The parameter's value is only the source of the secret, and no message contains the secret itself.
-fn secret(name: &str, text: &str) -> Result<Value, Refusal> {
+fn parse_secret(name: &str, text: &str) -> Result<Value, Refusal> {
     if let Ok(source) = text.parse::<SecretSource>() {
         return Ok(Value::String(source.to_string()));
     }
@@ -200,47 +211,49 @@ fn secret(name: &str, text: &str) -> Result<Value, Refusal> {
     })
 }
 
-fn no_backup(cache: &ExpressionCache<'_>) -> Refusal {
+fn explain_missing_backup(cache: &ExpressionCache<'_>) -> Refusal {
     if let Err(reason) = cache.sources.backups {
         return Refusal::usage(format!("failed to read the backup store: {reason}"));
     }
     let backups = cache.sources.backup_list();
     let reason = "no verified backup of this cluster found";
     let hint = "list the backups: etcdops backups list\nor import a snapshot: etcdops backups add FILE";
-    if let Some(kept) = backups.newest_verified(None, cache.sources.run.reference_time()) {
-        let backup = &kept.manifest.name;
+    if let Some(stored) = backups.newest_verified(None, cache.sources.run.reference_time()) {
+        let backup = &stored.manifest.name;
         let anyway = format!("or use it anyway: etcdops recover --from-backup {backup} --accept backup");
         let reason = format!("{reason}\nThe newest backup, {backup}, is of another cluster.");
         return Refusal { hint: Some(format!("{hint}\n{anyway}")), ..Refusal::usage(reason) };
     }
-    if let Some(kept) = backups.backups.iter().find(|kept| kept.manifest.is_good() && !kept.manifest.is_regular()) {
+    if let Some(stored) =
+        backups.backups.iter().find(|stored| stored.manifest.is_good() && !stored.manifest.is_regular())
+    {
         let reason =
-            format!("{reason}\n{} was saved to undo a change, and is used only if you name it.", kept.manifest.name);
+            format!("{reason}\n{} was saved to undo a change, and is used only if you name it.", stored.manifest.name);
         return Refusal { hint: Some(hint.to_owned()), ..Refusal::usage(reason) };
     }
-    let damaged = backups.backups.iter().find_map(|kept| {
-        let damage = kept.manifest.damage.as_ref()?;
-        Some(format!("\n{} is damaged: {damage}", kept.manifest.name))
+    let damaged = backups.backups.iter().find_map(|stored| {
+        let damage = stored.manifest.damage.as_ref()?;
+        Some(format!("\n{} is damaged: {damage}", stored.manifest.name))
     });
     let mut refusal = Refusal::usage(format!("{reason}{}", damaged.unwrap_or_default()));
     refusal.detail.lacks_backup = true;
     Refusal { hint: Some(hint.to_owned()), ..refusal }
 }
 
-fn known_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
+fn resolve_backup(text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
     if cache.sources.backup_list().find(text).is_some() {
         return Ok(Value::String(text.to_owned()));
     }
     if cache.sources.backups.is_err() {
-        return Err(no_backup(cache));
+        return Err(explain_missing_backup(cache));
     }
-    let names = cache.sources.backup_list().backups.iter().map(|kept| kept.manifest.name.as_str());
-    let reason = no_such(format!("backup `{text}` not found"), closest_match(text, names), "");
+    let names = cache.sources.backup_list().backups.iter().map(|stored| stored.manifest.name.as_str());
+    let reason = add_suggestion(format!("backup `{text}` not found"), closest_match(text, names), "");
     Err(Refusal { hint: Some("etcdops backups list".to_owned()), ..Refusal::usage(reason) })
 }
 
 /// Accepts a host name or a member name.
-fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
+fn resolve_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Value, Refusal> {
     let config = cache.sources.config;
     if config.host(text).is_some() {
         return Ok(Value::String(text.to_owned()));
@@ -256,7 +269,7 @@ fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Val
     let names = config.hosts.iter().map(|host| host.name.as_str());
     let other = format!(" (hosts: {})", names.clone().collect::<Vec<_>>().join(", "));
     let what = format!("host `{text}` not found in the inventory");
-    let reason = no_such(what, closest_host(text, names), &other);
+    let reason = add_suggestion(what, closest_host(text, names), &other);
     // Usually the host is a new one.
     let is_https = config.endpoints.iter().any(|url| url.starts_with("https:"));
     let scheme = if is_https { "https" } else { "http" };
@@ -268,16 +281,16 @@ fn known_host(name: &str, text: &str, cache: &ExpressionCache<'_>) -> Result<Val
 }
 
 /// Accepts a host name or a member ID. The minimum length rules out ordinary words that happen to be valid hex.
-fn may_be_gone(text: &str, config: &ClusterConfig) -> bool {
-    const SHORTEST_ID: usize = 10;
-    config.host(text).is_some() || (text.len() >= SHORTEST_ID && text.parse::<Id>().is_ok())
+fn may_name_removed_member(text: &str, config: &ClusterConfig) -> bool {
+    const MIN_ID_LENGTH: usize = 10;
+    config.host(text).is_some() || (text.len() >= MIN_ID_LENGTH && text.parse::<Id>().is_ok())
 }
 
 /// Finds a member by host, name or hex ID. The value is the ID, which is unambiguous.
-fn known_member(name: &str, text: &str, model: &Model) -> Result<Value, Refusal> {
-    let found = model.find(text).map_err(|twice| Refusal {
-        hint: Some(twice.hint()),
-        ..Refusal::at("", format!("parameter `{name}`: {twice}"))
+fn resolve_member(name: &str, text: &str, model: &Model) -> Result<Value, Refusal> {
+    let found = model.find(text).map_err(|ambiguity| Refusal {
+        hint: Some(ambiguity.hint()),
+        ..Refusal::at("", format!("parameter `{name}`: {ambiguity}"))
     })?;
     if let Some(member) = found {
         let id = member.id.map(|id| id.to_string());
@@ -286,7 +299,7 @@ fn known_member(name: &str, text: &str, model: &Model) -> Result<Value, Refusal>
     let names: Vec<String> = model.members.iter().map(scope::member_label).collect();
     let other = format!(" (members: {})", names.join(", "));
     let what = format!("member `{text}` not found");
-    Err(no_such(what, closest_host(text, names.iter().map(String::as_str)), &other).into())
+    Err(add_suggestion(what, closest_host(text, names.iter().map(String::as_str)), &other).into())
 }
 
 #[cfg(test)]
@@ -320,7 +333,7 @@ mod tests {
             remembered: &Remembered::default(),
         };
         let cache = ExpressionCache::new(sources, model);
-        let found = |text: &str| known_host("hosts", text, &cache);
+        let found = |text: &str| resolve_host("hosts", text, &cache);
         assert_eq!(found("etcd-2"), Ok("10.0.0.2".into()));
         assert_eq!(found("10.0.0.2"), Ok("10.0.0.2".into()));
         assert!(found("etcd-3").unwrap_err().reason.contains("no host for member `etcd-3`"));

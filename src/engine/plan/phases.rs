@@ -11,7 +11,7 @@ const MAX_NAMES: usize = 4;
 
 /// A `phase` marker of a step that yielded at least one planned step.
 #[derive(Clone, Debug)]
-pub(super) struct Marker {
+pub(super) struct PhaseStart {
     /// The title, the text while it runs, and the text afterwards.
     pub texts: [String; 3],
     /// The index of its first planned step.
@@ -23,7 +23,7 @@ pub(super) struct Marker {
 }
 
 /// The phases of these steps. There are none without markers.
-pub(super) fn phases(mut markers: Vec<Marker>, steps: &[PlannedStep]) -> Vec<Phase> {
+pub(super) fn build_phases(mut markers: Vec<PhaseStart>, steps: &[PlannedStep]) -> Vec<Phase> {
     // A marker that repeats the current phase continues it.
     markers.dedup_by(|next, current| next.texts == current.texts);
     while markers.len() > MAX_PHASES {
@@ -31,18 +31,19 @@ pub(super) fn phases(mut markers: Vec<Marker>, steps: &[PlannedStep]) -> Vec<Pha
             Some(range) => (range, ", one at a time"),
             None => (MAX_PHASES - 1..markers.len(), ""),
         };
-        let mut folded = fold(&markers[range.clone()]);
+        let mut folded = merge_markers(&markers[range.clone()]);
         folded.texts[0].push_str(suffix);
         markers[range.start] = folded;
         markers.drain(range.start + 1..range.end);
     }
     let mut phases: Vec<Phase> = Vec::new();
-    for Marker { texts: [title, running, done], mut start, .. } in markers {
+    for PhaseStart { texts: [title, running, done], mut start, .. } in markers {
         match phases.last_mut() {
             None => start = 0,
             Some(before) => {
                 // Holds that are acquired right before a marked step belong to its phase.
-                while start > before.steps.start + 1 && matches!(steps[start - 1].hold, Some(HoldRole::Take { .. })) {
+                while start > before.steps.start + 1 && matches!(steps[start - 1].hold, Some(HoldRole::Acquire { .. }))
+                {
                     start -= 1;
                 }
                 before.steps.end = start;
@@ -54,7 +55,7 @@ pub(super) fn phases(mut markers: Vec<Marker>, steps: &[PlannedStep]) -> Vec<Pha
 }
 
 /// The marker range of the loop with the most markers. Loops with a single marker are ignored.
-fn find_longest_loop(markers: &[Marker]) -> Option<Range<usize>> {
+fn find_longest_loop(markers: &[PhaseStart]) -> Option<Range<usize>> {
     let mut start = 0;
     let loops = markers.chunk_by(|one, next| one.in_loop.is_some() && one.in_loop == next.in_loop).map(|chunk| {
         start += chunk.len();
@@ -64,7 +65,7 @@ fn find_longest_loop(markers: &[Marker]) -> Option<Range<usize>> {
 }
 
 /// The iterations of each marked step become one clause of the merged title.
-fn fold(markers: &[Marker]) -> Marker {
+fn merge_markers(markers: &[PhaseStart]) -> PhaseStart {
     let mut ids: Vec<&str> = Vec::new();
     for marker in markers {
         if !ids.contains(&marker.id.as_str()) {
@@ -74,16 +75,16 @@ fn fold(markers: &[Marker]) -> Marker {
     let texts = [0, 1, 2].map(|form| {
         let clauses = ids.iter().enumerate().map(|(index, id)| {
             let rounds = markers.iter().filter(|marker| marker.id == *id);
-            let clause = merged(&rounds.map(|marker| marker.texts[form].as_str()).collect::<Vec<_>>());
-            if index == 0 { clause } else { uncapitalized(&clause) }
+            let clause = merge_titles(&rounds.map(|marker| marker.texts[form].as_str()).collect::<Vec<_>>());
+            if index == 0 { clause } else { uncapitalize(&clause) }
         });
         clauses.collect::<Vec<_>>().join("; ")
     });
-    Marker { texts, in_loop: None, ..markers[0].clone() }
+    PhaseStart { texts, in_loop: None, ..markers[0].clone() }
 }
 
 /// Keeps the common prefix and suffix, and lists the parts that differ, as in "Restart a, b and c".
-fn merged(texts: &[&str]) -> String {
+fn merge_titles(texts: &[&str]) -> String {
     let mut all: Vec<Vec<&str>> = texts.iter().map(|text| text.split_whitespace().collect()).collect();
     all.dedup();
     let [first, _, ..] = all.as_slice() else { return all.concat().join(" ") };
@@ -102,7 +103,7 @@ fn merged(texts: &[&str]) -> String {
     [&first[..head], &[joined.as_str()], &first[first.len() - tail..]].concat().join(" ")
 }
 
-fn uncapitalized(text: &str) -> String {
+fn uncapitalize(text: &str) -> String {
     let mut letters = text.chars();
     letters.next().map_or_else(String::new, |first| first.to_lowercase().chain(letters).collect())
 }
@@ -113,9 +114,9 @@ mod tests {
 
     #[test]
     fn the_titles_of_a_loop_become_one_title() {
-        assert_eq!(merged(&["Restart a", "Restart b", "Restart c"]), "Restart a, b and c");
-        assert_eq!(merged(&["Copy a to disk", "Copy b to disk"]), "Copy a and b to disk");
-        assert_eq!(merged(&["Stop a", "Stop b", "Stop c", "Stop d", "Stop e"]), "Stop a, b, c and 2 more");
-        assert_eq!(merged(&["Wait", "Wait"]), "Wait");
+        assert_eq!(merge_titles(&["Restart a", "Restart b", "Restart c"]), "Restart a, b and c");
+        assert_eq!(merge_titles(&["Copy a to disk", "Copy b to disk"]), "Copy a and b to disk");
+        assert_eq!(merge_titles(&["Stop a", "Stop b", "Stop c", "Stop d", "Stop e"]), "Stop a, b, c and 2 more");
+        assert_eq!(merge_titles(&["Wait", "Wait"]), "Wait");
     }
 }

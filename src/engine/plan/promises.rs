@@ -27,7 +27,7 @@ pub enum Promise {
 
 /// A promise that is broken or could not be verified.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Shortfall {
+pub struct UnmetPromise {
     pub promise: Promise,
     /// Such as `no data loss`.
     pub promised: String,
@@ -38,11 +38,11 @@ pub struct Shortfall {
 /// The cluster before the first change. The problems in it do not fail the run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Before {
+pub struct InitialState {
     /// A revision that all responding voters had reached.
     pub revision: Option<u64>,
     /// Recorded if the plan has an outage, after which no other member can vouch for the data.
-    pub content: Option<Content>,
+    pub content: Option<ContentDigest>,
     /// The error if `content` or its hash could not be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content_error: Option<String>,
@@ -60,7 +60,7 @@ pub struct Before {
     /// The hosts of API servers whose readiness is unknown.
     pub unknown_api_servers: Vec<String>,
     /// Recorded just before the step [`Promises::cold_start`].
-    pub on_disk: Option<OnDisk>,
+    pub on_disk: Option<OnDiskState>,
 }
 
 /// The voters that did not accept writes before a run.
@@ -90,7 +90,7 @@ impl FailedWrites {
 
 /// The data directories from which a cluster without quorum is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OnDisk {
+pub struct OnDiskState {
     /// `None`: they belong to several clusters.
     pub cluster_id: Option<Id>,
     /// A revision that all of their databases have reached.
@@ -99,7 +99,7 @@ pub struct OnDisk {
 
 /// The data at one revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Content {
+pub struct ContentDigest {
     pub revision: u64,
     pub keys: u64,
     /// etcd's hash, and the compact revision for which it is valid.
@@ -108,7 +108,7 @@ pub struct Content {
 
 /// The data that the members must serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Data {
+pub enum ExpectedData {
     /// Everything that the cluster had before.
     Kept,
     /// The same cluster, without the writes that the plan declares lost.
@@ -116,7 +116,7 @@ pub enum Data {
     /// A backup, or the data directory of a survivor.
     Recovered { cluster_id: Option<Id>, revision: Option<u64>, keys: Option<u64> },
     /// The data of a new cluster.
-    Founded,
+    Bootstrapped,
     /// Other data directories. The plan does not know their cluster ID or their members.
     Swapped,
 }
@@ -133,7 +133,7 @@ pub struct Checkpoint {
 /// The promises of one plan.
 #[derive(Clone, Debug)]
 pub struct Promises {
-    pub data: Data,
+    pub data: ExpectedData,
     /// A broken promise fails the run. Otherwise it is a warning.
     pub are_enforced: bool,
     /// In the order of the plan. A plan that changes neither the cluster nor a host has none.
@@ -146,19 +146,20 @@ pub struct Promises {
 }
 
 impl Promises {
-    pub fn of(plan: &Plan) -> Self {
-        let replaced = plan.steps.iter().enumerate().rev().find_map(|(at, step)| Some((at, replacement(plan, step)?)));
-        let data = match (replaced, plan.data_loss(&plan.open_steps(|_| false))) {
+    pub fn from_plan(plan: &Plan) -> Self {
+        let replaced =
+            plan.steps.iter().enumerate().rev().find_map(|(at, step)| Some((at, predict_replaced_data(plan, step)?)));
+        let data = match (replaced, plan.data_loss(&plan.pending_steps(|_| false))) {
             (Some((_, data)), _) => data,
-            (None, DataLoss::Lost(_)) => Data::Reduced,
-            (None, DataLoss::None | DataLoss::Unknown(_)) => Data::Kept,
+            (None, DataLoss::Lost(_)) => ExpectedData::Reduced,
+            (None, DataLoss::None | DataLoss::Unknown(_)) => ExpectedData::Kept,
         };
         let replacement = replaced.map(|(at, _)| at);
         let is_described = match data {
-            Data::Kept | Data::Reduced => plan.baseline.model.has_quorum(),
-            Data::Recovered { cluster_id, keys, .. } => cluster_id.is_some() && keys.is_some(),
-            Data::Founded => true,
-            Data::Swapped => false,
+            ExpectedData::Kept | ExpectedData::Reduced => plan.baseline.model.has_quorum(),
+            ExpectedData::Recovered { cluster_id, keys, .. } => cluster_id.is_some() && keys.is_some(),
+            ExpectedData::Bootstrapped => true,
+            ExpectedData::Swapped => false,
         };
         let starts = |at: &usize| plan.steps[*at].calls.iter().any(PlannedCall::starts_member);
         // If the plan fences one side of a split cluster, the baseline may describe that side and cannot be compared.
@@ -166,7 +167,7 @@ impl Promises {
         Self {
             data,
             are_enforced: is_built_in(&plan.runbook) || plan.summary.enforce,
-            checkpoints: if is_comparable { checkpoints(plan, replacement.unwrap_or(0)) } else { Vec::new() },
+            checkpoints: if is_comparable { place_checkpoints(plan, replacement.unwrap_or(0)) } else { Vec::new() },
             replacement,
             cold_start: (replacement.unwrap_or(0)..plan.steps.len()).find(starts).filter(|_| !is_described),
         }
@@ -178,13 +179,13 @@ impl Promises {
 }
 
 /// Places a checkpoint after each member change from step `first` on, and one at the end.
-fn checkpoints(plan: &Plan, first: usize) -> Vec<Checkpoint> {
+fn place_checkpoints(plan: &Plan, first: usize) -> Vec<Checkpoint> {
     let steps = &plan.steps;
     let changes: Vec<usize> = (first..steps.len()).filter(|at| plan.changes_member(&steps[*at])).collect();
     let mut found = Vec::new();
     for (number, &change) in changes.iter().enumerate() {
         let next = changes.get(number + 1).copied().unwrap_or(steps.len());
-        let is_held = matches!(steps[change].hold, Some(HoldRole::Take { .. }));
+        let is_held = matches!(steps[change].hold, Some(HoldRole::Acquire { .. }));
         let is_continued = steps.get(next).is_some_and(|next| next.service_hosts().eq(steps[change].service_hosts()))
             && steps[change].service_hosts().next().is_some();
         if !is_held && !is_continued {
@@ -199,24 +200,26 @@ fn checkpoints(plan: &Plan, first: usize) -> Vec<Checkpoint> {
 }
 
 /// The data after this step, if the step replaces it.
-fn replacement(plan: &Plan, step: &PlannedStep) -> Option<Data> {
+fn predict_replaced_data(plan: &Plan, step: &PlannedStep) -> Option<ExpectedData> {
     let call = step.calls.first()?;
     let named = |name: &str| plan.calls().map(|(_, call)| call).find(|call| call.action.name == name);
     match call.action.name.as_str() {
-        "etcd.swap" => Some(restored(plan, step, call)),
-        "etcd.force_new_cluster" => Some(Data::Recovered {
+        "etcd.swap" => Some(predict_restored_data(plan, step, call)),
+        "etcd.force_new_cluster" => Some(ExpectedData::Recovered {
             cluster_id: step.model_after.as_ref().and_then(|model| model.cluster_id),
             revision: named("etcd.raise_revision").and_then(|raise| raise.action.with["to"].as_u64()),
             keys: None,
         }),
         // A restore configures its new hosts in the same way.
-        "etcd.configure" if call.action.with["state"] == "new" && named("etcd.swap").is_none() => Some(Data::Founded),
-        "file.swap" if !step.model_before.as_ref().is_some_and(Model::has_quorum) => Some(Data::Swapped),
+        "etcd.configure" if call.action.with["state"] == "new" && named("etcd.swap").is_none() => {
+            Some(ExpectedData::Bootstrapped)
+        }
+        "file.swap" if !step.model_before.as_ref().is_some_and(Model::has_quorum) => Some(ExpectedData::Swapped),
         _ => None,
     }
 }
 
-fn restored(plan: &Plan, step: &PlannedStep, swap: &PlannedCall) -> Data {
+fn predict_restored_data(plan: &Plan, step: &PlannedStep, swap: &PlannedCall) -> ExpectedData {
     // An archive of a data directory keeps its IDs.
     let is_from_snapshot = plan.calls().any(|(_, call)| match call.action.name.as_str() {
         "etcd.restore" => call.action.with["packed"] != true && call.action.with["v2_backup"] != true,
@@ -225,7 +228,7 @@ fn restored(plan: &Plan, step: &PlannedStep, swap: &PlannedCall) -> Data {
     let members = swap.action.with["initial_cluster"].as_str().filter(|_| is_from_snapshot);
     let mut expected = plan.calls().flat_map(|(_, call)| &call.expect);
     let backup = expected.find(|condition| condition.name == "content" && condition.with["backup"].is_string());
-    Data::Recovered {
+    ExpectedData::Recovered {
         cluster_id: members.and_then(|members| etcd_restore::cluster_id(&plan.context(step, swap), members)),
         revision: backup.and_then(|backup| backup.with["revision"].as_u64()).map(|revision| revision.max(1)),
         keys: backup.and_then(|backup| backup.with["keys"].as_u64()),

@@ -8,7 +8,7 @@ use crate::step::{Action, StepContext};
 
 /// The effect on the model.
 #[derive(Debug)]
-pub struct Simulated {
+pub struct Simulation {
     pub after: Model,
     /// Describes an allowed loss of quorum during or after the step, which the operator must confirm.
     pub outage: Option<String>,
@@ -16,7 +16,7 @@ pub struct Simulated {
 
 /// Why a step must not be planned.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Impossible {
+pub enum SimulationError {
     /// The action cannot be applied to the model.
     Effect(String),
     /// The quorum would be lost, and this is not allowed.
@@ -27,24 +27,24 @@ pub enum Impossible {
 ///
 /// # Errors
 /// Why the step must not be planned.
-pub fn simulate(
+pub fn simulate_step(
     model: &Model,
     calls: &[(&dyn Action, StepContext<'_>)],
     at_once: Option<u32>,
     allow: &[Allow],
-) -> Result<Simulated, Impossible> {
+) -> Result<Simulation, SimulationError> {
     let mut after = model.clone();
     for (action, context) in calls {
-        action.apply_to_model(context, &mut after).map_err(Impossible::Effect)?;
+        action.apply_to_model(context, &mut after).map_err(SimulationError::Effect)?;
     }
-    let during = worst_moment(model, &after, calls, at_once);
+    let during = predict_worst_case(model, &after, calls, at_once);
     if !model.has_quorum() || after.is_served_elsewhere() || after.has_quorum() && during.has_quorum() {
-        return Ok(Simulated { after, outage: None });
+        return Ok(Simulation { after, outage: None });
     }
     let lost = if after.has_quorum() { &during } else { &after };
     let text = format!("now: {}; then: {}", model.strip(), lost.strip());
     if model.voter_count() == 1 || allow.contains(&Allow::QuorumLoss) {
-        return Ok(Simulated { after, outage: Some(text) });
+        return Ok(Simulation { after, outage: Some(text) });
     }
     let down: Vec<String> = model.voters().filter(|member| !member.up).map(member_label).collect();
     let already = match down.as_slice() {
@@ -53,11 +53,11 @@ pub fn simulate(
         several => format!(", because {} are also down", and_list(several)),
     };
     let (up, voters, needed) = (lost.healthy_voters(), lost.voter_count(), lost.needed());
-    Err(Impossible::Outage(format!("quorum would be lost ({up} of {voters} voters up, {needed} needed){already}")))
+    Err(SimulationError::Outage(format!("quorum would be lost ({up} of {voters} voters up, {needed} needed){already}")))
 }
 
 /// The model while the calls run. The members of all calls that run in parallel are down together.
-fn worst_moment(
+fn predict_worst_case(
     before: &Model,
     after: &Model,
     calls: &[(&dyn Action, StepContext<'_>)],
@@ -66,9 +66,9 @@ fn worst_moment(
     let mut moment = if after.healthy_voters() < before.healthy_voters() { after.clone() } else { before.clone() };
     // The order of the hosts is unspecified, so assume that healthy voters go down first.
     let votes = |host: &&str| before.on_host(host).is_some_and(|member| member.up && !member.learner);
-    let going = calls.iter().filter(|(action, _)| action.takes_member_down());
+    let stopping = calls.iter().filter(|(action, _)| action.takes_member_down());
     let limit = at_once.map_or(usize::MAX, |limit| limit as usize);
-    for host in going.map(|(_, context)| context.host_name()).filter(votes).take(limit) {
+    for host in stopping.map(|(_, context)| context.host_name()).filter(votes).take(limit) {
         if let Some(member) = moment.on_host_mut(host) {
             member.up = false;
         }
@@ -82,15 +82,15 @@ mod tests {
 
     use super::*;
     use crate::cluster::observed::Standing;
-    use crate::engine::registry::action;
+    use crate::engine::registry::build_action;
     use crate::step::Invocation;
     use crate::step::membership::tests::{member, observed, with_host_context};
 
     #[test]
-    fn a_restart_of_one_host_at_a_time_is_judged_by_the_worst_of_them() {
+    fn rolling_restart_is_checked_for_the_worst_case() {
         let mut members: Vec<_> =
             (1..=4).map(|number| member(number, &format!("etcd-{number}"), number == 1)).collect();
-        let restart = action(&Invocation { name: "service.restart".to_owned(), with: json!({}) }).unwrap();
+        let restart = build_action(&Invocation { name: "service.restart".to_owned(), with: json!({}) }).unwrap();
         let mut simulated = |is_down: bool| {
             members[3].standing = if is_down { Standing::Unreachable } else { Standing::Healthy };
             let model = observed(members.clone()).model();
@@ -98,14 +98,14 @@ mod tests {
             with_host_context("etcd-1", |learner| {
                 with_host_context("etcd-2", |voter| {
                     let calls = [(restart.as_ref(), *learner), (restart.as_ref(), *voter)];
-                    found = Some(simulate(&model, &calls, Some(1), &[]).err());
+                    found = Some(simulate_step(&model, &calls, Some(1), &[]).err());
                 });
             });
             found.unwrap()
         };
         assert_eq!(simulated(false), None);
         assert!(
-            matches!(simulated(true), Some(Impossible::Outage(_))),
+            matches!(simulated(true), Some(SimulationError::Outage(_))),
             "the learner goes first, and the voter follows"
         );
     }

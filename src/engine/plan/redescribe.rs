@@ -1,6 +1,6 @@
 //! Regenerates the descriptions in a plan that was read from a file or a host, because they cannot be trusted.
 
-use super::quorum::{self, Impossible};
+use super::quorum::{self, SimulationError};
 use super::types::Plan;
 use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
@@ -15,7 +15,7 @@ impl Plan {
     ///
     /// # Errors
     /// Fails if an action is unknown or cannot be applied to the model.
-    pub fn redescribed(&self) -> Result<Self, String> {
+    pub fn regenerate_descriptions(&self) -> Result<Self, String> {
         let mut redescribed = self.clone();
         redescribed.summary.phases.clear();
         redescribed.summary.downtime = None;
@@ -23,12 +23,13 @@ impl Plan {
         for (step, new) in self.steps.iter().zip(&mut redescribed.steps) {
             let mut actions = Vec::new();
             for (call, new_call) in step.calls.iter().zip(&mut new.calls) {
-                let action = registry::action(&call.action).map_err(|reason| format!("{}: {reason}", step.path))?;
+                let action =
+                    registry::build_action(&call.action).map_err(|reason| format!("{}: {reason}", step.path))?;
                 let context = self.context(step, call);
                 let is_idle = action.skip_reason(&context).is_some();
                 new.risk = new.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
-                new_call.describe = self.in_names(&action.describe(&context));
-                new_call.loses = action.describe_loss(&context).map(|loses| self.in_names(&loses));
+                new_call.describe = self.replace_member_ids(&action.describe(&context));
+                new_call.loses = action.describe_loss(&context).map(|loses| self.replace_member_ids(&loses));
                 new_call.takes_member_down = action.takes_member_down();
                 actions.push((action, context));
             }
@@ -38,9 +39,9 @@ impl Plan {
             }
             let calls: Vec<_> = actions.iter().map(|(action, context)| (action.as_ref(), *context)).collect();
             // The loss of the quorum is always allowed here, so that the operator is asked about it.
-            let simulated = match quorum::simulate(&model, &calls, step.at_once, &[Allow::QuorumLoss]) {
+            let simulated = match quorum::simulate_step(&model, &calls, step.at_once, &[Allow::QuorumLoss]) {
                 Ok(simulated) => simulated,
-                Err(Impossible::Effect(reason) | Impossible::Outage(reason)) => {
+                Err(SimulationError::Effect(reason) | SimulationError::Outage(reason)) => {
                     return Err(format!("{}: {reason}", step.path));
                 }
             };
@@ -49,6 +50,6 @@ impl Plan {
             new.model_after = Some(simulated.after.clone());
             model = simulated.after;
         }
-        Ok(redescribed.with_lasting_losses())
+        Ok(redescribed.without_temporary_losses())
     }
 }

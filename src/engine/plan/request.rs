@@ -45,20 +45,20 @@ impl Request<'_> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Refusal {
     /// The step or `requires` that is refused; empty for parameters.
-    pub at: String,
+    pub location: String,
     pub reason: String,
     pub hint: Option<String>,
     /// The name with which `--accept` overrides this.
     pub accept: Option<String>,
     /// The error is in the request, not in the state of the cluster.
-    pub usage: bool,
+    pub is_usage_error: bool,
     /// Boxed to keep the error variant of results small.
-    pub detail: Box<Detail>,
+    pub detail: Box<RefusalDetail>,
 }
 
 /// What the error message needs besides the reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Detail {
+pub struct RefusalDetail {
     /// The error is in the runbook, so its author needs to see the location.
     pub in_runbook: bool,
     /// The required and the actual state, if a condition failed.
@@ -70,7 +70,7 @@ pub struct Detail {
     /// The backup store has no backup to restore.
     pub lacks_backup: bool,
     /// A condition was not checked because these hosts did not respond.
-    pub silent_hosts: Vec<String>,
+    pub unresponsive_hosts: Vec<String>,
     /// The hosts that individually fail a condition about their ability to run etcd.
     pub unfit_hosts: Vec<HostFault>,
     /// The title that the plan would have had. It is empty if the parameters are invalid.
@@ -92,14 +92,17 @@ impl From<String> for Refusal {
 
 impl Refusal {
     pub(super) fn usage(reason: impl Into<String>) -> Self {
-        Self { usage: true, ..Self::at("", reason) }
+        Self { is_usage_error: true, ..Self::at("", reason) }
     }
 
     pub fn at(at: &str, reason: impl Into<String>) -> Self {
-        Self { at: at.to_owned(), reason: reason.into(), ..Self::default() }
+        Self { location: at.to_owned(), reason: reason.into(), ..Self::default() }
     }
 
     pub(super) fn in_runbook(at: &str, reason: impl Into<String>) -> Self {
-        Self { detail: Box::new(Detail { in_runbook: true, ..Detail::default() }), ..Self::at(at, reason) }
+        Self {
+            detail: Box::new(RefusalDetail { in_runbook: true, ..RefusalDetail::default() }),
+            ..Self::at(at, reason)
+        }
     }
 }

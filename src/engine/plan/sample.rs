@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::types::{Baseline, Checked, HoldRole, Plan, PlannedCall, PlannedStep, SCHEMA};
+use super::types::{Baseline, CheckedCondition, HoldRole, Plan, PlannedCall, PlannedStep, SCHEMA};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Id;
@@ -85,7 +85,7 @@ pub(crate) fn plan() -> Plan {
     stop.model_after = Some(model(&["etcd-2"]));
     stop.calls[0].loses = Some("etcd-2 serves no clients until it is started".to_owned());
     stop.calls[0].guard = vec![named("cluster", json!({"healthy": true}))];
-    stop.hold = Some(HoldRole::Take { hold: "restart[etcd-2]".to_owned(), give_back: ReleaseWhen::Always });
+    stop.hold = Some(HoldRole::Acquire { hold: "restart[etcd-2]".to_owned(), release_when: ReleaseWhen::Always });
     let mut start =
         step("restart[etcd-2]/start", Risk::Change, vec![call(Some("etcd-2"), "service.start", "start etcd")]);
     start.model_before = Some(model(&["etcd-2"]));
@@ -97,7 +97,7 @@ pub(crate) fn plan() -> Plan {
         Risk::Change,
         vec![call(Some("etcd-2"), "service.start", "start etcd, if it is stopped")],
     );
-    give.hold = Some(HoldRole::Give { hold: "restart[etcd-2]".to_owned(), give_back: ReleaseWhen::Always });
+    give.hold = Some(HoldRole::Release { hold: "restart[etcd-2]".to_owned(), release_when: ReleaseWhen::Always });
     Plan {
         schema: SCHEMA.to_owned(),
         made_by: "0.1.0".to_owned(),
@@ -108,13 +108,13 @@ pub(crate) fn plan() -> Plan {
         cluster: cluster(),
         baseline: Baseline { cluster_id: Some(Id(0xcdf8_18c6_72c7_0bdf)), model: model(&[]), ..Baseline::default() },
         requires: vec![
-            Checked {
+            CheckedCondition {
                 condition: named("cluster", json!({"healthy": true})),
                 text: "every member is healthy".to_owned(),
                 saw: "3 of 3 healthy".to_owned(),
                 accepted: false,
             },
-            Checked {
+            CheckedCondition {
                 condition: named("clock", json!({})),
                 text: "the clocks of all hosts agree within 1s".to_owned(),
                 saw: "etcd-3 is 4.1s ahead".to_owned(),

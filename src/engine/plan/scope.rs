@@ -14,7 +14,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberState, Observed, Remembered};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
-use crate::engine::runbook::scope::entity;
+use crate::engine::runbook::scope::make_entity;
 use crate::engine::runbook::types::ParameterType;
 use crate::etcd_files::Lineage;
 use crate::etcd_files::{BackupList, StoredBackup};
@@ -59,15 +59,15 @@ impl<'a> ExpressionCache<'a> {
     }
 
     pub fn root(&self, name: &str) -> Option<EngineValue> {
-        cached(&self.roots, name, || self.root_value(name).map(EngineValue::from))
+        get_or_compute(&self.roots, name, || self.root_value(name).map(EngineValue::from))
     }
 
     pub fn host(&self, host: &Host) -> EngineValue {
-        cached(&self.hosts, &host.name, || self.host_value(host).into())
+        get_or_compute(&self.hosts, &host.name, || self.host_value(host).into())
     }
 }
 
-fn cached<T: Clone>(known: &RefCell<BTreeMap<String, T>>, name: &str, compute: impl FnOnce() -> T) -> T {
+fn get_or_compute<T: Clone>(known: &RefCell<BTreeMap<String, T>>, name: &str, compute: impl FnOnce() -> T) -> T {
     if let Some(value) = known.borrow().get(name) {
         return value.clone();
     }
@@ -91,22 +91,22 @@ impl ExpressionCache<'_> {
     /// Computes a built-in variable.
     fn root_value(&self, name: &str) -> Option<Value> {
         Some(match name {
-            "cluster" => self.cluster(),
-            "inventory" => self.inventory(),
+            "cluster" => self.cluster_value(),
+            "inventory" => self.inventory_value(),
             "backups" => self.backups_value(),
             "run" => json!({
                 "id": self.sources.run.as_str(),
                 "dead": self.sources.dead,
-                "dead_quorum": self.dead_quorum(&self.known.members),
+                "dead_quorum": self.has_dead_quorum(&self.known.members),
             }),
             _ => return None,
         })
     }
 
-    fn cluster(&self) -> Value {
+    fn cluster_value(&self) -> Value {
         let known = &self.known.members;
         let version = self.model.lowest_version();
-        let leader = self.model.members.iter().find(|member| self.leads(member));
+        let leader = self.model.members.iter().find(|member| self.is_leader(member));
         let tolerates = self.model.tolerates().map_or(-1, |count| i64::try_from(count).unwrap_or(i64::MAX));
         json!({
             "name": self.sources.config.name,
@@ -122,14 +122,14 @@ impl ExpressionCache<'_> {
             "voters": self.members(|member| !member.learner),
             "learners": self.members(|member| member.learner),
             "hosts": self.hosts(|host| self.model.on_host(&host.name).is_some()),
-            "leader": leader.map(|member| self.member(member)),
+            "leader": leader.map(|member| self.member_value(member)),
             "version": version,
             "has_learners": version.is_none_or(Version::has_learners),
             "has_quorum": self.model.has_quorum(),
             "size": self.model.voter_count(),
             "tolerates": tolerates,
-            "client_urls": self.listed(|member| &member.client_urls),
-            "peer_urls": self.listed(|member| &member.peer_urls),
+            "client_urls": self.member_urls(|member| &member.client_urls),
+            "peer_urls": self.member_urls(|member| &member.peer_urls),
             "named_peers": self.named_peers(),
             "revision": self.known.revision,
             "alarms": self.alarms(),
@@ -140,16 +140,18 @@ impl ExpressionCache<'_> {
     /// All members as `name=url`, for the settings of a joining member. An empty or duplicate name is replaced by the
     /// host name.
     fn named_peers(&self) -> Vec<String> {
-        let bearers = |name: &str| self.model.members.iter().filter(|member| member.name == name).count();
-        let called = |member: &ModelMember| match member.name.as_str() {
-            name if name.is_empty() || bearers(name) > 1 => {
+        let count_named = |name: &str| self.model.members.iter().filter(|member| member.name == name).count();
+        let peer_name = |member: &ModelMember| match member.name.as_str() {
+            name if name.is_empty() || count_named(name) > 1 => {
                 let id = || member.id.map(|id| id.to_string()).unwrap_or_default();
                 member.host.clone().unwrap_or_else(id)
             }
             name => name.to_owned(),
         };
         let members = self.model.members.iter();
-        members.flat_map(|member| member.peer_urls.iter().map(move |url| format!("{}={url}", called(member)))).collect()
+        members
+            .flat_map(|member| member.peer_urls.iter().map(move |url| format!("{}={url}", peer_name(member))))
+            .collect()
     }
 
     fn alarms(&self) -> std::collections::BTreeSet<&String> {
@@ -158,20 +160,20 @@ impl ExpressionCache<'_> {
     }
 
     /// Whether the members on dead hosts make a quorum of their own.
-    fn dead_quorum<'m>(&self, members: impl IntoIterator<Item = &'m Member>) -> bool {
+    fn has_dead_quorum<'m>(&self, members: impl IntoIterator<Item = &'m Member>) -> bool {
         let voters = members.into_iter().filter(|member| !member.learner);
         self.sources.config.quorum_on(voters, self.sources.dead)
     }
 
     /// The URLs of all members before the first step.
-    fn listed(&self, urls: fn(&Member) -> &Vec<String>) -> Vec<&String> {
+    fn member_urls(&self, urls: fn(&Member) -> &Vec<String>) -> Vec<&String> {
         let members = self.sources.observed.members.iter().filter_map(|state| state.member.as_ref());
         let mut found: Vec<&String> = members.flat_map(urls).collect();
         found.sort();
         found
     }
 
-    fn inventory(&self) -> Value {
+    fn inventory_value(&self) -> Value {
         let member_hosts = self.member_hosts();
         let is_alive = |host: &&Value| {
             host["name"].as_str().is_some_and(|name| !self.sources.dead.iter().any(|dead| dead == name))
@@ -201,12 +203,12 @@ impl ExpressionCache<'_> {
     /// The hosts of known members; if these are unknown, the hosts in `endpoints`, or else all.
     fn member_hosts(&self) -> Vec<Value> {
         let config = self.sources.config;
-        let homes = self.known.members.iter().map(|member| Some(config.host_of_member(member)?.name.as_str()));
-        let homes: Option<Vec<&str>> = homes.collect();
-        let homes = homes.unwrap_or_default();
-        let carried = |host: &Host| homes.contains(&host.name.as_str());
-        let called = |host: &Host| host.client_url.as_ref().is_some_and(|url| config.endpoints.contains(url));
-        let found = [self.hosts(carried), self.hosts(called), self.hosts(|_| true)];
+        let host_names = self.known.members.iter().map(|member| Some(config.host_of_member(member)?.name.as_str()));
+        let host_names: Option<Vec<&str>> = host_names.collect();
+        let host_names = host_names.unwrap_or_default();
+        let has_member = |host: &Host| host_names.contains(&host.name.as_str());
+        let is_endpoint = |host: &Host| host.client_url.as_ref().is_some_and(|url| config.endpoints.contains(url));
+        let found = [self.hosts(has_member), self.hosts(is_endpoint), self.hosts(|_| true)];
         found.into_iter().find(|hosts| !hosts.is_empty()).unwrap_or_default()
     }
 
@@ -225,18 +227,18 @@ impl ExpressionCache<'_> {
             "service_kind": host.service.kind.name(),
             "has_freeze": host.freeze.is_some(),
             "is_member": member.is_some(),
-            "member": member.map(|member| self.member(member)),
+            "member": member.map(|member| self.member_value(member)),
             "member_id": member.and_then(|member| member.id).map(|id| id.to_string()).unwrap_or_default(),
             "voter": member.is_some_and(|member| !member.learner),
             "up": member.is_some_and(|member| member.up),
-            "leads": member.is_some_and(|member| self.leads(member)),
+            "leads": member.is_some_and(|member| self.is_leader(member)),
             "version": version.map(|version| version.to_string()).unwrap_or_default(),
             "log_level_needs_restart": version.is_none_or(Version::log_level_needs_restart),
         });
-        standing_for(&host.name, fields)
+        to_entity(&host.name, fields)
     }
 
-    fn member(&self, member: &ModelMember) -> Value {
+    fn member_value(&self, member: &ModelMember) -> Value {
         let state = member.id.and_then(|id| self.sources.observed.by_id(id));
         let fields = json!({
             "is_member": true,
@@ -247,34 +249,34 @@ impl ExpressionCache<'_> {
             "client_urls": member.client_urls,
             "learner": member.learner,
             "up": member.up,
-            "leads": self.leads(member),
+            "leads": self.is_leader(member),
             "version": member.version,
             "endpoint": state.map(|state| &state.endpoint),
             "db_free_percent": state.and_then(MemberState::free_percent).unwrap_or(100),
         });
         let stands_for = member.id.map_or_else(|| member_label(member), |id| id.to_string());
-        standing_for(&stands_for, fields)
+        to_entity(&stands_for, fields)
     }
 
     /// A member that etcd no longer lists.
-    fn gone(&self, name: &str) -> Value {
+    fn removed_member_value(&self, name: &str) -> Value {
         let host = self.sources.config.host(name).map(|host| host.name.clone());
-        let mut gone = self.member(&ModelMember { name: name.to_owned(), host, ..ModelMember::default() });
+        let mut gone = self.member_value(&ModelMember { name: name.to_owned(), host, ..ModelMember::default() });
         gone["is_member"] = Value::Bool(false);
         gone
     }
 
     fn backups_value(&self) -> Value {
         let backups = self.sources.backup_list();
-        let all: Vec<Value> = backups.backups.iter().map(|kept| self.backup(kept)).collect();
+        let all: Vec<Value> = backups.backups.iter().map(|stored| self.backup_value(stored)).collect();
         let (lineage, now) =
             (Lineage::of(backups, self.sources.config, &self.known), self.sources.run.reference_time());
         let verified = backups.newest_verified(&lineage, now);
         let v2 = backups.newest_v2(&lineage, now);
         json!({
-            "newest": backups.regular().next().map(|kept| self.backup(kept)),
-            "newest_verified": verified.map(|kept| self.backup(kept)),
-            "newest_v2": v2.map(|kept| self.backup(kept)),
+            "newest": backups.regular().next().map(|stored| self.backup_value(stored)),
+            "newest_verified": verified.map(|stored| self.backup_value(stored)),
+            "newest_v2": v2.map(|stored| self.backup_value(stored)),
             "all": all,
         })
     }
@@ -282,44 +284,46 @@ impl ExpressionCache<'_> {
     fn members(&self, wanted: impl Fn(&ModelMember) -> bool) -> Vec<Value> {
         let mut members: Vec<&ModelMember> = self.model.members.iter().filter(|member| wanted(member)).collect();
         members.sort_by(|one, other| one.name.cmp(&other.name));
-        members.into_iter().map(|member| self.member(member)).collect()
+        members.into_iter().map(|member| self.member_value(member)).collect()
     }
 
     fn hosts(&self, wanted: impl Fn(&Host) -> bool) -> Vec<Value> {
         self.sources.config.hosts.iter().filter(|host| wanted(host)).map(|host| self.host_value(host)).collect()
     }
 
-    fn leads(&self, member: &ModelMember) -> bool {
+    fn is_leader(&self, member: &ModelMember) -> bool {
         self.sources.observed.leader.is_some() && member.id == self.sources.observed.leader
     }
 
     /// Expands the name of a host, member or backup into an object with its fields.
-    pub fn parameter(&self, kind: ParameterType, value: &Value) -> Value {
+    pub fn parameter_value(&self, kind: ParameterType, value: &Value) -> Value {
         match (kind, value) {
-            (_, Value::Array(items)) => Value::Array(items.iter().map(|item| self.parameter(kind, item)).collect()),
+            (_, Value::Array(items)) => {
+                Value::Array(items.iter().map(|item| self.parameter_value(kind, item)).collect())
+            }
             (ParameterType::Host, Value::String(name)) => {
                 self.sources.config.host(name).map_or_else(|| value.clone(), |host| self.host_value(host))
             }
             (ParameterType::Member, Value::String(name)) => match self.model.find(name) {
-                Ok(Some(member)) => self.member(member),
-                Ok(None) => self.gone(name),
+                Ok(Some(member)) => self.member_value(member),
+                Ok(None) => self.removed_member_value(name),
                 Err(_) => value.clone(),
             },
             (ParameterType::Backup, Value::String(name)) => {
                 let found = self.sources.backup_list().find(name);
-                found.map_or_else(|| value.clone(), |kept| self.backup(kept))
+                found.map_or_else(|| value.clone(), |stored| self.backup_value(stored))
             }
             _ => value.clone(),
         }
     }
 
-    fn backup(&self, kept: &StoredBackup) -> Value {
-        let manifest = &kept.manifest;
+    fn backup_value(&self, stored: &StoredBackup) -> Value {
+        let manifest = &stored.manifest;
         let forced = manifest.forced_ids();
         let fields = json!({
             "name": manifest.name,
             "form": manifest.form,
-            "path": kept.path,
+            "path": stored.path,
             "size": manifest.size,
             "sha256": manifest.sha256,
             "revision": manifest.content.revision,
@@ -336,20 +340,20 @@ impl ExpressionCache<'_> {
             "alarms": manifest.content.alarms,
             "auth": manifest.content.auth,
             "v2_data": manifest.v2_data,
-            "fell": self.sources.backup_list().key_loss_warning(kept).unwrap_or_default(),
+            "fell": self.sources.backup_list().key_loss_warning(stored).unwrap_or_default(),
             "suspect": manifest.suspicion().unwrap_or_default(),
             "lacks": manifest.lacks().unwrap_or_default(),
-            "dead_quorum": self.dead_quorum(&manifest.content.members),
+            "dead_quorum": self.has_dead_quorum(&manifest.content.members),
             "forced_member": forced.map(|forced| forced.member_id.to_string()).unwrap_or_default(),
             "forced_cluster": forced.map(|forced| forced.cluster_id.to_string()).unwrap_or_default(),
         });
-        standing_for(&manifest.name, fields)
+        to_entity(&manifest.name, fields)
     }
 }
 
-fn standing_for(name: &str, fields: Value) -> Value {
+fn to_entity(name: &str, fields: Value) -> Value {
     match fields {
-        Value::Object(fields) => entity(name, fields),
+        Value::Object(fields) => make_entity(name, fields),
         other => other,
     }
 }

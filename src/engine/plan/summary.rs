@@ -66,7 +66,7 @@ impl Plan {
         steps
             .map(|(index, step)| {
                 let first = step.calls.first().map(|call| &call.describe);
-                let title = self.in_names(step.title.as_ref().or(first).map_or("", String::as_str));
+                let title = self.replace_member_ids(step.title.as_ref().or(first).map_or("", String::as_str));
                 Phase { running: title.clone(), done: title.clone(), title, steps: index..index + 1 }
             })
             .collect()

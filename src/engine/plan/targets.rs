@@ -22,7 +22,7 @@ pub struct Target {
 
 /// How deeply a call changes the etcd on its host, from least to most.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Touch {
+pub enum ChangeLevel {
     Nothing,
     /// It starts, stops, fences or reconfigures etcd.
     Service,
@@ -33,12 +33,12 @@ pub enum Touch {
 }
 
 impl Target {
-    pub(super) fn of(service: &ServiceState) -> Self {
+    pub(super) fn from_service(service: &ServiceState) -> Self {
         Self { ids: service.ids, directories: service.data_dir.iter().chain(&service.wal_dir).cloned().collect() }
     }
 
     /// An action that is not listed here counts as a change of the service.
-    pub fn touch(&self, call: &PlannedCall) -> Touch {
+    pub fn change_level(&self, call: &PlannedCall) -> ChangeLevel {
         let is_data = |parameter: &str| {
             let path = call.action.with[parameter].as_str().map(|path| path.trim_end_matches('/'));
             path.is_some_and(|path| {
@@ -46,11 +46,11 @@ impl Target {
             })
         };
         match call.action.name.split_once('.').unwrap_or_default() {
-            ("etcd", "swap" | "force_new_cluster") => Touch::History,
-            ("file", "swap") if is_data("path") => Touch::History,
-            ("etcd", "delete_data" | "raise_revision" | "revoke_leases") => Touch::Data,
-            ("file", "move" | "move_aside") if is_data("from") || is_data("path") => Touch::Data,
-            _ if call.takes_member_down => Touch::Service,
+            ("etcd", "swap" | "force_new_cluster") => ChangeLevel::History,
+            ("file", "swap") if is_data("path") => ChangeLevel::History,
+            ("etcd", "delete_data" | "raise_revision" | "revoke_leases") => ChangeLevel::Data,
+            ("file", "move" | "move_aside") if is_data("from") || is_data("path") => ChangeLevel::Data,
+            _ if call.takes_member_down => ChangeLevel::Service,
             (
                 "" | "file" | "host" | "http" | "backup" | "config" | "clients" | "control_plane" | "member" | "leader",
                 _,
@@ -58,8 +58,8 @@ impl Target {
             | (
                 "etcd",
                 "restore" | "restore_for" | "send_programs" | "prove" | "alarm_disarm" | "compact" | "defragment",
-            ) => Touch::Nothing,
-            _ => Touch::Service,
+            ) => ChangeLevel::Nothing,
+            _ => ChangeLevel::Service,
         }
     }
 }
@@ -69,11 +69,11 @@ impl Targets {
         self.0.is_empty()
     }
 
-    pub fn of_call(&self, call: &PlannedCall) -> Option<&Target> {
+    pub fn for_call(&self, call: &PlannedCall) -> Option<&Target> {
         self.0.get(call.host.as_ref()?)
     }
 
-    pub fn touch(&self, call: &PlannedCall) -> Touch {
-        self.of_call(call).map_or(Touch::Nothing, |target| target.touch(call))
+    pub fn change_level(&self, call: &PlannedCall) -> ChangeLevel {
+        self.for_call(call).map_or(ChangeLevel::Nothing, |target| target.change_level(call))
     }
 }

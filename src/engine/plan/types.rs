@@ -23,9 +23,9 @@ use crate::step::{Invocation, ReleaseWhen, Risk, StepContext};
 pub const FORMAT: u32 = 2;
 pub const SCHEMA: &str = "etcdops/plan/v2";
 /// Ends the note about a step without hosts.
-pub const NO_HOST: &str = "is left out: it has no host";
+pub const NO_HOST_SUFFIX: &str = "is left out: it has no host";
 /// Ends the note about a host that `--dead` names.
-pub const DECLARED_DEAD: &str = "is declared dead, so its steps are skipped.";
+pub const DECLARED_DEAD_SUFFIX: &str = "is declared dead, so its steps are skipped.";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Plan {
@@ -39,7 +39,7 @@ pub struct Plan {
     pub parameters: BTreeMap<String, Value>,
     pub cluster: ClusterConfig,
     pub baseline: Baseline,
-    pub requires: Vec<Checked>,
+    pub requires: Vec<CheckedCondition>,
     pub steps: Vec<PlannedStep>,
     /// The names of checks that `--accept` has overridden.
     pub accepted: Vec<String>,
@@ -71,7 +71,7 @@ pub struct Baseline {
 
 /// The result of checking one entry of `requires`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Checked {
+pub struct CheckedCondition {
     pub condition: Invocation,
     pub text: String,
     pub saw: String,
@@ -128,28 +128,32 @@ pub type StepCall<'p> = (&'p PlannedStep, &'p PlannedCall);
 #[serde(rename_all = "kebab-case")]
 pub enum HoldRole {
     /// `hold` is the path of the group.
-    Take {
+    #[serde(rename = "take")]
+    Acquire {
         hold: String,
-        give_back: ReleaseWhen,
+        #[serde(rename = "give_back")]
+        release_when: ReleaseWhen,
     },
-    Give {
+    #[serde(rename = "give")]
+    Release {
         hold: String,
-        give_back: ReleaseWhen,
+        #[serde(rename = "give_back")]
+        release_when: ReleaseWhen,
     },
 }
 
 /// The indexes of the steps that acquire and release a hold.
 #[derive(Clone, Copy, Debug)]
 pub struct Hold {
-    pub take: usize,
-    pub give: usize,
-    pub give_back: ReleaseWhen,
+    pub acquire: usize,
+    pub release: usize,
+    pub release_when: ReleaseWhen,
 }
 
 impl Plan {
     /// Clears `loses` for each stop whose etcd is running again at the end of the plan.
     #[must_use]
-    pub(super) fn with_lasting_losses(mut self) -> Self {
+    pub(super) fn without_temporary_losses(mut self) -> Self {
         let last = self.steps.iter().rev().find_map(|step| step.model_after.as_ref());
         let stopped = last.map(|model| model.stopped.clone()).unwrap_or_default();
         let calls = self.steps.iter_mut().flat_map(|step| &mut step.calls);
@@ -161,12 +165,12 @@ impl Plan {
 
     /// The holds in release order, innermost first.
     pub fn holds(&self) -> impl Iterator<Item = Hold> {
-        self.steps.iter().enumerate().filter_map(|(give, step)| {
-            let Some(HoldRole::Give { hold, give_back }) = &step.hold else {
+        self.steps.iter().enumerate().filter_map(|(release, step)| {
+            let Some(HoldRole::Release { hold, release_when }) = &step.hold else {
                 return None;
             };
-            let take = self.steps[..give].iter().position(|step| step.takes(hold))?;
-            Some(Hold { take, give, give_back: *give_back })
+            let acquire = self.steps[..release].iter().position(|step| step.acquires_hold(hold))?;
+            Some(Hold { acquire, release, release_when: *release_when })
         })
     }
 
@@ -214,7 +218,7 @@ impl Plan {
     }
 
     /// Replaces member IDs with the names that the members had during planning.
-    pub fn in_names(&self, text: &str) -> String {
+    pub fn replace_member_ids(&self, text: &str) -> String {
         member_lookup::in_names(&self.baseline.model.members, text)
     }
 
@@ -236,12 +240,12 @@ impl PlannedCall {
 }
 
 impl PlannedStep {
-    fn takes(&self, group: &str) -> bool {
-        matches!(&self.hold, Some(HoldRole::Take { hold, .. }) if hold == group)
+    fn acquires_hold(&self, group: &str) -> bool {
+        matches!(&self.hold, Some(HoldRole::Acquire { hold, .. }) if hold == group)
     }
 
-    pub fn gives_back(&self) -> bool {
-        matches!(self.hold, Some(HoldRole::Give { .. }))
+    pub fn releases_hold(&self) -> bool {
+        matches!(self.hold, Some(HoldRole::Release { .. }))
     }
 
     /// The calls, each together with this step.

@@ -27,15 +27,15 @@ pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
 }
 
 /// Builds an action from its name and bound parameters.
-pub fn action(named: &Invocation) -> Result<Box<dyn Action>, String> {
+pub fn build_action(named: &Invocation) -> Result<Box<dyn Action>, String> {
     let kind = action_kind(&named.name).ok_or_else(|| format!("unknown action `{}`", named.name))?;
     (kind.build)(&named.with).map_err(|reason| format!("{}: {reason}", named.name))
 }
 
 /// Returns `None` if the action cannot be built from these parameters.
-pub fn risk(name: &str, with: &Value) -> Option<Risk> {
+pub fn action_risk(name: &str, with: &Value) -> Option<Risk> {
     let named = Invocation { name: name.to_owned(), with: with.clone() };
-    action(&named).ok().map(|action| action.risk())
+    build_action(&named).ok().map(|action| action.risk())
 }
 
 /// Whether a value contains no expression.
@@ -53,7 +53,7 @@ pub fn is_acceptable(name: &str) -> bool {
 }
 
 /// The names for `--accept`, with their description.
-pub fn acceptable() -> impl Iterator<Item = (&'static str, String)> {
+pub fn list_acceptable_checks() -> impl Iterator<Item = (&'static str, String)> {
     let conditions = CONDITIONS.iter().filter(|kind| kind.overridable).map(|kind| (kind.name, kind.doc()));
     let findings = Override::ALL.into_iter().filter(|guard| !is_acceptable(guard.name()));
     let findings = findings.map(|guard| (guard.name(), guard.requirement().to_owned()));
@@ -103,7 +103,7 @@ fn marked_fields(schema: &Schema, mark: &str) -> Vec<String> {
 }
 
 /// The name of the condition's host parameter if it is unset, in which case it defaults to the step's host.
-pub fn asks_steps_host(name: &str, with: &Value) -> Option<&'static str> {
+pub fn missing_host_parameter(name: &str, with: &Value) -> Option<&'static str> {
     unset_host_parameter(name, with).map(HostParameter::name)
 }
 
@@ -115,7 +115,7 @@ fn unset_host_parameter(name: &str, with: &Value) -> Option<HostParameter> {
 }
 
 /// Sets the condition's host parameter if it is unset.
-pub fn name_steps_host(named: &mut Invocation, host: &str) {
+pub fn fill_host_parameter(named: &mut Invocation, host: &str) {
     match unset_host_parameter(&named.name, &named.with) {
         Some(HostParameter::One(name)) => named.with[name] = json!(host),
         Some(HostParameter::List(name)) => named.with[name] = json!([host]),
@@ -127,7 +127,7 @@ pub fn name_steps_host(named: &mut Invocation, host: &str) {
 const HOST_MARK: &str = "x-host";
 
 /// Builds a condition from its name and bound parameters.
-pub fn condition(named: &Invocation) -> Result<Box<dyn Condition>, String> {
+pub fn build_condition(named: &Invocation) -> Result<Box<dyn Condition>, String> {
     let kind = condition_kind(&named.name).ok_or_else(|| format!("unknown condition `{}`", named.name))?;
     (kind.build)(&named.with).map_err(|reason| format!("{}: {reason}", named.name))
 }
@@ -137,15 +137,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_condition_that_asks_the_steps_host_is_known() {
+    fn host_parameters_match_the_reference() {
         let asks = |kind: &ConditionKind| {
             let schema = (kind.schema)().to_value();
             let parameters = schema["properties"].as_object().cloned().unwrap_or_default();
-            let told = parameters.into_iter().filter(|(_, parameter)| {
+            let documented = parameters.into_iter().filter(|(_, parameter)| {
                 let text = parameter["description"].as_str().unwrap_or_default();
                 text.contains("efault: the step's")
             });
-            told.map(|(parameter, _)| (kind.name, parameter)).collect::<Vec<_>>()
+            documented.map(|(parameter, _)| (kind.name, parameter)).collect::<Vec<_>>()
         };
         let found: Vec<(&str, String)> = CONDITIONS.iter().flat_map(asks).collect();
         let known = CONDITIONS.iter().filter_map(|kind| Some((kind.name, kind.host_parameter?.name().to_owned())));
@@ -155,7 +155,7 @@ mod tests {
     /// Users' scripts depend on these names, and each new name lets operators turn off another safeguard.
     #[test]
     fn only_these_conditions_can_be_accepted() {
-        let mut names: Vec<&str> = acceptable().map(|(name, _)| name).collect();
+        let mut names: Vec<&str> = list_acceptable_checks().map(|(name, _)| name).collect();
         names.sort_unstable();
         assert_eq!(
             names.join(" "),
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn the_steps_host_is_named_in_the_form_that_the_condition_wants() {
+    fn filled_host_parameter_has_the_right_type() {
         for name in CONDITIONS.iter().filter(|kind| kind.host_parameter.is_some()).map(|kind| kind.name) {
             let with = match name {
                 "command" => json!({ "script": "true" }),
@@ -175,9 +175,9 @@ mod tests {
                 _ => json!({}),
             };
             let mut named = Invocation { name: name.to_owned(), with };
-            name_steps_host(&mut named, "etcd-1");
+            fill_host_parameter(&mut named, "etcd-1");
             assert!(named.with.to_string().contains("etcd-1"), "{named:?}");
-            if let Err(reason) = condition(&named) {
+            if let Err(reason) = build_condition(&named) {
                 panic!("{reason}");
             }
         }
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn a_computed_number_becomes_text_where_text_is_wanted() {
         let named = |name: &str, with| Invocation { name: name.to_owned(), with };
-        let built = |name: &str, with| action(&named(name, with)).map(drop);
+        let built = |name: &str, with| build_action(&named(name, with)).map(drop);
         let settings = |value: Value| json!({ "settings": { "quota-backend-bytes": value } });
         assert_eq!(built("etcd.configure", settings(json!(4_294_967_296_u64))), Ok(()));
         assert_eq!(built("host.run", json!({ "argv": ["head", "-n", 3] })), Ok(()));

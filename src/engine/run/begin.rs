@@ -10,11 +10,11 @@ use crate::engine::event::{EventKind, Operator, Renderer, RunOutcome, SCHEMA};
 use crate::transport::Transport;
 
 use super::confirmation::Confirmation;
-use super::driver::{Driver, Ending};
+use super::driver::{Driver, RunResult};
 use super::interrupt::Interrupt;
 use super::journal::{Journal, JournalError, Record};
-use super::lock::{self, LockError, Locked};
-use super::other;
+use super::lock::{self, LockError, LockedHosts};
+use super::other_run;
 use super::prepare;
 use super::reboots;
 use super::recorder::Recorder;
@@ -32,77 +32,80 @@ pub struct RunContext<'a> {
 /// Where the plan of a process comes from.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum PlanOrigin {
-    Made,
+    Fresh,
     /// Read from a file, which another operator may also have.
-    Kept,
+    Saved,
     Resumed,
 }
 
 /// Runs a confirmed plan. Refuses before the first change if the cluster has drifted since planning.
-pub fn begin<'a>(confirmation: &'a Confirmation<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
-    begin_from(PlanOrigin::Made, confirmation, means)
+pub fn begin_run<'a>(confirmation: &'a Confirmation<'a>, context: RunContext<'a>) -> LocalBoxFuture<'a, RunResult> {
+    begin_from(PlanOrigin::Fresh, confirmation, context)
 }
 
 /// Like [`begin_run`], for a plan from a file. Also refuses if any machine has already run the plan.
-pub fn begin_kept<'a>(confirmation: &'a Confirmation<'a>, means: RunContext<'a>) -> LocalBoxFuture<'a, Ending> {
-    begin_from(PlanOrigin::Kept, confirmation, means)
+pub fn begin_saved_plan<'a>(
+    confirmation: &'a Confirmation<'a>,
+    context: RunContext<'a>,
+) -> LocalBoxFuture<'a, RunResult> {
+    begin_from(PlanOrigin::Saved, confirmation, context)
 }
 
 fn begin_from<'a>(
     origin: PlanOrigin,
     confirmation: &'a Confirmation<'a>,
-    means: RunContext<'a>,
-) -> LocalBoxFuture<'a, Ending> {
+    context: RunContext<'a>,
+) -> LocalBoxFuture<'a, RunResult> {
     Box::pin(async move {
         let plan = confirmation.plan();
-        let (transport, own) = (means.transport, (&means.operator, means.interrupt));
-        let recorder = Recorder::new(plan, transport, State::default(), means.journal, means.renderer);
+        let (transport, own) = (context.transport, (&context.operator, context.interrupt));
+        let recorder = Recorder::new(plan, transport, State::default(), context.journal, context.renderer);
         let created = EventKind::Created {
             schema: SCHEMA.to_owned(),
             plan: Box::new(plan.clone()),
             hash: confirmation.hash().to_owned(),
-            operator: means.operator.clone(),
+            operator: context.operator.clone(),
         };
         let opened = recorder.record(created).and_then(|()| recorder.record(to_confirmed_event(confirmation)));
         if let Err(error) = opened {
-            return unrecorded(&error);
+            return report_journal_error(&error);
         }
-        let drifted = prepare::drifted(plan, transport).await;
+        let drifted = prepare::detect_drift(plan, transport).await;
         if !drifted.is_empty() {
             // Another run is the usual cause; its marker names the operator to ask.
-            let other = lock::other_run(plan, transport).await;
-            let mut ending = Ending::new(RunOutcome::Refused, "the cluster has changed since the plan was made");
+            let other = lock::find_other_run(plan, transport).await;
+            let mut ending = RunResult::new(RunOutcome::Refused, "the cluster has changed since the plan was made");
             ending = ending.causes(drifted);
             if let Some(other) = other {
-                let holder = other::explained(&other, &recorder).await;
-                ending = ending.causes([holder.what]).causes(holder.causes).hints(holder.hints);
+                let holder = other_run::explain_lock_error(&other, &recorder).await;
+                ending = ending.causes([holder.headline]).causes(holder.causes).hints(holder.hints);
             }
-            return refused(&recorder, ending.unchanged());
+            return record_refusal(&recorder, ending.unchanged());
         }
         lock_and_drive(confirmation, &recorder, own, origin).await
     })
 }
 
 /// Continues a run after a crash, a stop, or on another bastion. Its stored plan is used.
-pub fn resume<'a>(
+pub fn resume_run<'a>(
     confirmation: &'a Confirmation<'a>,
     records: &'a [Record],
     adopted_from: Option<String>,
-    means: RunContext<'a>,
-) -> LocalBoxFuture<'a, Ending> {
+    context: RunContext<'a>,
+) -> LocalBoxFuture<'a, RunResult> {
     Box::pin(async move {
         let plan = confirmation.plan();
-        let own = (&means.operator, means.interrupt);
-        let state = State::of(plan, records.iter().map(|record| &**record));
-        let recorder = Recorder::new(plan, means.transport, state, means.journal, means.renderer);
+        let own = (&context.operator, context.interrupt);
+        let state = State::from_events(plan, records.iter().map(|record| &**record));
+        let recorder = Recorder::new(plan, context.transport, state, context.journal, context.renderer);
         // It is not known which records reached the hosts before the crash: all are copied again.
         recorder.set_uncopied(records);
-        let resumed = EventKind::Resumed { operator: means.operator.clone(), adopted_from };
+        let resumed = EventKind::Resumed { operator: context.operator.clone(), adopted_from };
         let opened = recorder.record(resumed).and_then(|()| recorder.record(to_confirmed_event(confirmation)));
         if let Err(error) = opened {
-            return unrecorded(&error);
+            return report_journal_error(&error);
         }
-        reboots::wait_for_hosts(&recorder, means.interrupt).await;
+        reboots::wait_for_hosts(&recorder, context.interrupt).await;
         lock_and_drive(confirmation, &recorder, own, PlanOrigin::Resumed).await
     })
 }
@@ -112,40 +115,41 @@ async fn lock_and_drive(
     recorder: &Recorder<'_>,
     (operator, interrupt): (&Operator, &Interrupt),
     origin: PlanOrigin,
-) -> Ending {
+) -> RunResult {
     let (plan, transport) = (recorder.plan, recorder.transport);
-    let mut locked = Locked::default();
+    let mut locked = LockedHosts::default();
     if plan.locks_hosts() {
         let (mut earlier, began) = recorder.with_state(|state| (state.locked.clone(), state.changes_began));
-        locked = match take(recorder, operator, origin == PlanOrigin::Resumed, &mut earlier).await {
+        locked = match acquire_lock(recorder, operator, origin == PlanOrigin::Resumed, &mut earlier).await {
             Ok(taken) => taken,
             Err((error, mut left)) => {
                 if !began {
                     // The run ends here, so the markers of its earlier processes are removed as well.
-                    let markers: Vec<lock::LeftMarker> = earlier.into_iter().map(|host| (host, None)).collect();
-                    left.extend(lock::clear(&plan.run, transport, &markers).await);
+                    let markers: Vec<lock::MarkerRef> = earlier.into_iter().map(|host| (host, None)).collect();
+                    left.extend(lock::clear_markers(&plan.run, transport, &markers).await);
                     left.sort_unstable();
                     left.dedup();
                 }
-                let ending = other::explained(&error, recorder).await.unchanged();
-                return refused(recorder, lock::left_behind(ending, plan, &left, began));
+                let ending = other_run::explain_lock_error(&error, recorder).await.unchanged();
+                return record_refusal(recorder, lock::report_remaining_markers(ending, plan, &left, began));
             }
         };
         locked.add_earlier_markers(&earlier);
-        if origin == PlanOrigin::Kept {
+        if origin == PlanOrigin::Saved {
             // Check again under the lock. The hosts would mistake the results of an earlier run for results of this
             // one.
             let hosts: Vec<&str> = locked.hosts.iter().map(String::as_str).collect();
-            if let Some(run) = other::EarlierRun::on_hosts(&plan.run, &hosts, transport).await {
-                let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.attempt())).await;
-                let ending = Ending::new(RunOutcome::Refused, run.text).unchanged().hints([run.hint]);
-                return refused(recorder, lock::left_behind(ending, plan, &left, began));
+            if let Some(run) = other_run::EarlierRun::find_on_hosts(&plan.run, &hosts, transport).await {
+                let left =
+                    lock::clear_markers(&plan.run, transport, &locked.markers_to_clear(&operator.attempt())).await;
+                let ending = RunResult::new(RunOutcome::Refused, run.text).unchanged().hints([run.hint]);
+                return record_refusal(recorder, lock::report_remaining_markers(ending, plan, &left, began));
             }
         }
         let event = EventKind::Locked { hosts: locked.hosts.clone(), unreachable: locked.unreachable.clone() };
         if let Err(error) = recorder.record(event) {
-            let left = lock::clear(&plan.run, transport, &locked.to_clear(&operator.attempt())).await;
-            return lock::left_behind(unrecorded(&error), plan, &left, began);
+            let left = lock::clear_markers(&plan.run, transport, &locked.markers_to_clear(&operator.attempt())).await;
+            return lock::report_remaining_markers(report_journal_error(&error), plan, &left, began);
         }
     }
     Driver::new(confirmation, recorder, (operator, interrupt), locked).run().await
@@ -155,25 +159,25 @@ async fn lock_and_drive(
 /// marker remains if its host was unreachable when the run ended.
 ///
 /// `earlier` lists the hosts that may have a marker of this run. A failed try can add to it.
-async fn take(
+async fn acquire_lock(
     recorder: &Recorder<'_>,
     operator: &Operator,
     resumed: bool,
     earlier: &mut BTreeSet<String>,
-) -> Result<Locked, (LockError, Vec<String>)> {
+) -> Result<LockedHosts, (LockError, Vec<String>)> {
     let (plan, transport) = (recorder.plan, recorder.transport);
     let mut freed = BTreeSet::new();
     loop {
-        let taken = lock::take(plan, operator, resumed, transport).await;
-        let Err((LockError::Taken { host, marker }, left)) = &taken else {
+        let taken = lock::lock_hosts(plan, operator, resumed, transport).await;
+        let Err((LockError::HeldByOtherRun { host, marker }, left)) = &taken else {
             return taken;
         };
         // Remove only this exact marker, because a concurrent resume writes a new one.
         let stale_markers = [(host.clone(), Some(marker.attempt()))];
         let is_free = marker.run != plan.run
             && freed.insert(host.clone())
-            && other::holder((host, marker), recorder).await.is_over_here()
-            && lock::clear(&marker.run, transport, &stale_markers).await.is_empty();
+            && other_run::find_lock_holder((host, marker), recorder).await.is_known_stale()
+            && lock::clear_markers(&marker.run, transport, &stale_markers).await.is_empty();
         if !is_free {
             return taken;
         }
@@ -185,30 +189,30 @@ async fn take(
 
 /// Continues a run from its records as if the process had never stopped. Only for simulations, which branch one run
 /// many times.
-pub fn go_on<'a>(
+pub fn continue_in_process<'a>(
     confirmation: &'a Confirmation<'a>,
     records: &'a [Record],
-    means: RunContext<'a>,
-) -> LocalBoxFuture<'a, Ending> {
+    context: RunContext<'a>,
+) -> LocalBoxFuture<'a, RunResult> {
     Box::pin(async move {
         let plan = confirmation.plan();
-        let state = State::of(plan, records.iter().map(|record| &**record));
+        let state = State::from_events(plan, records.iter().map(|record| &**record));
         let locked = records.iter().rev().find_map(|record| match &record.kind {
             EventKind::Locked { hosts, unreachable } => {
                 let mut locked =
-                    Locked { hosts: hosts.clone(), unreachable: unreachable.clone(), maybe_marked: Vec::new() };
+                    LockedHosts { hosts: hosts.clone(), unreachable: unreachable.clone(), maybe_marked: Vec::new() };
                 locked.add_earlier_markers(&state.locked);
                 Some(locked)
             }
             _ => None,
         });
-        let recorder = Recorder::new(plan, means.transport, state, means.journal, means.renderer);
+        let recorder = Recorder::new(plan, context.transport, state, context.journal, context.renderer);
         let copied = |record: &Record| matches!(record.kind, EventKind::CallStarted { .. } | EventKind::Locked { .. });
-        let from = records.iter().rposition(copied).map_or(0, |place| place + 1);
+        let from = records.iter().rposition(copied).map_or(0, |index| index + 1);
         recorder.set_uncopied(&records[from..]);
         let locked = locked.unwrap_or_default();
-        let own = (&means.operator, means.interrupt);
-        Driver::new(confirmation, &recorder, own, locked).go_on().await
+        let own = (&context.operator, context.interrupt);
+        Driver::new(confirmation, &recorder, own, locked).continue_in_process().await
     })
 }
 
@@ -216,14 +220,14 @@ fn to_confirmed_event(confirmation: &Confirmation<'_>) -> EventKind {
     EventKind::Confirmed { hash: confirmation.hash().to_owned(), how: confirmation.how().to_owned(), from: 0 }
 }
 
-fn refused(recorder: &Recorder<'_>, ending: Ending) -> Ending {
+fn record_refusal(recorder: &Recorder<'_>, ending: RunResult) -> RunResult {
     let began = recorder.with_state(|state| state.changes_began);
     let outcome = if began { RunOutcome::Stopped } else { RunOutcome::Refused };
-    let ending = Ending { outcome, ..ending };
+    let ending = RunResult { outcome, ..ending };
     recorder.record_end(&ending);
     ending
 }
 
-fn unrecorded(error: &JournalError) -> Ending {
-    Ending::new(RunOutcome::Refused, error.to_string()).unchanged()
+fn report_journal_error(error: &JournalError) -> RunResult {
+    RunResult::new(RunOutcome::Refused, error.to_string()).unchanged()
 }

@@ -2,7 +2,7 @@
 
 use futures_util::future::BoxFuture;
 
-use crate::engine::plan::impact::{DataLoss, OpenStep};
+use crate::engine::plan::impact::{DataLoss, PendingStep};
 use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::engine::runbook::types::Allow;
 use crate::step::Risk;
@@ -60,13 +60,13 @@ pub enum OperatorAnswer {
     Yes,
     No,
     /// There was no answer within ten minutes.
-    Unanswered,
+    TimedOut,
     /// Standard input is not a terminal.
     NoTerminal,
 }
 
 /// Asks the operator.
-pub trait Ask: Sync {
+pub trait Prompter: Sync {
     fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, OperatorAnswer>;
 }
 
@@ -75,14 +75,14 @@ pub enum ConfirmationError {
     #[error("declined at: {0}")]
     Declined(String),
     #[error("no answer within ten minutes to: {0}")]
-    Unanswered(String),
+    TimedOut(String),
     #[error("cannot prompt for confirmation: stdin is not a terminal")]
     NoTerminal,
 }
 
 /// The questions for the rest of a plan: one for the plan itself, and then those of its `confirm` steps.
-pub fn questions(plan: &Plan, state: &State) -> Vec<Question> {
-    let open = plan.open_steps(|path| state.is_done(path));
+pub fn list_questions(plan: &Plan, state: &State) -> Vec<Question> {
+    let open = plan.pending_steps(|path| state.is_done(path));
     if open.iter().all(|(_, step)| step.risk == Risk::ReadOnly) {
         return Vec::new();
     }
@@ -91,12 +91,12 @@ pub fn questions(plan: &Plan, state: &State) -> Vec<Question> {
     } else {
         ("Proceed?", QuestionKind::Plan)
     };
-    let confirms = open.iter().flat_map(|(_, step)| &step.calls).filter_map(confirm);
+    let confirms = open.iter().flat_map(|(_, step)| &step.calls).filter_map(parse_confirm_step);
     std::iter::once(Question { text: text.to_owned(), detail: Vec::new(), kind }).chain(confirms).collect()
 }
 
 /// Whether the plan loses writes, causes an outage, or relies on `--dead` or `--accept`.
-fn needs_cluster_name(plan: &Plan, open: &[OpenStep<'_>]) -> bool {
+fn needs_cluster_name(plan: &Plan, open: &[PendingStep<'_>]) -> bool {
     matches!(plan.data_loss(open), DataLoss::Lost(_))
         || open.iter().any(|(_, step)| step.outage.is_some())
         // The model predicts no outage if no member responds, for example to a wrong password.
@@ -107,7 +107,7 @@ fn needs_cluster_name(plan: &Plan, open: &[OpenStep<'_>]) -> bool {
 }
 
 /// The question of a `confirm` action.
-fn confirm(call: &PlannedCall) -> Option<Question> {
+fn parse_confirm_step(call: &PlannedCall) -> Option<Question> {
     if call.action.name != "confirm" {
         return None;
     }
@@ -123,13 +123,13 @@ fn confirm(call: &PlannedCall) -> Option<Question> {
 ///
 /// # Errors
 /// Fails if the operator declines, does not answer, or cannot be prompted.
-pub async fn obtain<'p>(
+pub async fn confirm_plan<'p>(
     plan: &'p Plan,
     state: &State,
-    ask: &dyn Ask,
+    ask: &dyn Prompter,
     yes: bool,
 ) -> Result<Confirmation<'p>, ConfirmationError> {
-    let questions = questions(plan, state);
+    let questions = list_questions(plan, state);
     let how = match (questions.is_empty(), yes) {
         (true, _) => "nothing is changed",
         (false, true) => "--yes",
@@ -140,7 +140,7 @@ pub async fn obtain<'p>(
             match ask.ask(&question).await {
                 OperatorAnswer::Yes => {}
                 OperatorAnswer::No => return Err(ConfirmationError::Declined(question.text)),
-                OperatorAnswer::Unanswered => return Err(ConfirmationError::Unanswered(question.text)),
+                OperatorAnswer::TimedOut => return Err(ConfirmationError::TimedOut(question.text)),
                 OperatorAnswer::NoTerminal => return Err(ConfirmationError::NoTerminal),
             }
         }

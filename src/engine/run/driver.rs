@@ -1,8 +1,8 @@
 //! The main loop of a run, which executes and records one step after another.
 
+mod cache;
 mod gate;
 mod halt;
-mod recent;
 mod recheck;
 
 use std::collections::BTreeMap;
@@ -18,17 +18,17 @@ use crate::op::host::RunAttempt;
 use crate::op::{self, Call, CallError, Fault, ProgressSink, Reply};
 use crate::transport::Transport;
 
-pub use self::halt::{Ending, Halt};
-pub use self::recheck::undone_services;
+pub use self::halt::{Halt, RunResult};
+pub use self::recheck::find_undone_service_calls;
 use super::confirmation::Confirmation;
-use super::executor::{CallExecutor, later};
+use super::executor::{CallExecutor, add_duration};
 use super::interrupt::Interrupt;
-use super::lock::{self, LockLost, Locked};
-use super::next::{Next, next};
+use super::lock::{self, LockLost, LockedHosts};
+use super::next::{Next, choose_next};
 use super::recorder::Recorder;
-use super::verify::Outage;
+use super::verify::OutageTracker;
 use super::watchdog::FailedHosts;
-use super::{left, summary};
+use super::{left_behind, summary};
 
 /// Executes a confirmed plan.
 pub struct Driver<'a, 'r> {
@@ -39,14 +39,14 @@ pub struct Driver<'a, 'r> {
     /// Identifies this process in the lock markers.
     attempt: RunAttempt,
     operator: Operator,
-    pub(super) locked: Locked,
+    pub(super) locked: LockedHosts,
     pub(super) promises: Promises,
-    pub(super) outage: Outage,
+    pub(super) outage: OutageTracker,
     pub(super) failed_hosts: FailedHosts,
     /// The first sequence number and the lines that each host's journal copy still lacks. The mutex is held while
     /// sending, so that records arrive in order.
     unsent_records: tokio::sync::Mutex<BTreeMap<String, (u64, String)>>,
-    recent: recent::Recent,
+    cache: cache::QueryCache,
 }
 
 impl<'a, 'r> Driver<'a, 'r> {
@@ -54,7 +54,7 @@ impl<'a, 'r> Driver<'a, 'r> {
         confirmation: &Confirmation<'a>,
         recorder: &'a Recorder<'r>,
         (operator, interrupt): (&Operator, &'a Interrupt),
-        locked: Locked,
+        locked: LockedHosts,
     ) -> Self {
         Self {
             plan: confirmation.plan(),
@@ -64,71 +64,74 @@ impl<'a, 'r> Driver<'a, 'r> {
             attempt: operator.attempt(),
             operator: operator.clone(),
             locked,
-            promises: Promises::of(confirmation.plan()),
-            outage: Outage::default(),
+            promises: Promises::from_plan(confirmation.plan()),
+            outage: OutageTracker::default(),
             failed_hosts: FailedHosts::default(),
             unsent_records: tokio::sync::Mutex::default(),
-            recent: recent::Recent::default(),
+            cache: cache::QueryCache::default(),
         }
     }
 
     /// Runs the remaining steps.
-    pub async fn run(&self) -> Ending {
+    pub async fn run(&self) -> RunResult {
         // Copy the journal before the first change, so that another bastion can resume the run.
         self.copy_journal(false).await;
-        let end = self.unless_stopped(async {
+        let end = self.run_interruptible(async {
             self.recheck_holds().await?;
             self.recheck_services().await?;
             self.recheck_restores().await?;
             self.record_baseline().await?;
-            self.all_steps().await
+            self.run_steps().await
         });
-        self.ended(end.await).await
+        self.finish(end.await).await
     }
 
     /// Runs the remaining steps without the rechecks of a resume.
-    pub(super) async fn go_on(&self) -> Ending {
-        let end = self.unless_stopped(self.all_steps()).await;
-        self.ended(end).await
+    pub(super) async fn continue_in_process(&self) -> RunResult {
+        let end = self.run_interruptible(self.run_steps()).await;
+        self.finish(end).await
     }
 
     /// The second Ctrl-C cancels `work` immediately, including its queries.
-    async fn unless_stopped(&self, work: impl Future<Output = Result<RunOutcome, Halt>>) -> Result<RunOutcome, Halt> {
+    async fn run_interruptible(
+        &self,
+        work: impl Future<Output = Result<RunOutcome, Halt>>,
+    ) -> Result<RunOutcome, Halt> {
         tokio::select! {
             biased;
             end = work => end,
-            () = self.interrupt.twice() => Err(Halt::Now),
+            () = self.interrupt.wait_for_abort() => Err(Halt::Aborted),
         }
     }
 
-    async fn ended(&self, end: Result<RunOutcome, Halt>) -> Ending {
+    async fn finish(&self, end: Result<RunOutcome, Halt>) -> RunResult {
         // The run may look finished because another process has continued it meanwhile.
         let lost = match &end {
-            Ok(_) => self.lost().await,
+            Ok(_) => self.check_lock().await,
             Err(_) => None,
         };
         let end = match &lost {
-            Some(LockLost::Adopted(reason)) => Err(Halt::Taken(reason.clone())),
+            Some(LockLost::Adopted(reason)) => Err(Halt::TakenOver(reason.clone())),
             _ => end,
         };
-        let taken = matches!(end, Err(Halt::Taken(_)));
+        let is_taken_over = matches!(end, Err(Halt::TakenOver(_)));
         let ending = match end {
-            Ok(outcome) => self.summary(outcome),
-            Err(halt) => self.halted(halt).await,
+            Ok(outcome) => self.report_outcome(outcome),
+            Err(halt) => self.handle_halt(halt).await,
         };
         let ending = match ending.outcome {
-            RunOutcome::Done | RunOutcome::Refused => self.unlock(ending, taken).await,
-            _ if taken => ending,
-            _ if ending.is_withdrawn => self.unlock(ending, false).await,
+            RunOutcome::Done | RunOutcome::Refused => self.unlock(ending, is_taken_over).await,
+            _ if is_taken_over => ending,
+            _ if ending.is_auto_abandoned => self.unlock(ending, false).await,
             _ => self.unlock_unless_unfinished(ending).await,
         };
         self.recorder.record_end(&ending);
-        if ending.is_withdrawn {
+        if ending.is_auto_abandoned {
             let _resume_would_stop_again =
                 self.recorder.record(EventKind::Abandoned { operator: self.operator.clone() });
         }
         // After a takeover, the journal copies on the hosts belong to the other process.
-        if !taken && !matches!(lost, Some(LockLost::Gone(_))) {
+        if !is_taken_over && !matches!(lost, Some(LockLost::Gone(_))) {
             self.copy_journal(false).await;
         }
         ending
@@ -136,8 +139,8 @@ impl<'a, 'r> Driver<'a, 'r> {
 
     /// Unlocks the hosts if the failed run holds nothing, so that it does not block a repair. `resume` locks them
     /// again. Otherwise keeps the lock and explains why.
-    async fn unlock_unless_unfinished(&self, ending: Ending) -> Ending {
-        let unfinished = self.recorder.with_state(|state| left::unfinished(self.plan, state));
+    async fn unlock_unless_unfinished(&self, ending: RunResult) -> RunResult {
+        let unfinished = self.recorder.with_state(|state| left_behind::list_blockers(self.plan, state));
         if unfinished.is_empty() && ending.outcome != RunOutcome::InDoubt {
             return self.unlock(ending, false).await;
         }
@@ -153,49 +156,49 @@ impl<'a, 'r> Driver<'a, 'r> {
 
     /// Removes the markers. This happens before the end is recorded, so that a finished run never blocks the next one.
     /// After a takeover, only markers that certainly belong to this process are removed.
-    async fn unlock(&self, ending: Ending, taken: bool) -> Ending {
-        let mut markers = self.locked.to_clear(&self.attempt);
-        markers.retain(|(_, attempt)| attempt.is_some() || !taken);
-        let left = lock::clear(&self.plan.run, self.transport, &markers).await;
+    async fn unlock(&self, ending: RunResult, is_taken_over: bool) -> RunResult {
+        let mut markers = self.locked.markers_to_clear(&self.attempt);
+        markers.retain(|(_, attempt)| attempt.is_some() || !is_taken_over);
+        let left = lock::clear_markers(&self.plan.run, self.transport, &markers).await;
         if left.is_empty() {
             return ending;
         }
         let began = self.recorder.with_state(|state| state.changes_began);
-        let ending = lock::left_behind(ending, self.plan, &left, began);
+        let ending = lock::report_remaining_markers(ending, self.plan, &left, began);
         let outcome = match ending.outcome {
             RunOutcome::Done => RunOutcome::DoneUncleanly,
             other => other,
         };
-        Ending { outcome, ..ending }
+        RunResult { outcome, ..ending }
     }
 
-    async fn all_steps(&self) -> Result<RunOutcome, Halt> {
+    async fn run_steps(&self) -> Result<RunOutcome, Halt> {
         loop {
-            if self.interrupt.stop_after_this() && !self.recorder.with_state(|state| state.stopping) {
+            if self.interrupt.is_stop_requested() && !self.recorder.with_state(|state| state.stopping) {
                 self.recorder.record(EventKind::Interrupted { how: "after the current step".to_owned() })?;
             }
-            let next = self.recorder.with_state(|state| next(self.plan, state));
-            let end = match (self.recorder.with_state(|state| self.due(state, next)), next) {
+            let next = self.recorder.with_state(|state| choose_next(self.plan, state));
+            let end = match (self.recorder.with_state(|state| self.due_checkpoint(state, next)), next) {
                 (Some(checkpoint), _) => Box::pin(self.verify(checkpoint)).await,
-                (None, Next::Step(place)) => {
-                    self.record_cold_start(place).await?;
-                    self.watched(place, self.step(&self.plan.steps[place])).await
+                (None, Next::Step(index)) => {
+                    self.record_cold_start(index).await?;
+                    self.with_quorum_watch(index, self.run_step(&self.plan.steps[index])).await
                 }
                 (None, Next::End(outcome)) => return Ok(outcome),
             };
             match end {
-                Err(Halt::Stop) => {}
+                Err(Halt::Interrupted) => {}
                 other => other?,
             }
         }
     }
 
-    async fn step(&self, step: &PlannedStep) -> Result<(), Halt> {
+    async fn run_step(&self, step: &PlannedStep) -> Result<(), Halt> {
         let refusal = Box::pin(self.check_loss(step)).await?;
         self.recorder.record(EventKind::StepStarted { step: step.path.clone() })?;
         let limit = step.at_once.map_or(step.calls.len(), |limit| limit as usize).max(1);
         let ends: Vec<Result<Outcome, Halt>> =
-            futures_util::stream::iter(step.calls.iter().map(|call| self.call(step, call, refusal.as_ref())))
+            futures_util::stream::iter(step.calls.iter().map(|call| self.run_call(step, call, refusal.as_ref())))
                 .buffer_unordered(limit)
                 .collect()
                 .await;
@@ -204,13 +207,13 @@ impl<'a, 'r> Driver<'a, 'r> {
         for end in ends {
             match end {
                 Ok(outcome) => worst = worst.max(outcome),
-                Err(found) if halt.as_ref().is_some_and(|known| known.weight() >= found.weight()) => {}
+                Err(found) if halt.as_ref().is_some_and(|known| known.priority() >= found.priority()) => {}
                 Err(found) => halt = Some(found),
             }
         }
         match halt {
             // A failed call is more important than calls that were not started.
-            Some(Halt::Stop) if worst != Outcome::Done => {}
+            Some(Halt::Interrupted) if worst != Outcome::Done => {}
             Some(halt) => return Err(halt),
             None => {}
         }
@@ -219,7 +222,12 @@ impl<'a, 'r> Driver<'a, 'r> {
     }
 
     /// Skips the call if an earlier process has finished it.
-    async fn call(&self, step: &PlannedStep, call: &PlannedCall, refusal: Option<&CallEnd>) -> Result<Outcome, Halt> {
+    async fn run_call(
+        &self,
+        step: &PlannedStep,
+        call: &PlannedCall,
+        refusal: Option<&CallEnd>,
+    ) -> Result<Outcome, Halt> {
         let host = call.host.clone();
         let known = self.recorder.with_state(|state| state.call(&step.path, host.as_deref())?.end.clone());
         let end = match known {
@@ -227,7 +235,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             _ => {
                 let end = match (refusal, CallExecutor::new(self, step, call)) {
                     (Some(refusal), _) => refusal.clone(),
-                    (None, Ok(executor)) => Box::pin(executor.carry_out()).await?,
+                    (None, Ok(executor)) => Box::pin(executor.execute()).await?,
                     (None, Err(reason)) => CallEnd::Failed { why: reason, hint: None },
                 };
                 self.recorder.record(EventKind::CallEnded { step: step.path.clone(), host, end: end.clone() })?;
@@ -243,22 +251,22 @@ impl<'a, 'r> Driver<'a, 'r> {
 
     pub(super) async fn perform(&self, call: &Call, watch: &dyn ProgressSink) -> Result<Reply, CallError> {
         let reply = self.transport.perform(call, watch).await;
-        self.recent.forget(call);
+        self.cache.invalidate(call);
         reply
     }
 
     pub(super) fn deadline(&self, span: Span) -> jiff::Timestamp {
-        later(self.transport.now(), span.0)
+        add_duration(self.transport.now(), span.0)
     }
 
     /// Returns `Some` if this process has lost the lock.
-    pub(super) async fn lost(&self) -> Option<LockLost> {
-        lock::lost(self.plan, &self.attempt, self.transport, &self.locked.hosts).await
+    pub(super) async fn check_lock(&self) -> Option<LockLost> {
+        lock::detect_lost_lock(self.plan, &self.attempt, self.transport, &self.locked.hosts).await
     }
 
     /// Copies new records to the hosts, so that another bastion can resume the run. Returns whether all hosts are up to
     /// date. With `before_change`, a host rejects the records unless this process still holds its lock.
-    pub(super) async fn copy_journal(&self, change: bool) -> bool {
+    pub(super) async fn copy_journal(&self, before_change: bool) -> bool {
         if self.locked.hosts.is_empty() {
             return true;
         }
@@ -270,12 +278,12 @@ impl<'a, 'r> Driver<'a, 'r> {
             let part = missing.entry(host.clone()).or_insert_with(|| (from_seq, String::new()));
             part.1.push_str(&text);
         }
-        let summary = Arc::new(self.recorder.with_state(|state| summary::of(self.plan, state)));
+        let summary = Arc::new(self.recorder.with_state(|state| summary::summarize_run(self.plan, state)));
         let copies = missing.iter().map(|(host, (from_seq, text))| {
             let op = op::AppendJournal {
                 run: self.plan.run.clone(),
                 attempt: Some(self.attempt.clone()),
-                requires_marker: change,
+                requires_marker: before_change,
                 from_seq: *from_seq,
                 text: text.clone(),
                 summary: Arc::clone(&summary),

@@ -3,12 +3,12 @@
 //! The loop waits for any earlier attempt that is still running, and then probes. Unless the action is already done, it
 //! checks the guards, records the start and makes the call. It then probes until the action is done or times out.
 
-mod doubt;
+mod conditions;
 mod findings;
 mod guards;
-mod holding;
 mod release;
 mod reply;
+mod retry;
 mod revert;
 mod wait;
 
@@ -24,17 +24,17 @@ use crate::op::host::Tag;
 use crate::op::{CHECK_CONNECTIONS_HINT, Call, CallError, CallTarget, Observations, Query};
 use crate::step::{Action, Invocation, NotDone, Probe, StepContext, deferred};
 
-use self::doubt::is_change_on_host;
-use self::guards::{EarlyGuards, not_begun};
-pub(super) use self::release::{give_back, hold_lost, probe};
+use self::guards::{PrefetchedGuards, to_guard_failure};
+pub(super) use self::release::{detect_lost_hold, probe_call, release_hold};
 use self::reply::check_exit_status;
-pub(super) use self::revert::{ELECTION, find_start_hazard};
-use self::wait::SILENCE;
+use self::retry::is_change_on_host;
+pub(super) use self::revert::{ELECTION_WAIT, find_start_hazard};
+use self::wait::STALL_TIMEOUT;
 use super::driver::{Driver, Halt};
 use super::state::CallState;
-use super::watchdog::{DeadEnd, Needs, Watchdog};
+use super::watchdog::{DeadEnd, Dependencies, Watchdog};
 
-const SHORTEST_PAUSE: Duration = Duration::from_millis(50);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) struct CallExecutor<'d, 'a, 'r> {
@@ -49,12 +49,12 @@ pub(super) struct CallExecutor<'d, 'a, 'r> {
     /// The last call was refused: it cannot take effect later.
     refused: bool,
     /// The last call got no reply and may still be running on the host. An earlier process may have made it.
-    unanswered: bool,
-    pause: Duration,
+    is_reply_lost: bool,
+    poll_interval: Duration,
     deadline: jiff::Timestamp,
     /// All calls made by this process, without tags.
-    made: Vec<Call>,
-    progress_shown: Mutex<Option<jiff::Timestamp>>,
+    sent_calls: Vec<Call>,
+    last_progress_at: Mutex<Option<jiff::Timestamp>>,
     /// Since when the probe has been unable to determine the state.
     unknown_since: Option<jiff::Timestamp>,
     /// The call's output. Its `expect` conditions read it from here, because it is recorded only after they hold.
@@ -63,8 +63,8 @@ pub(super) struct CallExecutor<'d, 'a, 'r> {
 }
 
 /// The result of one iteration of the loop.
-enum Turn {
-    Again,
+enum Flow {
+    Continue,
     End(CallEnd),
 }
 
@@ -77,11 +77,11 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         let with = driver
             .recorder
             .with_state(|state| deferred::resolve_slots(&call.action.with, &|slot| state.output(slot)))?;
-        let action = registry::action(&Invocation { name: call.action.name.clone(), with })?;
+        let action = registry::build_action(&Invocation { name: call.action.name.clone(), with })?;
         let deadline = driver.deadline(step.within.unwrap_or_else(|| action.default_timeout()));
-        let unanswered = driver.recorder.with_state(|state| {
-            let so_far = state.call(&step.path, call.host.as_deref());
-            so_far.is_some_and(CallState::in_doubt)
+        let is_reply_lost = driver.recorder.with_state(|state| {
+            let call_state = state.call(&step.path, call.host.as_deref());
+            call_state.is_some_and(CallState::is_in_doubt)
         });
         Ok(Self {
             driver,
@@ -91,11 +91,11 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             last_call: None,
             failure: None,
             refused: false,
-            unanswered,
-            pause: SHORTEST_PAUSE,
+            is_reply_lost,
+            poll_interval: MIN_POLL_INTERVAL,
             deadline,
-            made: Vec::new(),
-            progress_shown: Mutex::default(),
+            sent_calls: Vec::new(),
+            last_progress_at: Mutex::default(),
             unknown_since: None,
             output: Value::Null,
             watchdog: Watchdog::new(driver, step),
@@ -103,7 +103,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     }
 
     /// Makes the call, and waits for its end and the step's expectations.
-    pub(super) async fn carry_out(mut self) -> Result<CallEnd, Halt> {
+    pub(super) async fn execute(mut self) -> Result<CallEnd, Halt> {
         let mut end = self.run_to_end().await?;
         // Lost quorum may be the root cause, because it makes guards fail and new members exit.
         if let CallEnd::Failed { why: reason, hint } = &mut end
@@ -117,36 +117,37 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
 
     async fn run_to_end(&mut self) -> Result<CallEnd, Halt> {
         loop {
-            if let Some(end) = self.drain().await? {
+            if let Some(end) = self.wait_for_detached_call().await? {
                 return Ok(end);
             }
-            if self.with_so_far(|so_far| so_far.reverting) {
+            if self.with_call_state(|call_state| call_state.reverting) {
                 return Box::pin(self.revert()).await;
             }
-            match self.turn().await? {
-                Turn::Again => self.pause().await?,
-                Turn::End(CallEnd::Done { output, already }) => {
-                    if let Some(end) = Box::pin(self.keep_quorum()).await? {
+            match self.poll_once().await? {
+                Flow::Continue => self.pause().await?,
+                Flow::End(CallEnd::Done { output, already }) => {
+                    if let Some(end) = Box::pin(self.revert_if_quorum_lost()).await? {
                         return Ok(end);
                     }
-                    let end = self.expectations(output, already).await?;
+                    let end = self.wait_for_expectations(output, already).await?;
                     return self.check_member_list(end).await;
                 }
-                Turn::End(end) => return Ok(end),
+                Flow::End(end) => return Ok(end),
             }
         }
     }
 
     fn context(&self) -> StepContext<'d> {
-        let (attempts, last_attempt) = self.with_so_far(|so_far| (so_far.attempts, so_far.last_attempt()));
+        let (attempts, last_attempt) =
+            self.with_call_state(|call_state| (call_state.attempts, call_state.last_attempt()));
         StepContext { attempts, last_attempt, ..self.driver.plan.context(self.step, self.call) }
     }
 
-    fn so_far(&self) -> CallState {
-        self.with_so_far(CallState::clone)
+    fn call_state(&self) -> CallState {
+        self.with_call_state(CallState::clone)
     }
 
-    fn with_so_far<T>(&self, read: impl FnOnce(&CallState) -> T) -> T {
+    fn with_call_state<T>(&self, read: impl FnOnce(&CallState) -> T) -> T {
         self.driver.recorder.with_state(|state| {
             let known = state.call(&self.step.path, self.call.host.as_deref());
             read(known.unwrap_or(&CallState::default()))
@@ -155,7 +156,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
 
     /// Runs the probe. If the action is not done, also requests the queries for the next call, so that both use the
     /// same observations.
-    fn ask(&self, before: Option<&Value>, observations: &Observations) -> Probe {
+    fn probe_and_prefetch(&self, before: Option<&Value>, observations: &Observations) -> Probe {
         let context = self.context();
         let probe = self.action.probe(&context, before, observations);
         if probe.is_err() {
@@ -168,39 +169,39 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         probe
     }
 
-    async fn turn(&mut self) -> Result<Turn, Halt> {
-        let so_far = self.so_far();
-        if so_far.attempts == 0 && self.last_call.is_none() && self.holds_already().await? {
-            return Ok(Turn::End(CallEnd::Done { output: Value::Null, already: true }));
+    async fn poll_once(&mut self) -> Result<Flow, Halt> {
+        let call_state = self.call_state();
+        if call_state.attempts == 0 && self.last_call.is_none() && self.is_already_done().await? {
+            return Ok(Flow::End(CallEnd::Done { output: Value::Null, already: true }));
         }
-        let (probe, observations, early_guards) = self.probe_with_guards(&so_far).await?;
+        let (probe, observations, early_guards) = self.probe_with_guards(&call_state).await?;
         if !matches!(probe, Err(NotDone::Unknown(_))) {
             self.unknown_since = None;
         }
-        let turn = match probe {
+        let flow = match probe {
             Ok(output) => {
-                let already = so_far.attempts == 0 && self.action.risk() > crate::step::Risk::ReadOnly;
-                Ok(Turn::End(CallEnd::Done { output, already }))
+                let already = call_state.attempts == 0 && self.action.risk() > crate::step::Risk::ReadOnly;
+                Ok(Flow::End(CallEnd::Done { output, already }))
             }
-            Err(NotDone::Conflict(reason)) => Ok(Turn::End(CallEnd::Failed { why: reason, hint: None })),
-            Err(NotDone::Unknown(reason)) => Ok(self.unknown(reason, &so_far, &observations)),
-            Err(NotDone::NotYet(saw)) => self.not_yet(saw, &so_far, &observations, early_guards).await,
+            Err(NotDone::Conflict(reason)) => Ok(Flow::End(CallEnd::Failed { why: reason, hint: None })),
+            Err(NotDone::Unknown(reason)) => Ok(self.handle_unknown(reason, &call_state, &observations)),
+            Err(NotDone::NotYet(saw)) => self.handle_not_yet(saw, &call_state, &observations, early_guards).await,
         }?;
         // A call that was just made is probed first.
-        if matches!(turn, Turn::Again) && !self.pause.is_zero() {
-            return Ok(self.check_dead_end(&observations).await.map_or(turn, Turn::End));
+        if matches!(flow, Flow::Continue) && !self.poll_interval.is_zero() {
+            return Ok(self.check_dead_end(&observations).await.map_or(flow, Flow::End));
         }
-        Ok(turn)
+        Ok(flow)
     }
 
     /// Ends the call if its host has died, or if its probe depends on a cluster that has lost quorum.
     async fn check_dead_end(&mut self, observations: &Observations) -> Option<CallEnd> {
-        let quorum = observations.has(&Query::Cluster) && self.step.keeps_quorum() && !self.step.gives_back();
+        let quorum = observations.has(&Query::Cluster) && self.step.keeps_quorum() && !self.step.releases_hold();
         let host =
             self.call.host.clone().filter(|_| observations.all().any(|(query, _)| observations.has_failed(query)));
-        let needs = Needs { host, quorum, ..Needs::default() };
+        let needs = Dependencies { host, quorum, ..Dependencies::default() };
         let DeadEnd { reason, hint } = self.watchdog.check(|_| needs).await?;
-        let is_in_doubt = self.with_so_far(CallState::in_doubt) && !self.refused;
+        let is_in_doubt = self.with_call_state(CallState::is_in_doubt) && !self.refused;
         Some(if is_in_doubt {
             CallEnd::InDoubt { why: reason }
         } else {
@@ -210,126 +211,127 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
 
     /// Retries an inconclusive probe for up to [`STALL_TIMEOUT`]. After that, the call is in doubt if it was started,
     /// and fails otherwise.
-    fn unknown(&mut self, mut reason: String, so_far: &CallState, observations: &Observations) -> Turn {
+    fn handle_unknown(&mut self, mut reason: String, call_state: &CallState, observations: &Observations) -> Flow {
         let now = self.driver.transport.now();
         let since = *self.unknown_since.get_or_insert(now);
         if self.has_time() {
-            if now < later(since, SILENCE.0) {
-                self.waiting(&reason);
-                return Turn::Again;
+            if now < add_duration(since, STALL_TIMEOUT.0) {
+                self.show_waiting(&reason);
+                return Flow::Continue;
             }
-            reason = format!("no response for {SILENCE}: {reason}");
+            reason = format!("no response for {STALL_TIMEOUT}: {reason}");
         }
-        if so_far.in_doubt() {
-            return Turn::End(CallEnd::InDoubt { why: reason });
+        if call_state.is_in_doubt() {
+            return Flow::End(CallEnd::InDoubt { why: reason });
         }
         let hint = self.action.unknown_state_hint(observations).unwrap_or_else(|| CHECK_CONNECTIONS_HINT.to_owned());
-        Turn::End(CallEnd::Failed { why: reason, hint: Some(hint) })
+        Flow::End(CallEnd::Failed { why: reason, hint: Some(hint) })
     }
 
-    async fn not_yet(
+    async fn handle_not_yet(
         &mut self,
         saw: String,
-        so_far: &CallState,
+        call_state: &CallState,
         observations: &Observations,
-        early_guards: Option<EarlyGuards<'d>>,
-    ) -> Result<Turn, Halt> {
+        early_guards: Option<PrefetchedGuards<'d>>,
+    ) -> Result<Flow, Halt> {
         if self.action.is_in_progress(&self.context(), observations) {
             return Ok(self.wait_for_effect(&saw));
         }
         if let Some(error) = self.failure.take() {
-            return Ok(self.after_failure(&error, &saw, observations));
+            return Ok(self.handle_failure(&error, &saw, observations));
         }
-        let doubt = self.action.settle_time().0;
+        let effect_window = self.action.settle_time().0;
         if self.last_call.is_none()
             && !self.refused
-            && so_far.in_doubt()
-            && so_far.started_at.is_some_and(|at| self.driver.transport.now() < later(at, doubt))
+            && call_state.is_in_doubt()
+            && call_state.started_at.is_some_and(|at| self.driver.transport.now() < add_duration(at, effect_window))
         {
-            self.waiting(&format!("{saw}; an earlier attempt may still take effect"));
-            return Ok(Turn::Again);
+            self.show_waiting(&format!("{saw}; an earlier attempt may still take effect"));
+            return Ok(Flow::Continue);
         }
         let next = self.action.next_call(&self.context(), observations);
         match next.filter(|next| self.last_call.as_ref() != Some(next)) {
-            Some(call) if self.unanswered && is_change_on_host(&call) => {
-                let reason = format!("{saw}; an earlier attempt may still be running on {}", self.place());
-                Ok(self.unknown(reason, so_far, observations))
+            Some(call) if self.is_reply_lost && is_change_on_host(&call) => {
+                let reason = format!("{saw}; an earlier attempt may still be running on {}", self.target_name());
+                Ok(self.handle_unknown(reason, call_state, observations))
             }
-            Some(call) => self.start(call, so_far, observations, early_guards).await,
+            Some(call) => self.start_call(call, call_state, observations, early_guards).await,
             None => Ok(self.wait_for_effect(&saw)),
         }
     }
 
     /// Repeats the probe without a call, until the step's timeout.
-    fn wait_for_effect(&self, saw: &str) -> Turn {
+    fn wait_for_effect(&self, saw: &str) -> Flow {
         if !self.has_time() {
-            return Turn::End(CallEnd::Failed { why: format!("timed out (last state: {saw})"), hint: None });
+            return Flow::End(CallEnd::Failed { why: format!("timed out (last state: {saw})"), hint: None });
         }
-        self.waiting(saw);
-        Turn::Again
+        self.show_waiting(saw);
+        Flow::Continue
     }
 
-    async fn start(
+    async fn start_call(
         &mut self,
         call: Call,
-        so_far: &CallState,
+        call_state: &CallState,
         observations: &Observations,
-        early_guards: Option<EarlyGuards<'d>>,
-    ) -> Result<Turn, Halt> {
-        if self.stops_here() {
-            return Err(Halt::Stop);
+        early_guards: Option<PrefetchedGuards<'d>>,
+    ) -> Result<Flow, Halt> {
+        if self.should_stop() {
+            return Err(Halt::Interrupted);
         }
         let mut refusal = self.check_settings(observations);
         if refusal.is_none() {
             refusal = self.check_data(observations).await?;
         }
         if refusal.is_none() {
-            refusal = self.guards(early_guards).await?;
+            refusal = self.wait_for_guards(early_guards).await?;
         }
         if let Some(refusal) = refusal {
-            return Ok(Turn::End(not_begun(refusal)));
+            return Ok(Flow::End(to_guard_failure(refusal)));
         }
-        let attempt = so_far.last_attempt() + 1;
-        let before = so_far.before.clone().unwrap_or_else(|| self.action.capture_before(&self.context(), observations));
+        let attempt = call_state.last_attempt() + 1;
+        let before =
+            call_state.before.clone().unwrap_or_else(|| self.action.capture_before(&self.context(), observations));
         let (step, host) = (self.step.path.clone(), self.call.host.clone());
         self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before })?;
         if let Some(end) = self.record_on_hosts().await? {
-            return Ok(Turn::End(end));
+            return Ok(Flow::End(end));
         }
-        let tagged = self.tagged(call.clone(), attempt);
+        let tagged = self.add_tag(call.clone(), attempt);
         // Retries do not extend the deadline, or they could go on forever. The deadline is reset after a new call
         // returns, because the call has its own timeout and must not shorten the wait for its effect.
-        let is_new = !self.made.contains(&call);
+        let is_new = !self.sent_calls.contains(&call);
         if is_new {
-            self.made.push(call.clone());
+            self.sent_calls.push(call.clone());
             self.deadline = self.new_deadline();
         }
         self.last_call = Some(call);
         self.refused = false;
-        self.pause = SHORTEST_PAUSE;
+        self.poll_interval = MIN_POLL_INTERVAL;
         let reply = self.driver.perform(&tagged, self).await;
         if is_new {
             self.deadline = self.new_deadline();
         }
         let is_checked = self.action.has_observable_effect(&self.context());
-        match check_exit_status(reply, &tagged, &self.call.describe, &self.place()) {
+        match check_exit_status(reply, &tagged, &self.call.describe, &self.target_name()) {
             Ok(reply) => {
                 if let Some(output) = self.action.output_from_reply(&reply).filter(|_| !is_checked) {
-                    return Ok(Turn::End(CallEnd::Done { output, already: false }));
+                    return Ok(Flow::End(CallEnd::Done { output, already: false }));
                 }
             }
             Err(error) => {
-                self.unanswered = error.maybe_done && is_change_on_host(&tagged);
+                self.is_reply_lost = error.maybe_done && is_change_on_host(&tagged);
                 self.failure = Some(error);
             }
         }
         // Probe again immediately, because the probe decides the outcome, not the reply.
-        self.pause = Duration::ZERO;
-        Ok(Turn::Again)
+        self.poll_interval = Duration::ZERO;
+        Ok(Flow::Continue)
     }
 
     /// Tags a change on a host, so that `wait_for_detached_call` can find it while it runs.
-    fn tagged(&self, mut call: Call, attempt: u32) -> Call {
+    fn add_tag(&self, mut call: Call, attempt: u32) -> Call {
         if let CallTarget::Host { op, tag, .. } = &mut call.to
             && op.is_change()
         {
@@ -351,32 +353,32 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     }
 
     /// After the first Ctrl-C, calls that have not started are skipped unless they release a hold.
-    fn stops_here(&self) -> bool {
-        self.driver.interrupt.stop_after_this() && !self.step.gives_back() && self.so_far().attempts == 0
+    fn should_stop(&self) -> bool {
+        self.driver.interrupt.is_stop_requested() && !self.step.releases_hold() && self.call_state().attempts == 0
     }
 
     async fn pause(&mut self) -> Result<(), Halt> {
-        if self.stops_here() {
-            return Err(Halt::Stop);
+        if self.should_stop() {
+            return Err(Halt::Interrupted);
         }
-        let pause = self.pause;
+        let pause = self.poll_interval;
         // Back off slowly, so that polling adds at most about a fifth to the wait.
-        self.pause = (pause * 5 / 4).clamp(SHORTEST_PAUSE, MAX_POLL_INTERVAL);
+        self.poll_interval = (pause * 5 / 4).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
         self.driver.transport.pause(pause).await;
         Ok(())
     }
 
-    fn place(&self) -> String {
+    fn target_name(&self) -> String {
         self.call.host.clone().unwrap_or_else(|| self.driver.plan.cluster.name.clone())
     }
 
-    fn waiting(&self, text: &str) {
+    fn show_waiting(&self, text: &str) {
         let (step, host) = (self.step.path.clone(), self.call.host.clone());
         self.driver.recorder.show(EventKind::Waiting { step, host, text: text.to_owned() });
     }
 }
 
-pub(super) fn later(at: jiff::Timestamp, by: Duration) -> jiff::Timestamp {
+pub(super) fn add_duration(at: jiff::Timestamp, by: Duration) -> jiff::Timestamp {
     let by = jiff::SignedDuration::try_from(by).unwrap_or(jiff::SignedDuration::MAX);
     at.checked_add(by).unwrap_or(jiff::Timestamp::MAX)
 }

@@ -6,9 +6,9 @@ use crate::cluster::observed::Observed;
 /// Describes the first difference from the model that forbids the change.
 ///
 /// `down`: hosts whose member may have been stopped by another call of the same step.
-pub fn differs(model: &Model, observed: &Observed, down: &[String]) -> Option<String> {
+pub fn find_mismatch(model: &Model, observed: &Observed, down: &[String]) -> Option<String> {
     if !observed.member_list_known {
-        return without(model, down).has_quorum().then(|| "no member returns the member list".to_owned());
+        return mark_down(model, down).has_quorum().then(|| "no member returns the member list".to_owned());
     }
     if let (Some(planned), Some(found)) = (model.cluster_id, observed.cluster_id)
         && planned != found
@@ -34,13 +34,13 @@ pub fn differs(model: &Model, observed: &Observed, down: &[String]) -> Option<St
         return Some(format!("{} members, the plan expects {}", now.members.len(), model.members.len()));
     }
     // Only voters that this step has stopped may be down in addition to the planned number.
-    let ours = |member: &&ModelMember| {
+    let is_stopped_by_step = |member: &&ModelMember| {
         // The host of an unreachable member may be known only from the model.
         let planned = model.members.iter().find(|planned| planned.id == member.id);
         let host = member.host.as_ref().or_else(|| planned?.host.as_ref());
         host.is_some_and(|host| down.contains(host))
     };
-    let taken = now.voters().filter(|member| !member.up).filter(ours).count();
+    let taken = now.voters().filter(|member| !member.up).filter(is_stopped_by_step).count();
     let expected = model.healthy_voters().saturating_sub(taken);
     // Without quorum, even running voters report as unhealthy.
     if model.has_quorum() && now.healthy_voters() < expected {
@@ -51,9 +51,9 @@ pub fn differs(model: &Model, observed: &Observed, down: &[String]) -> Option<St
 
 /// Returns an error message if stopping this host would lose quorum. Counting healthy voters is not enough, because
 /// different ones may be up than planned.
-pub fn costs_quorum(observed: &Observed, host: &str) -> Option<String> {
+pub fn check_quorum_loss(observed: &Observed, host: &str) -> Option<String> {
     let now = observed.model();
-    let then = without(&now, &[host.to_owned()]);
+    let then = mark_down(&now, &[host.to_owned()]);
     (now.has_quorum() && !then.has_quorum()).then(|| {
         format!(
             "quorum would be lost without {host} ({} of {} voters up, {} needed)",
@@ -66,7 +66,7 @@ pub fn costs_quorum(observed: &Observed, host: &str) -> Option<String> {
 
 /// Returns an error message if members are missing or the cluster ID has changed. An unknown member list is not an
 /// error.
-pub fn members_removed(model: &Model, observed: &Observed) -> Option<String> {
+pub fn describe_removed_members(model: &Model, observed: &Observed) -> Option<String> {
     if !observed.member_list_known {
         return None;
     }
@@ -82,7 +82,7 @@ pub fn members_removed(model: &Model, observed: &Observed) -> Option<String> {
 }
 
 /// Whether a step that removes members has removed some of them, and no other member is missing.
-pub fn is_between(before: &Model, after: &Model, observed: &Observed) -> bool {
+pub fn is_removal_in_progress(before: &Model, after: &Model, observed: &Observed) -> bool {
     let now = observed.model();
     let all_in = |some: &Model, model: &Model| {
         let there = |member: &ModelMember| model.members.iter().any(|known| known.id == member.id);
@@ -92,7 +92,7 @@ pub fn is_between(before: &Model, after: &Model, observed: &Observed) -> bool {
 }
 
 /// The model with the members on these hosts down.
-pub fn without(model: &Model, down: &[String]) -> Model {
+pub fn mark_down(model: &Model, down: &[String]) -> Model {
     let mut left = model.clone();
     for host in down {
         if let Some(member) = left.on_host_mut(host) {
@@ -104,20 +104,20 @@ pub fn without(model: &Model, down: &[String]) -> Model {
 
 #[cfg(test)]
 mod tests {
-    use super::{costs_quorum, differs, is_between};
+    use super::{check_quorum_loss, find_mismatch, is_removal_in_progress};
     use crate::cluster::member::{Id, Member};
     use crate::cluster::observed::{MemberState, Observed, Role, Standing};
 
     fn observed(up: &[bool]) -> Observed {
-        let members = up.iter().enumerate().map(|(place, up)| MemberState {
+        let members = up.iter().enumerate().map(|(index, up)| MemberState {
             member: Some(Member {
-                id: Id(place as u64 + 1),
-                name: format!("etcd-{place}"),
-                peer_urls: vec![format!("http://{place}:2380")],
+                id: Id(index as u64 + 1),
+                name: format!("etcd-{index}"),
+                peer_urls: vec![format!("http://{index}:2380")],
                 client_urls: Vec::new(),
                 learner: false,
             }),
-            host: Some(format!("host-{place}")),
+            host: Some(format!("host-{index}")),
             standing: if *up { Standing::Healthy } else { Standing::Unreachable },
             role: Some(Role::Follower),
             ..MemberState::unreachable("")
@@ -126,37 +126,37 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_came_back_may_not_go_down_in_place_of_one_that_failed() {
+    fn stop_is_refused_if_a_different_voter_is_down() {
         let planned = observed(&[false, true, true]).model();
         let swapped = observed(&[true, false, true]);
-        assert_eq!(differs(&planned, &swapped, &[]), None, "as many are up as planned");
-        assert!(costs_quorum(&swapped, "host-0").unwrap().contains("quorum would be lost without host-0"));
-        assert_eq!(costs_quorum(&swapped, "host-1"), None, "it is down already");
-        assert_eq!(costs_quorum(&observed(&[true, true, true]), "host-0"), None);
+        assert_eq!(find_mismatch(&planned, &swapped, &[]), None, "as many are up as planned");
+        assert!(check_quorum_loss(&swapped, "host-0").unwrap().contains("quorum would be lost without host-0"));
+        assert_eq!(check_quorum_loss(&swapped, "host-1"), None, "it is down already");
+        assert_eq!(check_quorum_loss(&observed(&[true, true, true]), "host-0"), None);
     }
 
     /// `force-new-cluster` has removed the other voters but left a learner, which the same step removes next.
     #[test]
-    fn between_two_calls_of_a_step_only_its_own_members_may_be_missing() {
+    fn partial_removal_allows_only_planned_members_to_be_missing() {
         let model = |count| observed(&[true, true, true][..count]).model();
         let two = observed(&[true, true]);
-        assert!(is_between(&model(3), &model(1), &two));
-        assert!(!is_between(&model(3), &model(3), &two), "it removes no member");
-        assert!(!is_between(&model(1), &model(1), &two));
+        assert!(is_removal_in_progress(&model(3), &model(1), &two));
+        assert!(!is_removal_in_progress(&model(3), &model(3), &two), "it removes no member");
+        assert!(!is_removal_in_progress(&model(1), &model(1), &two));
     }
 
     #[test]
     fn a_failed_voter_forbids_the_change_unless_this_step_stopped_it() {
         let planned = observed(&[true, true, true]).model();
-        assert_eq!(differs(&planned, &observed(&[true, true, true]), &[]), None);
-        assert!(differs(&planned, &observed(&[true, true, false]), &[]).is_some());
+        assert_eq!(find_mismatch(&planned, &observed(&[true, true, true]), &[]), None);
+        assert!(find_mismatch(&planned, &observed(&[true, true, false]), &[]).is_some());
         let third = ["host-2".to_owned()];
-        assert_eq!(differs(&planned, &observed(&[true, true, false]), &third), None);
-        assert!(differs(&planned, &observed(&[true, false, true]), &third).is_some());
+        assert_eq!(find_mismatch(&planned, &observed(&[true, true, false]), &third), None);
+        assert!(find_mismatch(&planned, &observed(&[true, false, true]), &third).is_some());
         let mut silent = observed(&[true, true, false]);
         silent.members[2].host = None;
-        assert_eq!(differs(&planned, &silent, &third), None, "its answers had told where it is");
-        assert!(differs(&planned, &observed(&[true, true]), &[]).unwrap().contains("no longer a member"));
-        assert!(differs(&planned, &observed(&[true, true, true, true]), &[]).unwrap().contains("4 members"));
+        assert_eq!(find_mismatch(&planned, &silent, &third), None, "its answers had told where it is");
+        assert!(find_mismatch(&planned, &observed(&[true, true]), &[]).unwrap().contains("no longer a member"));
+        assert!(find_mismatch(&planned, &observed(&[true, true, true, true]), &[]).unwrap().contains("4 members"));
     }
 }

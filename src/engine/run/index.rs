@@ -14,14 +14,14 @@ const FILE: &str = "index.json";
 
 /// The size and modification time of a file, used to detect changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Stamp {
+pub(super) struct FileStamp {
     bytes: u64,
     seconds: i64,
     nanos: i64,
 }
 
-impl Stamp {
-    pub(super) fn of(journal: &Path) -> Option<Self> {
+impl FileStamp {
+    pub(super) fn read(journal: &Path) -> Option<Self> {
         let found = std::fs::metadata(journal).ok()?;
         Some(Self { bytes: found.len(), seconds: found.mtime(), nanos: found.mtime_nsec() })
     }
@@ -29,7 +29,7 @@ impl Stamp {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct FinishedRun {
-    pub(super) stamp: Stamp,
+    pub(super) stamp: FileStamp,
     pub(super) summary: RunSummary,
 }
 
@@ -45,14 +45,14 @@ pub(super) struct Index {
 impl Index {
     /// Returns an empty index if the directory has none, or if another build wrote it.
     pub(super) fn open(dir: &Path) -> Self {
-        let text = std::fs::read(path(dir)).unwrap_or_default();
+        let text = std::fs::read(index_path(dir)).unwrap_or_default();
         let found: Option<Self> = serde_json::from_slice(&text).ok();
         let made_by = compute_build_id();
         found.filter(|found| found.made_by == made_by).unwrap_or(Self { made_by, ..Self::default() })
     }
 
     /// Returns the entry of a run unless its journal has changed.
-    pub(super) fn get(&self, run: &RunId, stamp: Stamp) -> Option<&FinishedRun> {
+    pub(super) fn get(&self, run: &RunId, stamp: FileStamp) -> Option<&FinishedRun> {
         self.runs.get(run).filter(|entry| entry.stamp == stamp)
     }
 
@@ -62,24 +62,24 @@ impl Index {
     }
 
     /// Saves the index without deleted runs. If that fails, only the next list is slower.
-    pub(super) fn close(mut self, dir: &Path, there: impl Fn(&RunId) -> bool) {
+    pub(super) fn save(mut self, dir: &Path, exists: impl Fn(&RunId) -> bool) {
         let before = self.runs.len();
-        self.runs.retain(|run, _| there(run));
+        self.runs.retain(|run, _| exists(run));
         if (self.changed || self.runs.len() != before)
             && let Ok(text) = serde_json::to_vec(&self)
         {
-            let _unkept = files::write_cache(&path(dir), &text);
+            let _ignored = files::write_cache(&index_path(dir), &text);
         }
     }
 }
 
-fn path(dir: &Path) -> PathBuf {
+fn index_path(dir: &Path) -> PathBuf {
     dir.join(FILE)
 }
 
 /// Includes the size and modification time of the executable, because development builds share a version number.
 fn compute_build_id() -> String {
-    let built = std::env::current_exe().ok().and_then(|path| Stamp::of(&path));
+    let built = std::env::current_exe().ok().and_then(|path| FileStamp::read(&path));
     let built = built.map_or_else(String::new, |stamp| format!(" {}-{}", stamp.bytes, stamp.seconds));
     format!("{}{built}", env!("CARGO_PKG_VERSION"))
 }

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 #[derive(Debug, Default)]
 pub struct Interrupt {
     count: AtomicU32,
-    now: Notify,
+    abort: Notify,
 }
 
 impl Interrupt {
@@ -16,23 +16,23 @@ impl Interrupt {
     pub fn press(&self) -> u32 {
         let count = self.count.fetch_add(1, Ordering::SeqCst).saturating_add(1);
         if count >= 2 {
-            self.now.notify_waiters();
+            self.abort.notify_waiters();
         }
         count
     }
 
-    pub fn stop_after_this(&self) -> bool {
+    pub fn is_stop_requested(&self) -> bool {
         self.count.load(Ordering::SeqCst) >= 1
     }
 
-    pub fn stop_now(&self) -> bool {
+    pub fn is_abort_requested(&self) -> bool {
         self.count.load(Ordering::SeqCst) >= 2
     }
 
     /// Waits for the second signal.
-    pub async fn twice(&self) {
-        let notified = self.now.notified();
-        if !self.stop_now() {
+    pub async fn wait_for_abort(&self) {
+        let notified = self.abort.notified();
+        if !self.is_abort_requested() {
             notified.await;
         }
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 
-use super::store::{Store, Stored};
+use super::store::{Store, StoredRun};
 use crate::base::files::{Appender, FileError};
 use crate::base::format;
 use crate::base::id::RunId;
@@ -20,7 +20,7 @@ pub struct Record(Arc<(Event, String)>);
 impl Record {
     /// # Errors
     /// Fails if the event cannot be serialized.
-    pub fn of(event: Event) -> Result<Self, JournalError> {
+    pub fn from_event(event: Event) -> Result<Self, JournalError> {
         let line = serde_json::to_string(&event).map_err(|error| JournalError::Other(error.to_string()))?;
         Ok(Self(Arc::new((event, line))))
     }
@@ -45,7 +45,7 @@ pub trait Journal: Send {
     fn append(&mut self, record: &Record) -> Result<(), JournalError>;
 
     /// Loads another run from the same store. Returns `None` if it is missing or unreadable.
-    fn other_run(&self, _run: &RunId) -> Option<Stored> {
+    fn load_other_run(&self, _run: &RunId) -> Option<StoredRun> {
         None
     }
 }
@@ -87,7 +87,7 @@ impl Journal for FileJournal {
         Ok(self.appender.append_line(record.line())?)
     }
 
-    fn other_run(&self, run: &RunId) -> Option<Stored> {
+    fn load_other_run(&self, run: &RunId) -> Option<StoredRun> {
         self.store.load(run).ok()
     }
 }
@@ -100,10 +100,10 @@ fn drop_torn_line(path: &Path) -> Result<(), JournalError> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(read(error)),
     };
-    let whole = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-    if whole < text.len() {
+    let intact_len = text.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
+    if intact_len < text.len() {
         let file = fs::OpenOptions::new().write(true).open(path).map_err(read)?;
-        file.set_len(whole as u64).map_err(read)?;
+        file.set_len(intact_len as u64).map_err(read)?;
         file.sync_all().map_err(read)?;
     }
     Ok(())
@@ -122,9 +122,9 @@ pub fn read(path: &Path) -> Result<Vec<u8>, JournalError> {
 }
 
 /// The format version in the first line. It is read separately, because a newer format may have changed all other fields.
-fn format_of(line: &str) -> Result<u32, String> {
+fn read_format_version(line: &str) -> Result<u32, String> {
     #[derive(Deserialize)]
-    struct First {
+    struct FirstRecord {
         kind: RecordKind,
     }
     #[derive(Deserialize)]
@@ -141,7 +141,7 @@ fn format_of(line: &str) -> Result<u32, String> {
         made_by: Option<String>,
     }
     // If even this part is missing, reading the whole record will fail with a better message.
-    let Some(created) = serde_json::from_str::<First>(line).ok().and_then(|first| first.kind.created) else {
+    let Some(created) = serde_json::from_str::<FirstRecord>(line).ok().and_then(|first| first.kind.created) else {
         return Ok(1);
     };
     format::parse_format_version(created.schema.as_deref(), FORMAT, created.plan.made_by.as_deref())
@@ -154,13 +154,13 @@ pub fn parse(path: &Path, bytes: &[u8]) -> Result<Vec<Event>, JournalError> {
     let text = std::str::from_utf8(&bytes[..end]).map_err(|error| damaged(0, error.to_string()))?;
     let mut events: Vec<Event> = Vec::new();
     if let Some(first) = text.lines().next() {
-        format_of(first).map_err(|reason| JournalError::Newer { path: path.to_owned(), reason })?;
+        read_format_version(first).map_err(|reason| JournalError::Newer { path: path.to_owned(), reason })?;
     }
-    for (place, line) in text.lines().enumerate() {
-        let event: Event = serde_json::from_str(line).map_err(|error| damaged(place + 1, error.to_string()))?;
+    for (index, line) in text.lines().enumerate() {
+        let event: Event = serde_json::from_str(line).map_err(|error| damaged(index + 1, error.to_string()))?;
         let last = events.last().map_or(0, |last| last.seq);
         if event.seq != last + 1 {
-            return Err(damaged(place + 1, format!("record {} follows record {last}", event.seq)));
+            return Err(damaged(index + 1, format!("record {} follows record {last}", event.seq)));
         }
         events.push(event);
     }

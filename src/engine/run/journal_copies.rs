@@ -5,27 +5,28 @@
 pub enum Relation {
     Same,
     /// The other copy has the same records and more.
-    Lags,
+    Behind,
     /// This copy has the same records and more.
-    Leads,
+    Ahead,
     /// The copies diverge after this many common records.
-    Forks(usize),
+    Diverged(usize),
 }
 
 /// Compares line by line. An incomplete last line is not a record.
-pub fn relation(own: &str, other: &str) -> Relation {
-    let (own, other): (Vec<&str>, Vec<&str>) = (whole(own).lines().collect(), whole(other).lines().collect());
+pub fn compare_journals(own: &str, other: &str) -> Relation {
+    let (own, other): (Vec<&str>, Vec<&str>) =
+        (trim_partial_line(own).lines().collect(), trim_partial_line(other).lines().collect());
     let common = own.iter().zip(&other).take_while(|(one, two)| one == two).count();
     match (common == own.len(), common == other.len()) {
         (true, true) => Relation::Same,
-        (true, false) => Relation::Lags,
-        (false, true) => Relation::Leads,
-        (false, false) => Relation::Forks(common),
+        (true, false) => Relation::Behind,
+        (false, true) => Relation::Ahead,
+        (false, false) => Relation::Diverged(common),
     }
 }
 
 /// The text up to the last line break, without an incomplete last line.
-pub fn whole(text: &str) -> &str {
+pub fn trim_partial_line(text: &str) -> &str {
     text.rfind('\n').map_or("", |end| &text[..=end])
 }
 
@@ -34,13 +35,13 @@ pub fn find_longest_copy<'t>(host: &str, copies: &'t [(String, String)]) -> Opti
     let named = copies.iter().find(|(name, _)| name == host)?;
     let mut best: &str = &named.1;
     for (_, copy) in copies {
-        if relation(best, copy) == Relation::Lags {
+        if compare_journals(best, copy) == Relation::Behind {
             best = copy;
         }
     }
-    let forks = |copy: &str| matches!(relation(best, copy), Relation::Forks(_));
+    let forks = |copy: &str| matches!(compare_journals(best, copy), Relation::Diverged(_));
     let others = copies.iter().filter(|(_, copy)| forks(copy));
-    Some((whole(best), others.map(|(name, _)| name.as_str()).collect()))
+    Some((trim_partial_line(best), others.map(|(name, _)| name.as_str()).collect()))
 }
 
 #[cfg(test)]
@@ -49,13 +50,13 @@ mod tests {
 
     #[test]
     fn copies_are_compared_line_by_line() {
-        assert_eq!(relation("a\nb\n", "a\nb\n"), Relation::Same);
-        assert_eq!(relation("a\n", "a\nb\n"), Relation::Lags);
-        assert_eq!(relation("", "a\n"), Relation::Lags);
-        assert_eq!(relation("a\nb\n", "a\n"), Relation::Leads);
-        assert_eq!(relation("a\nb\nc\n", "a\nx\n"), Relation::Forks(1));
-        assert_eq!(relation("a\nb\n", "a\nb\nc"), Relation::Same, "a torn line is none");
-        assert_eq!(relation("a\nbb\n", "a\nb\n"), Relation::Forks(1), "lines, not letters");
+        assert_eq!(compare_journals("a\nb\n", "a\nb\n"), Relation::Same);
+        assert_eq!(compare_journals("a\n", "a\nb\n"), Relation::Behind);
+        assert_eq!(compare_journals("", "a\n"), Relation::Behind);
+        assert_eq!(compare_journals("a\nb\n", "a\n"), Relation::Ahead);
+        assert_eq!(compare_journals("a\nb\nc\n", "a\nx\n"), Relation::Diverged(1));
+        assert_eq!(compare_journals("a\nb\n", "a\nb\nc"), Relation::Same, "a torn line is none");
+        assert_eq!(compare_journals("a\nbb\n", "a\nb\n"), Relation::Diverged(1), "lines, not letters");
     }
 
     #[test]

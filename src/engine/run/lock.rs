@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::driver::Ending;
+use super::driver::RunResult;
 use crate::base::duration::Span;
 use crate::base::id::RunId;
 use crate::engine::event::{Operator, RunOutcome};
@@ -18,7 +18,7 @@ use crate::op::{self, Call, CallError, CallTarget, Fault, NoProgress, Reply};
 use crate::transport::{SUSPICIOUS, Transport, ask_host};
 
 /// The time limit of one marker operation.
-pub(super) const TIME_LIMIT: Span = Span(Duration::from_secs(10));
+pub(super) const MARKER_TIMEOUT: Span = Span(Duration::from_secs(10));
 
 /// The number of attempts to remove a marker, one second apart.
 const CLEAR_ATTEMPTS: u32 = 3;
@@ -30,16 +30,16 @@ pub enum LockError {
         "{host} is locked by run {run} ({}), started by {} at {}",
         .marker.doing, .marker.who, .marker.since, run = .marker.run
     )]
-    Taken { host: String, marker: Box<Marker> },
+    HeldByOtherRun { host: String, marker: Box<Marker> },
     #[error("cannot check whether another run has locked {host}: {reason}")]
-    Unread { host: String, reason: String },
+    Unreadable { host: String, reason: String },
     #[error("failed to lock {host}: {error}")]
-    Failed { host: String, error: CallError, next: String },
+    Failed { host: String, error: CallError, hint: String },
 }
 
 /// The locked hosts, and the unreachable ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Locked {
+pub struct LockedHosts {
     pub hosts: Vec<String>,
     pub unreachable: Vec<String>,
     /// Unreachable hosts that may have a marker of this run, from an interrupted write or from an earlier process.
@@ -47,9 +47,9 @@ pub struct Locked {
 }
 
 /// A host that may have a marker, and the process that wrote it. `None` matches any process of the run.
-pub type LeftMarker = (String, Option<RunAttempt>);
+pub type MarkerRef = (String, Option<RunAttempt>);
 
-impl Locked {
+impl LockedHosts {
     /// `earlier`: the hosts on which an earlier process of the run has set its marker.
     pub(super) fn add_earlier_markers(&mut self, earlier: &BTreeSet<String>) {
         for host in self.unreachable.iter().filter(|host| earlier.contains(*host)) {
@@ -60,7 +60,7 @@ impl Locked {
     }
 
     /// The hosts from which markers of the run must be removed.
-    pub(super) fn to_clear(&self, attempt: &RunAttempt) -> Vec<LeftMarker> {
+    pub(super) fn markers_to_clear(&self, attempt: &RunAttempt) -> Vec<MarkerRef> {
         let ours = self.hosts.iter().map(|host| (host.clone(), Some(attempt.clone())));
         ours.chain(self.maybe_marked.iter().map(|host| (host.clone(), None))).collect()
     }
@@ -73,12 +73,12 @@ impl Locked {
 ///
 /// # Errors
 /// The reason, and the hosts that may still have the marker.
-pub async fn take(
+pub async fn lock_hosts(
     plan: &Plan,
     operator: &Operator,
     adopt: bool,
     transport: &dyn Transport,
-) -> Result<Locked, (LockError, Vec<String>)> {
+) -> Result<LockedHosts, (LockError, Vec<String>)> {
     let marker = Marker {
         run: plan.run.clone(),
         who: operator.who.clone(),
@@ -94,10 +94,10 @@ pub async fn take(
     let needed = plan.hosts();
     let is_dead = |host: &str| plan.dead.iter().any(|dead| dead == host);
     // Dead hosts are skipped, and unresponsive hosts must not delay the others.
-    let is_away = |host: &&str| (is_dead(host) || is_silent(plan, transport, host)) && !needed.contains(host);
+    let is_away = |host: &&str| (is_dead(host) || is_unresponsive(plan, transport, host)) && !needed.contains(host);
     let (away, present): (Vec<&str>, Vec<&str>) = names.into_iter().partition(is_away);
-    let (dead, silent): (Vec<&str>, Vec<&str>) = away.into_iter().partition(|host| is_dead(host));
-    let locking = Locking { plan, marker, adopt, transport };
+    let (dead, unresponsive): (Vec<&str>, Vec<&str>) = away.into_iter().partition(|host| is_dead(host));
+    let locking = Locker { plan, marker, adopt, transport };
     let in_order = async {
         let mut results = Vec::new();
         for host in present {
@@ -110,9 +110,10 @@ pub async fn take(
         }
         results
     };
-    let in_parallel = join_all(silent.iter().map(|host| locking.lock(host, false)));
+    let in_parallel = join_all(unresponsive.iter().map(|host| locking.lock(host, false)));
     let (in_order, in_parallel) = tokio::join!(in_order, in_parallel);
-    let mut locked = Locked { unreachable: dead.into_iter().map(str::to_owned).collect(), ..Locked::default() };
+    let mut locked =
+        LockedHosts { unreachable: dead.into_iter().map(str::to_owned).collect(), ..LockedHosts::default() };
     let mut failure = None;
     for (part, error) in in_order.into_iter().chain(in_parallel) {
         locked.hosts.extend(part.hosts);
@@ -124,44 +125,44 @@ pub async fn take(
     locked.unreachable.sort_unstable();
     match failure {
         Some(error) => {
-            let left = locked.to_clear(&operator.attempt());
-            Err((error, clear(&plan.run, transport, &left).await))
+            let left = locked.markers_to_clear(&operator.attempt());
+            Err((error, clear_markers(&plan.run, transport, &left).await))
         }
         None => Ok(locked),
     }
 }
 
 /// Returns the first lock of another run, in host name order. Unreachable hosts are ignored.
-pub(super) async fn other_run(plan: &Plan, transport: &dyn Transport) -> Option<LockError> {
+pub(super) async fn find_other_run(plan: &Plan, transport: &dyn Transport) -> Option<LockError> {
     let mut names: Vec<&str> = plan.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
     names.sort_unstable();
-    names.retain(|host| !is_silent(plan, transport, host));
-    let markers = join_all(names.iter().map(|host| read(transport, host))).await;
+    names.retain(|host| !is_unresponsive(plan, transport, host));
+    let markers = join_all(names.iter().map(|host| read_marker(transport, host))).await;
     names.into_iter().zip(markers).find_map(|(host, marker)| {
         let marker = marker.ok()?.filter(|marker| marker.run != plan.run)?;
-        Some(LockError::Taken { host: host.to_owned(), marker: Box::new(marker) })
+        Some(LockError::HeldByOtherRun { host: host.to_owned(), marker: Box::new(marker) })
     })
 }
 
 /// Whether the host's client port has not responded for a while, in which case SSH probably fails too.
-pub(super) fn is_silent(plan: &Plan, transport: &dyn Transport, host: &str) -> bool {
+pub(super) fn is_unresponsive(plan: &Plan, transport: &dyn Transport, host: &str) -> bool {
     let url = plan.cluster.host(host).and_then(|host| host.client_url.as_deref());
     url.is_some_and(|url| transport.silent_for(url) >= SUSPICIOUS)
 }
 
-struct Locking<'a> {
+struct Locker<'a> {
     plan: &'a Plan,
     marker: Marker,
     adopt: bool,
     transport: &'a dyn Transport,
 }
 
-impl Locking<'_> {
+impl Locker<'_> {
     /// Locks one host. On failure, the first value still says whether the host may have a marker of this run. `needed`
     /// is true if the plan has steps on the host.
-    async fn lock(&self, host: &str, needed: bool) -> (Locked, Option<LockError>) {
+    async fn lock(&self, host: &str, needed: bool) -> (LockedHosts, Option<LockError>) {
         let name = || vec![host.to_owned()];
-        let ours = Locked { hosts: name(), ..Locked::default() };
+        let ours = LockedHosts { hosts: name(), ..LockedHosts::default() };
         let unit = self.plan.cluster.host(host).map(|host| host.service.unit.clone());
         let op = op::WriteMarker { marker: Marker { unit, ..self.marker.clone() }, adopt: self.adopt };
         let Err(failed) = call_host(self.transport, host, op.into()).await else {
@@ -169,57 +170,58 @@ impl Locking<'_> {
         };
         let never_arrived = matches!(failed.fault, Fault::Dns | Fault::Connect | Fault::Timeout) && !failed.maybe_done;
         if never_arrived && !needed {
-            return (Locked { unreachable: name(), ..Locked::default() }, None);
+            return (LockedHosts { unreachable: name(), ..LockedHosts::default() }, None);
         }
-        match read(self.transport, host).await {
+        match read_marker(self.transport, host).await {
             Ok(Some(other))
                 if other.run != self.plan.run || !self.adopt && other.attempt() != self.marker.attempt() =>
             {
                 let (host, marker) = (host.to_owned(), Box::new(other));
-                (Locked::default(), Some(LockError::Taken { host, marker }))
+                (LockedHosts::default(), Some(LockError::HeldByOtherRun { host, marker }))
             }
             // The marker was written, and only the reply was lost.
             Ok(Some(own)) if own.attempt() == self.marker.attempt() => (ours, None),
             // A newer version of etcdops has written the marker.
             Err(unread) if unread.fault == Fault::InvalidResponse => {
-                (Locked::default(), Some(LockError::Unread { host: host.to_owned(), reason: unread.message }))
+                (LockedHosts::default(), Some(LockError::Unreadable { host: host.to_owned(), reason: unread.message }))
             }
             // The host stopped responding, possibly after writing the marker.
             Err(_) if !needed => {
                 let maybe_marked = if failed.maybe_done { name() } else { Vec::new() };
-                (Locked { unreachable: name(), maybe_marked, ..Locked::default() }, None)
+                (LockedHosts { unreachable: name(), maybe_marked, ..LockedHosts::default() }, None)
             }
             found => {
                 let is_earlier = matches!(found, Ok(Some(_)));
                 // An earlier process of the run has set that marker.
-                let part = if is_earlier { Locked { maybe_marked: name(), ..Locked::default() } } else { ours };
-                let next = self.after_failure(host, needed, &failed);
-                (part, Some(LockError::Failed { host: host.to_owned(), error: failed, next }))
+                let part =
+                    if is_earlier { LockedHosts { maybe_marked: name(), ..LockedHosts::default() } } else { ours };
+                let hint = self.failure_hint(host, needed, &failed);
+                (part, Some(LockError::Failed { host: host.to_owned(), error: failed, hint }))
             }
         }
     }
 
-    fn after_failure(&self, host: &str, needed: bool, error: &CallError) -> String {
+    fn failure_hint(&self, host: &str, needed: bool, error: &CallError) -> String {
         if !needed {
             return format!("fix the cause, or power off {host}");
         }
         if !matches!(error.fault, Fault::Connect | Fault::Timeout) {
             return "fix the cause, because the run has steps on that host".to_owned();
         }
-        let give_up = if self.adopt {
+        let abandon_hint = if self.adopt {
             format!("if it is gone for good, abandon the run: etcdops runs abandon {}\n", self.plan.run)
         } else {
             String::new()
         };
         format!(
-            "power on {host}, then test the connection: etcdops config check\n{give_up}to see how to replace it: etcdops health"
+            "power on {host}, then test the connection: etcdops config check\n{abandon_hint}to see how to replace it: etcdops health"
         )
     }
 }
 
 /// The cluster's marker on a host.
-pub async fn read(transport: &dyn Transport, host: &str) -> Result<Option<Marker>, CallError> {
-    ask_host(host, op::ReadMarker, transport, TIME_LIMIT).await
+pub async fn read_marker(transport: &dyn Transport, host: &str) -> Result<Option<Marker>, CallError> {
+    ask_host(host, op::ReadMarker, transport, MARKER_TIMEOUT).await
 }
 
 /// Why this process no longer has the lock.
@@ -228,18 +230,18 @@ pub(super) enum LockLost {
     /// Another process continues this run.
     Adopted(String),
     /// Another run has locked a host.
-    Other(String),
+    OtherRun(String),
     /// The marker was removed: the run was abandoned, or another process has finished it.
     Gone(String),
 }
 
 impl LockLost {
-    fn of(plan: &Plan, attempt: &RunAttempt, host: &str, marker: Option<&Marker>) -> Option<Self> {
+    fn from_marker(plan: &Plan, attempt: &RunAttempt, host: &str, marker: Option<&Marker>) -> Option<Self> {
         let run = &plan.run;
         match marker {
             None => Some(Self::Gone(format!("the lock on {host} is gone, so the run may have been abandoned"))),
             Some(marker) if marker.run != *run => {
-                Some(Self::Other(format!("{host} was taken over by run {} of {}", marker.run, marker.who)))
+                Some(Self::OtherRun(format!("{host} was taken over by run {} of {}", marker.run, marker.who)))
             }
             Some(marker) if marker.attempt() != *attempt => Some(Self::Adopted(format!(
                 "{} took over this run on {host} (process {}, since {})",
@@ -250,37 +252,39 @@ impl LockLost {
     }
 
     /// More informative reasons have a higher priority.
-    fn weight(&self) -> u8 {
+    fn priority(&self) -> u8 {
         match self {
             Self::Adopted(_) => 2,
-            Self::Other(_) => 1,
+            Self::OtherRun(_) => 1,
             Self::Gone(_) => 0,
         }
     }
 }
 
 /// Returns `Some` if any host shows that this process has lost the lock. Unreachable hosts are ignored.
-pub(super) async fn lost(
+pub(super) async fn detect_lost_lock(
     plan: &Plan,
     attempt: &RunAttempt,
     transport: &dyn Transport,
     hosts: &[String],
 ) -> Option<LockLost> {
-    let markers = join_all(hosts.iter().map(|host| read(transport, host))).await;
-    let reasons =
-        hosts.iter().zip(markers).filter_map(|(host, marker)| LockLost::of(plan, attempt, host, marker.ok()?.as_ref()));
+    let markers = join_all(hosts.iter().map(|host| read_marker(transport, host))).await;
+    let reasons = hosts
+        .iter()
+        .zip(markers)
+        .filter_map(|(host, marker)| LockLost::from_marker(plan, attempt, host, marker.ok()?.as_ref()));
     // Reverse to prefer the first host, because `max_by_key` returns the last maximum.
-    reasons.rev().max_by_key(LockLost::weight)
+    reasons.rev().max_by_key(LockLost::priority)
 }
 
 /// Adds the hosts that could not be unlocked to the result. `began` is true if the run has changed anything.
-pub(super) fn left_behind(ending: Ending, plan: &Plan, hosts: &[String], began: bool) -> Ending {
+pub(super) fn report_remaining_markers(ending: RunResult, plan: &Plan, hosts: &[String], began: bool) -> RunResult {
     if hosts.is_empty() {
         return ending;
     }
     let (run, hosts) = (&plan.run, hosts.join(", "));
     let ending = match ending.outcome {
-        RunOutcome::Done => Ending::new(ending.outcome, format!("the run is done, but failed to unlock {hosts}")),
+        RunOutcome::Done => RunResult::new(ending.outcome, format!("the run is done, but failed to unlock {hosts}")),
         _ => ending.causes([format!("Failed to unlock {hosts}.")]),
     };
     if !began {
@@ -292,7 +296,7 @@ pub(super) fn left_behind(ending: Ending, plan: &Plan, hosts: &[String], began: 
 }
 
 /// Removes the markers of one run and keeps those of others. Returns the hosts that may still have one.
-pub async fn clear(run: &RunId, transport: &dyn Transport, left: &[LeftMarker]) -> Vec<String> {
+pub async fn clear_markers(run: &RunId, transport: &dyn Transport, left: &[MarkerRef]) -> Vec<String> {
     let mut left = left.to_vec();
     for attempt in 0..CLEAR_ATTEMPTS {
         if attempt > 0 {
@@ -312,6 +316,6 @@ pub async fn clear(run: &RunId, transport: &dyn Transport, left: &[LeftMarker]) 
 }
 
 pub(super) async fn call_host(transport: &dyn Transport, host: &str, op: HostOp) -> Result<Reply, CallError> {
-    let call = Call { to: CallTarget::Host { host: host.to_owned(), op, tag: None }, timeout: TIME_LIMIT };
+    let call = Call { to: CallTarget::Host { host: host.to_owned(), op, tag: None }, timeout: MARKER_TIMEOUT };
     transport.perform(&call, &NoProgress).await
 }

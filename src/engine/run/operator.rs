@@ -8,11 +8,11 @@ use crate::base::{clock, directory, machine};
 use crate::engine::event::Operator;
 
 /// Identifies this user, machine and process.
-pub fn here() -> Operator {
+pub fn current_operator() -> Operator {
     let user = ["SUDO_USER", "USER", "LOGNAME"].iter().find_map(|name| std::env::var(name).ok());
     let who = format!("{}@{}", user.unwrap_or_else(look_up_user), machine::host_name());
     let pid = std::process::id();
-    let pid_started = read_stat(pid).and_then(|stat| start_of(&stat)).unwrap_or_else(hold_process_lock);
+    let pid_started = read_stat(pid).and_then(|stat| parse_start_time(&stat)).unwrap_or_else(hold_process_lock);
     Operator { who, machine: machine::id(), pid, pid_started }
 }
 
@@ -26,7 +26,7 @@ pub fn is_process_alive(operator: &Operator) -> Option<bool> {
     } else if !machine::has_process(operator.pid) {
         Some(false)
     } else if machine::has_proc() {
-        Some(start_of(&read_stat(operator.pid)?) == Some(operator.pid_started))
+        Some(parse_start_time(&read_stat(operator.pid)?) == Some(operator.pid_started))
     } else {
         is_locked(&lock_path(operator.pid, operator.pid_started))
     }
@@ -69,7 +69,7 @@ fn read_stat(pid: u32) -> Option<String> {
 /// The start time in clock ticks since boot.
 ///
 /// `None` for a dead process. Its entry remains, in state Z or X, until its parent waits for it, which in a container may never happen.
-fn start_of(stat: &str) -> Option<u64> {
+fn parse_start_time(stat: &str) -> Option<u64> {
     let mut after_name = stat[stat.rfind(')')? + 1..].split_whitespace();
     let state = after_name.next()?;
     (!matches!(state, "Z" | "X" | "x")).then(|| after_name.nth(18)?.parse().ok())?
@@ -77,22 +77,22 @@ fn start_of(stat: &str) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use super::{here, is_process_alive, start_of};
+    use super::{current_operator, is_process_alive, parse_start_time};
 
     #[test]
     fn a_killed_process_that_is_still_listed_is_dead() {
         let stat = |state: &str| {
             format!("4711 (etcdops (x) {state}) {state} 1 4711 4711 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 1 0 90210 0 0")
         };
-        assert_eq!(start_of(&stat("S")), Some(90210));
+        assert_eq!(parse_start_time(&stat("S")), Some(90210));
         for dead in ["Z", "X"] {
-            assert_eq!(start_of(&stat(dead)), None, "{dead}");
+            assert_eq!(parse_start_time(&stat(dead)), None, "{dead}");
         }
     }
 
     #[test]
     fn a_reused_process_id_is_another_process() {
-        let me = here();
+        let me = current_operator();
         assert_eq!(is_process_alive(&me), Some(true));
         assert_eq!(
             is_process_alive(&crate::engine::event::Operator { pid_started: me.pid_started + 1, ..me.clone() }),

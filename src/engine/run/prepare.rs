@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberState, Observed, Symptom};
 use crate::cluster::proxy::USE_MEMBERS;
-use crate::engine::plan::build::{Built, build, list_prefetch_queries};
+use crate::engine::plan::build::{BuildResult, build_plan, list_prefetch_queries};
 use crate::engine::plan::drift;
 use crate::engine::plan::request::{Refusal, Request};
 use crate::engine::plan::types::{Baseline, Plan};
@@ -28,39 +28,41 @@ const MAX_ROUNDS: usize = 200;
 const BATCH_WINDOW: Duration = Duration::from_millis(250);
 
 /// The timeout of the quick query that guesses which members are down.
-const GUESS: Span = Span(Duration::from_millis(300));
+const GUESS_TIMEOUT: Span = Span(Duration::from_millis(300));
 
 /// An election takes one or two election timeouts (1 s by default). If there is no leader for longer, it is not an election.
 const MAX_ELECTION_TIME: jiff::SignedDuration = jiff::SignedDuration::from_secs(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub type Prepared = Result<Box<Plan>, Vec<Refusal>>;
+pub type PlanResult = Result<Box<Plan>, Vec<Refusal>>;
 
 /// Runs queries in parallel until the plan is complete. The future is boxed, so that it is not compiled again in each
 /// crate that awaits it.
-pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> LocalBoxFuture<'a, Prepared> {
+pub fn prepare_plan<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> LocalBoxFuture<'a, PlanResult> {
     Box::pin(async move {
         let mut known = Observations::default();
-        let mut gathering = Gathering::new(request, transport);
+        let mut scheduler = QueryScheduler::new(request, transport);
         if request.runbook.works_on_hosts() {
             let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
             let hosts: Vec<&str> = hosts.filter(|host| !request.is_dead(host)).collect();
             transport.expect(&hosts);
-            gathering.ask(named_hosts(request));
-            gathering.ask(list_prefetch_queries(request));
+            scheduler.start_queries(list_named_host_queries(request));
+            scheduler.start_queries(list_prefetch_queries(request));
         }
         for _ in 0..MAX_ROUNDS {
-            if let Some(refusal) = known.peek(&Query::Cluster).and_then(|observed| hidden_cluster(request, observed)) {
+            if let Some(refusal) =
+                known.peek(&Query::Cluster).and_then(|observed| refuse_hidden_cluster(request, observed))
+            {
                 return Err(vec![refusal]);
             }
-            let missing = match build(request, &known) {
-                Built::Plan(plan) => return Ok(plan),
-                Built::Refused(refusals) => return Err(refusals),
-                Built::Missing(missing) => missing,
+            let missing = match build_plan(request, &known) {
+                BuildResult::Plan(plan) => return Ok(plan),
+                BuildResult::Refused(refusals) => return Err(refusals),
+                BuildResult::Missing(missing) => missing,
             };
-            gathering.ask(missing);
-            gathering.ask_ahead(&known);
-            if !gathering.wait_for_responses(&mut known).await {
+            scheduler.start_queries(missing);
+            scheduler.start_speculative_queries(&known);
+            if !scheduler.wait_for_responses(&mut known).await {
                 break;
             }
         }
@@ -70,7 +72,7 @@ pub fn prepare<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) -> Lo
 }
 
 /// Refuses if a proxy or sshd hides the cluster or a requested member, which the planner would mistake for being down.
-fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal> {
+fn refuse_hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal> {
     let refusal = |reason: String, hint: &str| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) };
     if let Some(proxy) = observed.hidden_by_proxy() {
         return Some(refusal(proxy, USE_MEMBERS));
@@ -86,38 +88,38 @@ fn hidden_cluster(request: &Request<'_>, observed: &Observed) -> Option<Refusal>
 
 /// The service queries for hosts that the parameters name. They are always needed, so they can start before the cluster
 /// responds.
-fn named_hosts(request: &Request<'_>) -> Vec<Query> {
+fn list_named_host_queries(request: &Request<'_>) -> Vec<Query> {
     let hosts =
         request.parameter_values().filter(|word| request.cluster.host(word).is_some() && !request.is_dead(word));
     hosts.map(Query::service).collect()
 }
 
-enum Gathered {
-    For(Vec<(Query, Observation)>),
+enum QueryBatch {
+    Results(Vec<(Query, Observation)>),
     /// A quick view of the cluster, in which slow members count as down.
     Guess(Box<Observed>),
 }
 
 /// Runs the queries for one plan.
-struct Gathering<'a> {
+struct QueryScheduler<'a> {
     request: &'a Request<'a>,
     transport: &'a dyn Transport,
     time_limit: Span,
-    asked: Vec<Query>,
-    is_proving: bool,
+    started: Vec<Query>,
+    is_testing_peers: bool,
     has_begun_guess: bool,
     guess: Option<Observation>,
-    pending: FuturesUnordered<LocalBoxFuture<'a, Gathered>>,
+    pending: FuturesUnordered<LocalBoxFuture<'a, QueryBatch>>,
 }
 
-impl<'a> Gathering<'a> {
+impl<'a> QueryScheduler<'a> {
     fn new(request: &'a Request<'a>, transport: &'a dyn Transport) -> Self {
         Self {
             request,
             transport,
-            time_limit: time_limit(request.cluster),
-            asked: Vec::new(),
-            is_proving: false,
+            time_limit: base_timeout(request.cluster),
+            started: Vec::new(),
+            is_testing_peers: false,
             has_begun_guess: false,
             guess: None,
             pending: FuturesUnordered::new(),
@@ -128,35 +130,35 @@ impl<'a> Gathering<'a> {
     ///
     /// Peer port tests start as one batch, because the listener and its clients must run at the same time. Batches
     /// never overlap, because a port has only one listener. A later batch restarts the listeners that it needs.
-    fn ask(&mut self, queries: Vec<Query>) {
+    fn start_queries(&mut self, queries: Vec<Query>) {
         let (cluster, transport, time_limit) = (self.request.cluster, self.transport, self.time_limit);
-        let new = queries.into_iter().filter(|query| !self.asked.contains(query));
+        let new = queries.into_iter().filter(|query| !self.started.contains(query));
         let (peer_tests, single): (Vec<Query>, Vec<Query>) = new.partition(is_peer_test);
-        self.asked.extend(single.iter().cloned());
+        self.started.extend(single.iter().cloned());
         for query in single {
             self.pending.push(Box::pin(async move {
-                let observation = see(&query, cluster, transport, time_limit).await;
-                Gathered::For(vec![(query, observation)])
+                let observation = query_until_stable(&query, cluster, transport, time_limit).await;
+                QueryBatch::Results(vec![(query, observation)])
             }));
         }
-        if peer_tests.is_empty() || self.is_proving {
+        if peer_tests.is_empty() || self.is_testing_peers {
             return;
         }
-        self.is_proving = true;
-        let with_listeners = [peer_tests.clone(), listeners_to_restart(&peer_tests, &self.asked)].concat();
-        self.asked.extend(peer_tests.iter().cloned());
+        self.is_testing_peers = true;
+        let with_listeners = [peer_tests.clone(), listeners_to_restart(&peer_tests, &self.started)].concat();
+        self.started.extend(peer_tests.iter().cloned());
         self.pending.push(Box::pin(async move {
             let observations = query_in_parallel(&with_listeners, cluster, transport, time_limit).await;
-            Gathered::For(peer_tests.into_iter().zip(observations).collect())
+            QueryBatch::Results(peer_tests.into_iter().zip(observations).collect())
         }));
     }
 
     /// Assumes that slow hosts are down, and starts the queries that the plan would need in that case. The final plan
     /// uses only real responses.
-    fn ask_ahead(&mut self, known: &Observations) {
+    fn start_speculative_queries(&mut self, known: &Observations) {
         let late =
             |query: &&Query| matches!(query, Query::Host { op: HostOp::InspectService(_), .. }) && !known.has(query);
-        let late: Vec<&Query> = self.asked.iter().filter(late).collect();
+        let late: Vec<&Query> = self.started.iter().filter(late).collect();
         if late.is_empty() {
             return;
         }
@@ -169,8 +171,10 @@ impl<'a> Gathering<'a> {
             let error = CallError::new(Fault::Timeout, "inspect the unit", "the host", "no response yet");
             (query.clone(), Observation::Failed(error))
         });
-        if let Built::Missing(missing) = build(self.request, &known.all().cloned().chain(down).chain(guess).collect()) {
-            self.ask(missing);
+        if let BuildResult::Missing(missing) =
+            build_plan(self.request, &known.all().cloned().chain(down).chain(guess).collect())
+        {
+            self.start_queries(missing);
         }
     }
 
@@ -180,7 +184,7 @@ impl<'a> Gathering<'a> {
             self.has_begun_guess = true;
             let (cluster, transport) = (self.request.cluster, self.transport);
             self.pending.push(Box::pin(async move {
-                Gathered::Guess(Box::new(observe::observe(cluster, transport, GUESS, Depth::Brief).await))
+                QueryBatch::Guess(Box::new(observe::observe(cluster, transport, GUESS_TIMEOUT, Depth::Brief).await))
             }));
         }
     }
@@ -190,12 +194,12 @@ impl<'a> Gathering<'a> {
         let Some(first) = self.pending.next().await else {
             return false;
         };
-        self.keep(first, known);
+        self.store_batch(first, known);
         let mut late = self.transport.pause(BATCH_WINDOW);
         loop {
             match select(self.pending.next(), late).await {
                 Either::Left((Some(batch), pause)) => {
-                    self.keep(batch, known);
+                    self.store_batch(batch, known);
                     late = pause;
                 }
                 Either::Left((None, _)) | Either::Right(_) => return true,
@@ -203,25 +207,25 @@ impl<'a> Gathering<'a> {
         }
     }
 
-    fn keep(&mut self, batch: Gathered, known: &mut Observations) {
+    fn store_batch(&mut self, batch: QueryBatch, known: &mut Observations) {
         match batch {
-            Gathered::For(result) => {
+            QueryBatch::Results(result) => {
                 for (query, observation) in result {
-                    self.is_proving &= !is_peer_test(&query);
+                    self.is_testing_peers &= !is_peer_test(&query);
                     known.add(query, observation);
                 }
             }
-            Gathered::Guess(observed) => self.guess = Some(Observation::Cluster(observed)),
+            QueryBatch::Guess(observed) => self.guess = Some(Observation::Cluster(observed)),
         }
     }
 }
 
-fn time_limit(cluster: &ClusterConfig) -> Span {
+fn base_timeout(cluster: &ClusterConfig) -> Span {
     Span(cluster.call_timeout.0.max(Duration::from_secs(5)))
 }
 
 /// Host queries get extra time in case the host is under load. A dead host fails earlier, on connect.
-fn time_limit_of(query: &Query, time_limit: Span) -> Span {
+fn query_timeout(query: &Query, time_limit: Span) -> Span {
     match query {
         Query::Host { .. } => time_limit.max(HOST_QUERY_TIMEOUT),
         _ => time_limit,
@@ -235,12 +239,17 @@ fn is_peer_test(query: &Query) -> bool {
 
 /// Repeats the query during an election or while voters are slow, so that a transient state does not lead to a
 /// recovery.
-async fn see(query: &Query, cluster: &ClusterConfig, transport: &dyn Transport, time_limit: Span) -> Observation {
+async fn query_until_stable(
+    query: &Query,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    time_limit: Span,
+) -> Observation {
     let until = transport.now().checked_add(MAX_ELECTION_TIME);
     loop {
-        let observation = super::queries::see(query, cluster, transport, time_limit_of(query, time_limit)).await;
-        let unsettled =
-            matches!(&observation, Observation::Cluster(observed) if is_electing(observed) || is_behind(observed));
+        let observation =
+            super::queries::dispatch_query(query, cluster, transport, query_timeout(query, time_limit)).await;
+        let unsettled = matches!(&observation, Observation::Cluster(observed) if is_electing(observed) || has_slow_voters(observed));
         if !unsettled || until.as_ref().is_ok_and(|until| transport.now() >= *until) {
             return observation;
         }
@@ -252,26 +261,27 @@ async fn see(query: &Query, cluster: &ClusterConfig, transport: &dyn Transport, 
 fn is_electing(observed: &Observed) -> bool {
     let model = observed.model();
     let responds = |id| observed.by_id(id).is_some_and(|state| state.raft_term.is_some());
-    let answering = model.voters().filter(|voter| voter.id.is_some_and(responds)).count();
-    !observed.quorum_verified && answering >= model.needed()
+    let responding = model.voters().filter(|voter| voter.id.is_some_and(responds)).count();
+    !observed.quorum_verified && responding >= model.needed()
 }
 
 /// Whether a quorum read succeeded although too few voters responded in time.
-fn is_behind(observed: &Observed) -> bool {
+fn has_slow_voters(observed: &Observed) -> bool {
     observed.quorum_verified && !observed.model().has_quorum()
 }
 
 /// The differences between the plan's baseline and the cluster now.
-pub async fn drifted(plan: &Plan, transport: &dyn Transport) -> Vec<String> {
+pub async fn detect_drift(plan: &Plan, transport: &dyn Transport) -> Vec<String> {
     let hosts: Vec<String> = plan.baseline.services.keys().cloned().collect();
     let mut queries = vec![Query::Cluster];
     queries.extend(hosts.iter().map(|host| Query::service(host)));
-    let limit = time_limit(&plan.cluster);
-    let observations = join_all(queries.iter().map(|one| see(one, &plan.cluster, transport, limit))).await;
+    let limit = base_timeout(&plan.cluster);
+    let observations =
+        join_all(queries.iter().map(|one| query_until_stable(one, &plan.cluster, transport, limit))).await;
     let known: Observations = queries.into_iter().zip(observations).collect();
     let now = match known.cluster() {
-        Ok(observed) => drift::baseline(observed, &known, &hosts),
+        Ok(observed) => drift::capture_baseline(observed, &known, &hosts),
         Err(_) => Baseline::default(),
     };
-    drift::differences(&plan.baseline, &now)
+    drift::find_differences(&plan.baseline, &now)
 }

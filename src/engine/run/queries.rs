@@ -12,14 +12,19 @@ use crate::op::{Observation, Query};
 use crate::procedures::health::examine::{Request, examine};
 use crate::transport::Transport;
 
-pub(super) async fn see(query: &Query, cluster: &ClusterConfig, transport: &dyn Transport, limit: Span) -> Observation {
+pub(super) async fn dispatch_query(
+    query: &Query,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    limit: Span,
+) -> Observation {
     match query {
-        Query::Health { hosts } => health(hosts, cluster, transport, limit).await,
+        Query::Health { hosts } => query_health(hosts, cluster, transport, limit).await,
         _ => observe::execute_query(query, cluster, transport, limit).await,
     }
 }
 
-pub(super) async fn together(
+pub(super) async fn dispatch_in_parallel(
     queries: &[Query],
     cluster: &ClusterConfig,
     transport: &dyn Transport,
@@ -31,14 +36,14 @@ pub(super) async fn together(
     }
     let (health, others): (Vec<Query>, Vec<Query>) = queries.iter().cloned().partition(is_health);
     let (health, others) = tokio::join!(
-        join_all(health.iter().map(|query| see(query, cluster, transport, limit))),
+        join_all(health.iter().map(|query| dispatch_query(query, cluster, transport, limit))),
         Box::pin(observe::parallel::query_in_parallel(&others, cluster, transport, limit))
     );
     let (mut health, mut others) = (health.into_iter(), others.into_iter());
     queries.iter().filter_map(|query| if is_health(query) { health.next() } else { others.next() }).collect()
 }
 
-fn health<'a>(
+fn query_health<'a>(
     hosts: &'a [String],
     cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,

@@ -22,15 +22,15 @@ pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrup
     for (step, call) in plan.calls().filter(|(_, call)| call.action.name == "host.reboot") {
         let Some(host) = call.host.as_deref() else { continue };
         let begun = recorder.with_state(|state| {
-            let so_far = state.call(&step.path, Some(host)).filter(|call| call.in_doubt());
-            so_far.and_then(|call| call.started_at)
+            let call_state = state.call(&step.path, Some(host)).filter(|call| call.is_in_doubt());
+            call_state.and_then(|call| call.started_at)
         });
         let timeout = step.within.unwrap_or_else(|| HostReboot { starts_etcd: true }.default_timeout());
         let timeout = SignedDuration::try_from(timeout.0).unwrap_or_default();
         let Some(until) = begun.and_then(|begun| begun.checked_add(timeout).ok()) else {
             continue;
         };
-        while transport.now() < until && !interrupt.stop_after_this() {
+        while transport.now() < until && !interrupt.is_stop_requested() {
             let observation =
                 observe::execute_query(&Query::stat(host, BOOT_ID), &plan.cluster, transport, HOST_QUERY_TIMEOUT).await;
             let Observation::Failed(error) = observation else { break };

@@ -7,10 +7,10 @@ use crate::engine::event::{Event, EventKind, Renderer};
 use crate::engine::plan::types::Plan;
 use crate::transport::Transport;
 
-use super::driver::Ending;
+use super::driver::RunResult;
 use super::journal::{Journal, JournalError, Record};
 use super::state::State;
-use super::store::Stored;
+use super::store::StoredRun;
 
 /// Every event of a run passes through here.
 pub struct Recorder<'a> {
@@ -46,20 +46,20 @@ impl<'a> Recorder<'a> {
             return Ok(());
         }
         let mut inner = self.lock();
-        let record = Record::of(Event { seq: inner.state.last_seq + 1, at: self.transport.now(), kind })?;
+        let record = Record::from_event(Event { seq: inner.state.last_seq + 1, at: self.transport.now(), kind })?;
         inner.journal.append(&record)?;
-        inner.state.add(self.plan, &record);
+        inner.state.apply(self.plan, &record);
         inner.renderer.show(&record);
         inner.uncopied.push(record);
         Ok(())
     }
 
-    pub(super) fn other_run(&self, run: &RunId) -> Option<Stored> {
-        self.lock().journal.other_run(run)
+    pub(super) fn load_other_run(&self, run: &RunId) -> Option<StoredRun> {
+        self.lock().journal.load_other_run(run)
     }
 
     /// Records how the run ended. If the journal cannot be written, this is at least shown.
-    pub(super) fn record_end(&self, ending: &Ending) {
+    pub(super) fn record_end(&self, ending: &RunResult) {
         let ended = EventKind::Ended { outcome: ending.outcome, text: ending.text() };
         if self.record(ended.clone()).is_err() {
             self.show(ended);

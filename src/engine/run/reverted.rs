@@ -13,11 +13,11 @@ use crate::step::Risk;
 const MARK: &str = "reverts";
 
 /// The `before` of an attempt that reverts its call.
-pub(super) fn mark() -> Value {
+pub(super) fn revert_mark() -> Value {
     json!({ MARK: true })
 }
 
-pub(super) fn is_mark(before: &Value) -> bool {
+pub(super) fn is_revert_mark(before: &Value) -> bool {
     before[MARK] == true
 }
 
@@ -39,7 +39,7 @@ fn is_freeze(call: &PlannedCall) -> bool {
 }
 
 /// Returns the last change on the host before the stop, if it is a freeze that no hold releases.
-pub(super) fn lasting_freeze<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Option<StepCall<'p>> {
+pub(super) fn find_lasting_freeze<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Option<StepCall<'p>> {
     let earlier = plan.calls().take_while(|(step, _)| step.path != stop);
     let last = earlier.filter(|(step, call)| step.risk > Risk::ReadOnly && call.host.as_deref() == host).last();
     last.filter(|(step, call)| step.hold.is_none() && is_freeze(call))
@@ -47,21 +47,21 @@ pub(super) fn lasting_freeze<'p>(plan: &'p Plan, stop: &str, host: Option<&str>)
 
 /// The calls that are made again before the next attempt of a reverted stop: its member may have become the leader,
 /// and its host was thawed.
-pub(super) fn preparations<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Vec<StepCall<'p>> {
+pub(super) fn find_calls_to_repeat<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Vec<StepCall<'p>> {
     let earlier: Vec<StepCall<'p>> = plan.calls().take_while(|(step, _)| step.path != stop).collect();
     let mut since_last_stop = earlier.into_iter().rev().take_while(|(_, call)| !call.takes_member_down);
-    let hand_over = since_last_stop.find(|(_, call)| call.action.name == "leader.move");
-    hand_over.into_iter().chain(lasting_freeze(plan, stop, host)).collect()
+    let leader_move = since_last_stop.find(|(_, call)| call.action.name == "leader.move");
+    leader_move.into_iter().chain(find_lasting_freeze(plan, stop, host)).collect()
 }
 
 /// Whether the hold is a freeze that protects nothing any more, because the first change inside it was reverted.
-pub(super) fn releases(plan: &Plan, state: &State, hold: &Hold) -> bool {
+pub(super) fn should_release(plan: &Plan, state: &State, hold: &Hold) -> bool {
     let lasts = |step: &&PlannedStep| {
         step.risk > Risk::ReadOnly && step.calls.iter().any(|call| call.action.name != "leader.move")
     };
     let is_reverted = |step: &PlannedStep| {
         step.calls.iter().all(|call| state.call(&step.path, call.host.as_deref()).is_some_and(CallState::is_reverted))
     };
-    plan.steps[hold.take].calls.iter().all(is_freeze)
-        && plan.steps[hold.take + 1..hold.give].iter().find(lasts).is_some_and(is_reverted)
+    plan.steps[hold.acquire].calls.iter().all(is_freeze)
+        && plan.steps[hold.acquire + 1..hold.release].iter().find(lasts).is_some_and(is_reverted)
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::engine::event::{CallEnd, Event, EventKind, Operator, Outcome, RunOutcome};
-use crate::engine::plan::promises::{Before, Shortfall};
+use crate::engine::plan::promises::{InitialState, UnmetPromise};
 use crate::engine::plan::types::{Hold, Plan, PlannedCall, PlannedStep, StepCall};
 use crate::step::deferred::Slot;
 
@@ -17,7 +17,7 @@ use super::transition::Phase;
 pub struct CallState {
     pub attempts: u32,
     /// The attempts before the call was last reset, for example to reacquire a hold.
-    pub earlier: u32,
+    pub earlier_attempts: u32,
     /// The observation before the first attempt.
     pub before: Option<Value>,
     pub started_at: Option<jiff::Timestamp>,
@@ -37,11 +37,11 @@ impl CallState {
     /// The number of the last attempt, counted across resets. Numbers must be unique, because a host runs each attempt
     /// only once.
     pub fn last_attempt(&self) -> u32 {
-        self.earlier + self.attempts
+        self.earlier_attempts + self.attempts
     }
 
     /// Started, with an unknown outcome.
-    pub fn in_doubt(&self) -> bool {
+    pub fn is_in_doubt(&self) -> bool {
         self.attempts > 0 && !matches!(self.end, Some(CallEnd::Done { .. } | CallEnd::Failed { .. }))
     }
 }
@@ -49,21 +49,21 @@ impl CallState {
 /// The holds with unfinished steps inside.
 fn open_holds<'a>(plan: &'a Plan, state: &'a State) -> impl Iterator<Item = Hold> + 'a {
     plan.holds().filter(move |hold| {
-        let inside = &plan.steps[hold.take + 1..hold.give];
+        let inside = &plan.steps[hold.acquire + 1..hold.release];
         inside.iter().any(|step| !state.is_done(&step.path))
     })
 }
 
 /// The holds whose release has started although steps inside them are unfinished.
-pub(super) fn given_early(plan: &Plan, state: &State) -> Vec<Hold> {
-    open_holds(plan, state).filter(|hold| state.has_started(&plan.steps[hold.give].path)).collect()
+pub(super) fn find_early_releases(plan: &Plan, state: &State) -> Vec<Hold> {
+    open_holds(plan, state).filter(|hold| state.has_started(&plan.steps[hold.release].path)).collect()
 }
 
 /// The open holds that an earlier process acquired. A reboot or an unrecorded release may have undone them.
-pub(super) fn doubtful_holds(plan: &Plan, state: &State) -> Vec<Hold> {
+pub(super) fn find_holds_to_recheck(plan: &Plan, state: &State) -> Vec<Hold> {
     let is_taken = |hold: &Hold| {
-        let (take, give) = (&plan.steps[hold.take].path, &plan.steps[hold.give].path);
-        state.has_finished_call(take) && !state.has_started(give)
+        let (acquire, release) = (&plan.steps[hold.acquire].path, &plan.steps[hold.release].path);
+        state.has_finished_call(acquire) && !state.has_started(release)
     };
     open_holds(plan, state).filter(is_taken).collect()
 }
@@ -73,7 +73,7 @@ fn is_reboot(plan: &Plan, step: &str) -> bool {
 }
 
 /// The last finished start or stop of etcd on each host, if the remaining steps build on it. Holds are checked separately.
-pub(super) fn doubtful_services<'p>(plan: &'p Plan, state: &State) -> Vec<StepCall<'p>> {
+pub(super) fn find_service_calls_to_recheck<'p>(plan: &'p Plan, state: &State) -> Vec<StepCall<'p>> {
     let mut last: BTreeMap<&str, StepCall<'_>> = BTreeMap::new();
     if plan.steps.iter().all(|step| state.is_done(&step.path)) {
         return Vec::new();
@@ -82,7 +82,7 @@ pub(super) fn doubtful_services<'p>(plan: &'p Plan, state: &State) -> Vec<StepCa
         let Some(host) = call.host.as_deref() else { continue };
         match call.action.name.as_str() {
             "service.start" | "service.restart" => drop(last.insert(host, (step, call))),
-            "service.stop" if needs_stopped(plan, state, (step, call)) => drop(last.insert(host, (step, call))),
+            "service.stop" if must_stay_stopped(plan, state, (step, call)) => drop(last.insert(host, (step, call))),
             "service.stop" => drop(last.remove(host)),
             _ if call.starts_member() => last.retain(|on, (_, known)| *on != host || known.starts_member()),
             _ => {}
@@ -93,9 +93,9 @@ pub(super) fn doubtful_services<'p>(plan: &'p Plan, state: &State) -> Vec<StepCa
 
 /// Whether steps remain that need etcd to be stopped on the host. A fenced etcd is not stopped again: an operator who lifts the fence has decided
 /// against this run.
-fn needs_stopped(plan: &Plan, state: &State, (stop, stopped): StepCall<'_>) -> bool {
+fn must_stay_stopped(plan: &Plan, state: &State, (stop, stopped): StepCall<'_>) -> bool {
     let later = plan.steps.iter().skip_while(|step| step.path != stop.path).skip(1);
-    let mut open = later.filter(|step| !step.gives_back()).flat_map(PlannedStep::with_calls);
+    let mut open = later.filter(|step| !step.releases_hold()).flat_map(PlannedStep::with_calls);
     let next = open.find(|(step, call)| call.host == stopped.host && !state.is_call_done(&step.path, call));
     let is_fenced = stopped.action.with["fence"] == true;
     stop.hold.is_none() && !is_fenced && next.is_some_and(|(_, call)| !call.starts_member())
@@ -106,7 +106,7 @@ fn needs_stopped(plan: &Plan, state: &State, (stop, stopped): StepCall<'_>) -> b
 pub struct State {
     pub last_seq: u64,
     /// The times of the first and the last record.
-    pub span: Option<(jiff::Timestamp, jiff::Timestamp)>,
+    pub time_range: Option<(jiff::Timestamp, jiff::Timestamp)>,
     pub operator: Option<Operator>,
     /// Hosts with a marker set by a process of this run.
     pub locked: BTreeSet<String>,
@@ -115,19 +115,19 @@ pub struct State {
     /// A call was started that may have changed something.
     pub changes_began: bool,
     /// The cluster before the first change, with the revision of the last verification.
-    pub before: Option<Before>,
+    pub initial: Option<InitialState>,
     /// The step after which the promises last held.
-    pub verified: Option<String>,
+    pub last_verified_step: Option<String>,
     /// The run was resumed since the last verification.
     pub is_verification_outdated: bool,
     /// The promises that were broken since the run was last started or resumed.
-    pub broken: Vec<Shortfall>,
+    pub broken_promises: Vec<UnmetPromise>,
     pub stopping: bool,
     pub ended: Option<RunOutcome>,
     pub abandoned: bool,
     pub(super) phase: Phase,
     /// The step that has started and not ended.
-    pub(super) open: Option<String>,
+    pub(super) current_step: Option<String>,
 }
 
 impl State {
@@ -135,38 +135,41 @@ impl State {
     ///
     /// # Errors
     /// The number of the first record that cannot follow those before it, and why.
-    pub fn replayed<'e>(plan: &Plan, events: impl IntoIterator<Item = &'e Event>) -> Result<Self, (u64, String)> {
+    pub fn try_from_events<'e>(
+        plan: &Plan,
+        events: impl IntoIterator<Item = &'e Event>,
+    ) -> Result<Self, (u64, String)> {
         let mut state = Self::default();
         for event in events {
-            state.allows(plan, &event.kind).map_err(|reason| (event.seq, reason))?;
-            state.add(plan, event);
+            state.validate_event(plan, &event.kind).map_err(|reason| (event.seq, reason))?;
+            state.apply(plan, event);
         }
         Ok(state)
     }
 
-    pub fn of<'e>(plan: &Plan, events: impl IntoIterator<Item = &'e Event>) -> Self {
+    pub fn from_events<'e>(plan: &Plan, events: impl IntoIterator<Item = &'e Event>) -> Self {
         let mut state = Self::default();
         for event in events {
-            state.add(plan, event);
+            state.apply(plan, event);
         }
         state
     }
 
-    pub fn add(&mut self, plan: &Plan, event: &Event) {
+    pub fn apply(&mut self, plan: &Plan, event: &Event) {
         if event.kind.is_transient() {
             return;
         }
         self.last_seq = event.seq;
-        self.span = Some((self.span.map_or(event.at, |(first, _)| first), event.at));
+        self.time_range = Some((self.time_range.map_or(event.at, |(first, _)| first), event.at));
         self.phase = self.phase.after(&event.kind);
         match &event.kind {
             EventKind::Created { operator, .. } => self.operator = Some(operator.clone()),
             EventKind::Locked { hosts, .. } => self.locked.extend(hosts.iter().cloned()),
             EventKind::CallStarted { step, host, attempt, before } => {
                 let call = self.calls.entry((step.clone(), host.clone())).or_default();
-                call.attempts = attempt.saturating_sub(call.earlier).max(1);
+                call.attempts = attempt.saturating_sub(call.earlier_attempts).max(1);
                 call.before.get_or_insert_with(|| before.clone());
-                call.reverting = reverted::is_mark(before);
+                call.reverting = reverted::is_revert_mark(before);
                 call.started_at = Some(event.at);
                 call.end = None;
                 self.changes_began = true;
@@ -174,26 +177,26 @@ impl State {
             EventKind::CallEnded { step, host, end } => {
                 self.calls.entry((step.clone(), host.clone())).or_default().end = Some(end.clone());
             }
-            EventKind::StepStarted { step } => self.open = Some(step.clone()),
+            EventKind::StepStarted { step } => self.current_step = Some(step.clone()),
             EventKind::StepEnded { step, outcome } => {
-                self.open = None;
+                self.current_step = None;
                 self.steps.insert(step.clone(), *outcome);
-                if self.goes_well() {
-                    self.take_again(plan);
+                if self.is_on_track() {
+                    self.reset_released_holds(plan);
                 }
             }
-            EventKind::Baseline { before } => self.before = Some(before.clone()),
+            EventKind::Baseline { before } => self.initial = Some(before.clone()),
             EventKind::Verified { step, enforced, broken, revision, .. } => {
-                self.broken = if *enforced { broken.clone() } else { Vec::new() };
-                self.verified = self.broken.is_empty().then(|| step.clone());
+                self.broken_promises = if *enforced { broken.clone() } else { Vec::new() };
+                self.last_verified_step = self.broken_promises.is_empty().then(|| step.clone());
                 self.is_verification_outdated = false;
-                if let Some(before) = &mut self.before {
+                if let Some(before) = &mut self.initial {
                     before.revision = before.revision.max(*revision);
                 }
             }
             EventKind::Reverting { step, host, .. } => self.undo_with_waits(plan, step, host),
             EventKind::HoldLost { step, host, .. } => self.undo(step, host.as_deref()),
-            EventKind::Resumed { operator, .. } => self.resumed(plan, operator),
+            EventKind::Resumed { operator, .. } => self.apply_resume(plan, operator),
             EventKind::Interrupted { .. } => self.stopping = true,
             EventKind::Ended { outcome, .. } => self.ended = Some(*outcome),
             EventKind::Abandoned { .. } => self.abandoned = true,
@@ -206,16 +209,16 @@ impl State {
     }
 
     /// Resets failed calls and holds that were released early, so that they run again.
-    fn resumed(&mut self, plan: &Plan, operator: &Operator) {
+    fn apply_resume(&mut self, plan: &Plan, operator: &Operator) {
         self.operator = Some(operator.clone());
         self.ended = None;
-        self.open = None;
+        self.current_step = None;
         self.stopping = false;
-        self.broken.clear();
+        self.broken_promises.clear();
         self.is_verification_outdated = true;
         self.steps.retain(|_, outcome| *outcome == Outcome::Done);
         let stops = self.calls.iter().filter(|(_, call)| call.is_reverted());
-        let again = stops.flat_map(|((step, host), _)| reverted::preparations(plan, step, host.as_deref()));
+        let again = stops.flat_map(|((step, host), _)| reverted::find_calls_to_repeat(plan, step, host.as_deref()));
         for (step, call) in again.collect::<Vec<_>>() {
             self.undo(&step.path, call.host.as_deref());
         }
@@ -230,14 +233,14 @@ impl State {
                 call.end = None;
             }
         }
-        self.take_again(plan);
+        self.reset_released_holds(plan);
     }
 
     /// The state that a resume would start from, for the confirmation prompt. `undone` lists the calls to repeat.
     #[must_use]
-    pub fn when_resumed<'p>(&self, plan: &Plan, undone: impl IntoIterator<Item = StepCall<'p>>) -> Self {
+    pub fn preview_resume<'p>(&self, plan: &Plan, undone: impl IntoIterator<Item = StepCall<'p>>) -> Self {
         let mut state = self.clone();
-        state.take_again(plan);
+        state.reset_released_holds(plan);
         for (step, call) in undone {
             state.undo(&step.path, call.host.as_deref());
         }
@@ -246,7 +249,7 @@ impl State {
 
     /// Marks a finished call as pending again.
     fn undo(&mut self, step: &str, host: Option<&str>) {
-        self.verified = None;
+        self.last_verified_step = None;
         self.steps.remove(step);
         self.reset_calls(|path, on| path == step && on.as_deref() == host);
     }
@@ -261,8 +264,10 @@ impl State {
     }
 
     /// Whether the run has had no failure or interrupt since it was last started or resumed.
-    pub(super) fn goes_well(&self) -> bool {
-        !self.stopping && self.broken.is_empty() && self.steps.values().all(|outcome| *outcome == Outcome::Done)
+    pub(super) fn is_on_track(&self) -> bool {
+        !self.stopping
+            && self.broken_promises.is_empty()
+            && self.steps.values().all(|outcome| *outcome == Outcome::Done)
     }
 
     /// Whether a call of the step has ever been started or ended.
@@ -271,13 +276,13 @@ impl State {
     }
 
     /// Resets holds that were released before their steps were done, so that they are reacquired.
-    fn take_again(&mut self, plan: &Plan) {
-        for hold in given_early(plan, self) {
-            let (take, give) = (&plan.steps[hold.take].path, &plan.steps[hold.give].path);
-            if self.is_done(give) {
-                self.steps.remove(take);
-                self.steps.remove(give);
-                self.reset_calls(|step, _| step == take || step == give);
+    fn reset_released_holds(&mut self, plan: &Plan) {
+        for hold in find_early_releases(plan, self) {
+            let (acquire, release) = (&plan.steps[hold.acquire].path, &plan.steps[hold.release].path);
+            if self.is_done(release) {
+                self.steps.remove(acquire);
+                self.steps.remove(release);
+                self.reset_calls(|step, _| step == acquire || step == release);
             }
         }
     }
@@ -285,7 +290,7 @@ impl State {
     /// Marks the matching calls as pending, but keeps their attempt numbers.
     fn reset_calls(&mut self, which: impl Fn(&str, &Option<String>) -> bool) {
         for (_, call) in self.calls.iter_mut().filter(|((step, host), _)| which(step, host)) {
-            *call = CallState { earlier: call.last_attempt(), ..CallState::default() };
+            *call = CallState { earlier_attempts: call.last_attempt(), ..CallState::default() };
         }
     }
 
@@ -320,7 +325,7 @@ impl State {
         call.is_some_and(|call| call.output().is_some())
     }
 
-    pub(super) fn is_begun(&self, step: &PlannedStep) -> bool {
+    pub(super) fn has_started_call(&self, step: &PlannedStep) -> bool {
         step.calls.iter().any(|call| self.is_call_started(&step.path, call))
     }
 
@@ -332,11 +337,11 @@ impl State {
     /// The value of a deferred slot.
     pub fn output(&self, slot: &Slot) -> Option<Value> {
         let call = self.calls.get(&(slot.step.clone(), slot.host.clone()))?;
-        field(call.output()?, slot)
+        read_slot(call.output()?, slot)
     }
 }
 
-pub(super) fn field(output: &Value, slot: &Slot) -> Option<Value> {
+pub(super) fn read_slot(output: &Value, slot: &Slot) -> Option<Value> {
     slot.field.split('.').try_fold(output, |value, part| value.get(part)).cloned()
 }
 

@@ -12,16 +12,16 @@ use crate::cluster::runs::summary::RunSummary;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::Plan;
 
-use super::index::{FinishedRun, Index, Stamp};
+use super::index::{FileStamp, FinishedRun, Index};
 use super::journal::{self, FileJournal, JournalError};
 use super::state::State;
 
 const JOURNAL: &str = "journal.jsonl";
 /// The time of the first record is within this many bytes.
-const HEAD: usize = 100;
+const TIMESTAMP_PREFIX_BYTES: usize = 100;
 /// Locking is retried, because a process that has just recorded the end of its run may not have exited yet.
 const LOCK_TRIES: u32 = 40;
-const TRY_EVERY: std::time::Duration = std::time::Duration::from_millis(50);
+const LOCK_RETRY_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
 
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
@@ -38,7 +38,7 @@ pub enum StoreError {
     )]
     Busy(RunId),
     #[error("another process has continued run {0} in the meantime. Check its state: etcdops runs show {0}")]
-    WentOn(RunId),
+    JournalChanged(RunId),
 }
 
 /// `$XDG_STATE_HOME/etcdops/runs`.
@@ -49,7 +49,7 @@ pub struct Store {
 
 /// A run that was loaded from its journal.
 #[derive(Clone, Debug)]
-pub struct Stored {
+pub struct StoredRun {
     pub id: RunId,
     pub plan: Plan,
     pub events: Vec<Event>,
@@ -58,14 +58,14 @@ pub struct Stored {
     pub bytes: u64,
 }
 
-impl Stored {
+impl StoredRun {
     pub fn summary(&self) -> RunSummary {
-        super::summary::of(&self.plan, &self.state)
+        super::summary::summarize_run(&self.plan, &self.state)
     }
 }
 
 /// A run with its summary, or with the reason why its journal cannot be read.
-pub type Listed = (RunId, Result<RunSummary, StoreError>);
+pub type RunListing = (RunId, Result<RunSummary, StoreError>);
 
 impl Store {
     pub fn new(dir: PathBuf) -> Self {
@@ -83,8 +83,8 @@ impl Store {
     ///
     /// # Errors
     /// [`StoreError::Busy`] and [`StoreError::JournalChanged`]: nothing was written.
-    pub fn open(&self, run: &RunId, known: u64, copy: Option<&str>) -> Result<FileJournal, StoreError> {
-        let (dir, path) = (self.run_dir(run), self.journal_of(run));
+    pub fn open(&self, run: &RunId, expected_len: u64, copy: Option<&str>) -> Result<FileJournal, StoreError> {
+        let (dir, path) = (self.run_dir(run), self.journal_path(run));
         files::create_private_dir(&dir)?;
         let lock = std::fs::File::open(&dir).map_err(|source| JournalError::Read { path: dir, source })?;
         // On a file system without locks only the markers on the hosts protect the run.
@@ -94,10 +94,10 @@ impl Store {
                 return Err(StoreError::Busy(run.clone()));
             }
             tries += 1;
-            std::thread::sleep(TRY_EVERY);
+            std::thread::sleep(LOCK_RETRY_INTERVAL);
         }
-        if std::fs::metadata(&path).map_or(0, |record| record.len()) != known {
-            return Err(StoreError::WentOn(run.clone()));
+        if std::fs::metadata(&path).map_or(0, |record| record.len()) != expected_len {
+            return Err(StoreError::JournalChanged(run.clone()));
         }
         if let Some(copy) = copy {
             files::write_private(&path, copy.as_bytes())?;
@@ -107,10 +107,10 @@ impl Store {
 
     /// All runs, newest first, without those that have no record yet.
     pub fn list(&self) -> Result<Vec<RunId>, StoreError> {
-        self.listed(&Index::open(&self.dir))
+        self.list_with_index(&Index::open(&self.dir))
     }
 
-    fn listed(&self, index: &Index) -> Result<Vec<RunId>, StoreError> {
+    fn list_with_index(&self, index: &Index) -> Result<Vec<RunId>, StoreError> {
         let failed = |source| StoreError::List { path: self.dir.clone(), source };
         let entries = match std::fs::read_dir(&self.dir) {
             Ok(entries) => entries,
@@ -119,8 +119,8 @@ impl Store {
         };
         let runs = entries.filter_map(Result::ok).filter_map(|entry| entry.file_name().to_str()?.parse::<RunId>().ok());
         let began = |run: &RunId| {
-            let stamp = Stamp::of(&self.journal_of(run))?;
-            index.get(run, stamp).map_or_else(|| self.began(run), |known| Some(known.summary.began))
+            let stamp = FileStamp::read(&self.journal_path(run))?;
+            index.get(run, stamp).map_or_else(|| self.read_start_time(run), |known| Some(known.summary.began))
         };
         // Do not sort by ID. It contains the time of planning, and a plan may be run much later.
         let mut runs: Vec<(jiff::Timestamp, RunId)> = runs.filter_map(|run| Some((began(&run)?, run))).collect();
@@ -129,22 +129,22 @@ impl Store {
     }
 
     /// The time of the first record. `None`: it is missing or incomplete, so the run has done nothing.
-    fn began(&self, run: &RunId) -> Option<jiff::Timestamp> {
+    fn read_start_time(&self, run: &RunId) -> Option<jiff::Timestamp> {
         let mut first = Vec::new();
-        let journal = std::fs::File::open(self.journal_of(run)).ok()?;
-        let whole = BufReader::new(journal).read_until(b'\n', &mut first).is_ok() && first.ends_with(b"\n");
+        let journal = std::fs::File::open(self.journal_path(run)).ok()?;
+        let is_complete = BufReader::new(journal).read_until(b'\n', &mut first).is_ok() && first.ends_with(b"\n");
         // Parsing the whole line would parse the plan, which is nearly all of it.
-        let head = String::from_utf8_lossy(&first[..first.len().min(HEAD)]);
+        let head = String::from_utf8_lossy(&first[..first.len().min(TIMESTAMP_PREFIX_BYTES)]);
         let at = head.split_once("\"at\":\"").and_then(|(_, rest)| rest.split('"').next());
-        whole.then(|| at.and_then(|at| at.parse().ok()).unwrap_or(jiff::Timestamp::MIN))
+        is_complete.then(|| at.and_then(|at| at.parse().ok()).unwrap_or(jiff::Timestamp::MIN))
     }
 
     /// The summary of each run, newest first, or why its journal cannot be read. Summaries of runs that have ended are cached.
-    pub fn summaries(&self) -> Result<Vec<Listed>, StoreError> {
+    pub fn summaries(&self) -> Result<Vec<RunListing>, StoreError> {
         let mut index = Index::open(&self.dir);
         let mut listed = Vec::new();
-        for run in self.listed(&index)? {
-            let stamp = Stamp::of(&self.journal_of(&run));
+        for run in self.list_with_index(&index)? {
+            let stamp = FileStamp::read(&self.journal_path(&run));
             if let Some(known) = stamp.and_then(|stamp| index.get(&run, stamp)) {
                 let summary = known.summary.clone();
                 listed.push((run, Ok(summary)));
@@ -158,20 +158,20 @@ impl Store {
             }
             listed.push((run, stored.map(|stored| stored.summary())));
         }
-        let there: BTreeSet<&RunId> = listed.iter().map(|(run, _)| run).collect();
-        index.close(&self.dir, |run| there.contains(run));
+        let existing: BTreeSet<&RunId> = listed.iter().map(|(run, _)| run).collect();
+        index.save(&self.dir, |run| existing.contains(run));
         Ok(listed)
     }
 
     /// Deletes a finished run. Returns false if a process has it open, or if its directory contains other files.
-    pub fn forget(&self, run: &RunId) -> bool {
+    pub fn delete(&self, run: &RunId) -> bool {
         let dir = self.run_dir(run);
         let Ok(lock) = std::fs::File::open(&dir) else {
             return false;
         };
         let is_free = !matches!(lock.try_lock(), Err(TryLockError::WouldBlock));
         is_free
-            && ownership::delete(&self.journal_of(run), Kind::RunFile).is_ok()
+            && ownership::delete(&self.journal_path(run), Kind::RunFile).is_ok()
             && ownership::delete_empty_directory(&dir).is_ok()
     }
 
@@ -180,19 +180,19 @@ impl Store {
         Ok(id::resolve(prefix, &self.list()?)?.clone())
     }
 
-    pub fn load(&self, run: &RunId) -> Result<Stored, StoreError> {
-        let path = self.journal_of(run);
+    pub fn load(&self, run: &RunId) -> Result<StoredRun, StoreError> {
+        let path = self.journal_path(run);
         let bytes = journal::read(&path)?;
-        stored(&path, &bytes)
+        parse_run(&path, &bytes)
     }
 
-    pub fn journal_of(&self, run: &RunId) -> PathBuf {
+    pub fn journal_path(&self, run: &RunId) -> PathBuf {
         self.run_dir(run).join(JOURNAL)
     }
 
     /// Returns `None` if this machine has no journal of the run.
-    pub fn text(&self, run: &RunId) -> Result<Option<String>, StoreError> {
-        let path = self.journal_of(run);
+    pub fn read_journal(&self, run: &RunId) -> Result<Option<String>, StoreError> {
+        let path = self.journal_path(run);
         match std::fs::read_to_string(&path) {
             Ok(text) => Ok(Some(text)),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
@@ -201,25 +201,25 @@ impl Store {
     }
 
     /// Parses a host's copy of a journal.
-    pub fn parsed(text: &str) -> Result<Stored, StoreError> {
+    pub fn parse_journal(text: &str) -> Result<StoredRun, StoreError> {
         let origin = Path::new("the host's copy of the journal");
-        stored(origin, text.as_bytes())
+        parse_run(origin, text.as_bytes())
     }
 }
 
-fn stored(path: &Path, bytes: &[u8]) -> Result<Stored, StoreError> {
+fn parse_run(path: &Path, bytes: &[u8]) -> Result<StoredRun, StoreError> {
     let events = journal::parse(path, bytes)?;
     let Some(EventKind::Created { plan, .. }) = events.first().map(|event| &event.kind) else {
         let reason = "the journal does not begin with its plan".to_owned();
         return Err(JournalError::Damaged { path: path.to_owned(), line: 1, reason }.into());
     };
     let plan = plan.as_ref().clone();
-    let state = State::replayed(&plan, &events).map_err(|(record, reason)| JournalError::Damaged {
+    let state = State::try_from_events(&plan, &events).map_err(|(record, reason)| JournalError::Damaged {
         path: path.to_owned(),
         line: usize::try_from(record).unwrap_or_default(),
         reason,
     })?;
-    Ok(Stored { id: plan.run.clone(), plan, events, state, bytes: bytes.len() as u64 })
+    Ok(StoredRun { id: plan.run.clone(), plan, events, state, bytes: bytes.len() as u64 })
 }
 
 #[cfg(test)]
@@ -236,8 +236,8 @@ mod tests {
         drop(first);
         drop(store.open(&run, 0, Some("a copy\n")).unwrap());
         let late = store.open(&run, 0, Some("another\n"));
-        assert!(matches!(late, Err(StoreError::WentOn(_))), "{late:?}");
-        assert_eq!(store.text(&run).unwrap().as_deref(), Some("a copy\n"));
+        assert!(matches!(late, Err(StoreError::JournalChanged(_))), "{late:?}");
+        assert_eq!(store.read_journal(&run).unwrap().as_deref(), Some("a copy\n"));
         store.open(&run, 7, None).unwrap();
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::left;
+use super::left_behind;
 use super::state::State;
 use crate::base::hint::etcdops;
 use crate::cluster::member::{Id, Member};
@@ -13,8 +13,8 @@ use crate::cluster::runs::summary::{
 };
 use crate::engine::plan::types::{Plan, PlannedCall};
 
-pub fn of(plan: &Plan, state: &State) -> RunSummary {
-    let (began, last) = state.span.unwrap_or_default();
+pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
+    let (began, last) = state.time_range.unwrap_or_default();
     // A recovery does not depend on the members that were up.
     let needed = plan.baseline.model.members.iter().filter(|member| member.up && !plan.runbook.starts_with("recover-"));
     RunSummary {
@@ -38,32 +38,32 @@ pub fn of(plan: &Plan, state: &State) -> RunSummary {
             steps_done: plan.steps.iter().filter(|step| state.is_done(&step.path)).count(),
             changes_began: state.changes_began,
             reverted_stop: state.has_reverted_stop(),
-            holds: left::unfinished(plan, state),
-            left: left::texts(plan, state),
-            data: left::data(plan, state),
+            holds: left_behind::list_blockers(plan, state),
+            left: left_behind::describe_leftovers(plan, state),
+            data: left_behind::describe_leftover_data(plan, state),
         },
-        changes: changes(plan, state),
+        changes: collect_changes(plan, state),
     }
 }
 
 /// A call, whether it was attempted, and its output if it is done.
-type Made<'a> = (&'a PlannedCall, bool, Option<&'a Value>);
+type RecordedCall<'a> = (&'a PlannedCall, bool, Option<&'a Value>);
 
-fn changes(plan: &Plan, state: &State) -> Changes {
-    let made = plan.calls().filter_map(|(step, call)| {
+fn collect_changes(plan: &Plan, state: &State) -> Changes {
+    let recorded = plan.calls().filter_map(|(step, call)| {
         let found = state.call(&step.path, call.host.as_deref())?;
         Some((call, found.attempts > 0, found.output()))
     });
-    let made: Vec<Made<'_>> = made.collect();
-    let begun = made.iter().filter(|(_, is_begun, _)| *is_begun).map(|(call, ..)| *call);
+    let recorded: Vec<RecordedCall<'_>> = recorded.collect();
+    let begun = recorded.iter().filter(|(_, is_begun, _)| *is_begun).map(|(call, ..)| *call);
     let done_on = |is_wanted: &dyn Fn(&PlannedCall) -> bool| -> Vec<String> {
-        let done = made.iter().filter(|(call, _, output)| output.is_some() && is_wanted(call));
+        let done = recorded.iter().filter(|(call, _, output)| output.is_some() && is_wanted(call));
         let mut hosts: Vec<String> = done.filter_map(|(call, ..)| call.host.clone()).collect();
         hosts.sort_unstable();
         hosts.dedup();
         hosts
     };
-    let mut effects = effects(begun.clone());
+    let mut effects = collect_effects(begun.clone());
     if is_half_replaced(plan, state) {
         effects.retain(|effect| *effect != Effect::ReplacesData);
     }
@@ -72,19 +72,20 @@ fn changes(plan: &Plan, state: &State) -> Changes {
     let restored = plan.parameters.get("backup").and_then(Value::as_str);
     Changes {
         restored: restored.filter(|_| effects.contains(&Effect::ReplacesData)).map(str::to_owned),
-        backup: made.iter().rev().find_map(backup),
-        unfenced: [declared_dead(plan, state), begun.filter_map(|call| removed(plan, call)).collect()].concat(),
+        backup: recorded.iter().rev().find_map(extract_backup),
+        unfenced: [list_dead_hosts(plan, state), begun.filter_map(|call| find_unfenced_removal(plan, call)).collect()]
+            .concat(),
         joined: done_on(&|call| makes_members && call.starts_member()),
-        settled: [done_on(&fences), confirmed_gone(plan, state)].concat(),
+        settled: [done_on(&is_fence), find_confirmed_removals(plan, state)].concat(),
         departed: done_on(&|call| {
-            call.fences_side() || fences(call) && (call.action.with["disable"] == true || is_abandoned(plan, call))
+            call.fences_side() || is_fence(call) && (call.action.with["disable"] == true || is_abandoned(plan, call))
         }),
         effects,
     }
 }
 
 /// The effects of these calls of one run.
-pub fn effects<'a>(calls: impl Iterator<Item = &'a PlannedCall> + Clone) -> Vec<Effect> {
+pub fn collect_effects<'a>(calls: impl Iterator<Item = &'a PlannedCall> + Clone) -> Vec<Effect> {
     // A restore into a staging directory changes nothing until etcd is started on it.
     let starts = calls.clone().any(|call| matches!(call.action.name.as_str(), "service.start" | "service.restart"));
     let effect = |call: &PlannedCall| {
@@ -107,11 +108,11 @@ pub fn effects<'a>(calls: impl Iterator<Item = &'a PlannedCall> + Clone) -> Vec<
 
 /// Whether a step that replaces the data has begun and not ended. The cluster then lacks the data that the operator chose.
 fn is_half_replaced(plan: &Plan, state: &State) -> bool {
-    let mut open = plan.steps.iter().filter(|step| state.is_begun(step) && !state.is_done(&step.path));
-    open.any(|step| effects(step.calls.iter()).contains(&Effect::ReplacesData))
+    let mut open = plan.steps.iter().filter(|step| state.has_started_call(step) && !state.is_done(&step.path));
+    open.any(|step| collect_effects(step.calls.iter()).contains(&Effect::ReplacesData))
 }
 
-fn backup((call, _, output): &Made<'_>) -> Option<RunBackup> {
+fn extract_backup((call, _, output): &RecordedCall<'_>) -> Option<RunBackup> {
     let output = output.filter(|output| call.action.name == "backup.take" && output["suspect"] != true)?;
     Some(RunBackup { name: output["name"].as_str()?.to_owned(), path: output["path"].as_str()?.to_owned() })
 }
@@ -125,14 +126,14 @@ fn is_abandoned(plan: &Plan, call: &PlannedCall) -> bool {
     is_listed("without") == Some(true) || plan.parameters.contains_key("backup") && is_listed("members") == Some(false)
 }
 
-fn fences(call: &PlannedCall) -> bool {
+fn is_fence(call: &PlannedCall) -> bool {
     call.fences_side() || call.action.name == "service.stop" && call.action.with["fence"] == true
 }
 
 /// The dead hosts of a recovery. After any other run, etcd itself rejects a removed member that returns.
-fn declared_dead(plan: &Plan, state: &State) -> Vec<UnfencedHost> {
-    let is_under_way = state.changes_began && !state.abandoned && left::replaces_cluster(plan);
-    if !is_under_way && !left::has_replaced_cluster(plan, state) {
+fn list_dead_hosts(plan: &Plan, state: &State) -> Vec<UnfencedHost> {
+    let is_under_way = state.changes_began && !state.abandoned && left_behind::replaces_cluster(plan);
+    if !is_under_way && !left_behind::has_replaced_cluster(plan, state) {
         return Vec::new();
     }
     // If no member responded, the member list from the data directories is only in the parameters of these checks.
@@ -155,17 +156,17 @@ fn declared_dead(plan: &Plan, state: &State) -> Vec<UnfencedHost> {
 }
 
 /// The host of the member that the call removes, if that host was unreachable and is not declared dead.
-fn removed(plan: &Plan, call: &PlannedCall) -> Option<UnfencedHost> {
+fn find_unfenced_removal(plan: &Plan, call: &PlannedCall) -> Option<UnfencedHost> {
     let name = call.action.with["member"].as_str().filter(|_| call.action.name == "member.remove")?;
     let member = plan.baseline.model.find(name).ok()??;
     let host = member.host.as_ref()?;
-    let is_fenced = plan.calls().any(|(_, call)| fences(call) && call.host.as_ref() == Some(host));
+    let is_fenced = plan.calls().any(|(_, call)| is_fence(call) && call.host.as_ref() == Some(host));
     let is_known = is_fenced || plan.dead.contains(host) || was_inspected(plan, host);
     (!is_known).then(|| UnfencedHost { host: host.clone(), members: member.id.into_iter().collect(), removed: true })
 }
 
 /// The host that a finished removal names, if it is declared dead or was inspected.
-fn confirmed_gone(plan: &Plan, state: &State) -> Vec<String> {
+fn find_confirmed_removals(plan: &Plan, state: &State) -> Vec<String> {
     let is_removal = matches!(plan.runbook.as_str(), "remove-member" | "replace-member");
     let named = plan.parameters.get("member").and_then(Value::as_str);
     let named = named.filter(|_| is_removal && state.ended == Some(RunOutcome::Done)).map(str::to_owned);

@@ -13,26 +13,26 @@ pub(super) enum Phase {
     #[default]
     New,
     /// Created or resumed.
-    Open,
+    Unconfirmed,
     /// No step has started yet.
-    Agreed,
+    Confirmed,
     /// The hosts are locked; no step has started.
     Locked,
     /// A step has started.
-    Working,
+    Running,
     /// Ended or abandoned.
-    Over,
+    Ended,
 }
 
 impl Phase {
     /// The state after this record.
     pub(super) fn after(self, kind: &EventKind) -> Self {
         match kind {
-            EventKind::Created { .. } | EventKind::Resumed { .. } => Self::Open,
-            EventKind::Confirmed { .. } => Self::Agreed,
+            EventKind::Created { .. } | EventKind::Resumed { .. } => Self::Unconfirmed,
+            EventKind::Confirmed { .. } => Self::Confirmed,
             EventKind::Locked { .. } => Self::Locked,
-            EventKind::StepStarted { .. } => Self::Working,
-            EventKind::Ended { .. } | EventKind::Abandoned { .. } => Self::Over,
+            EventKind::StepStarted { .. } => Self::Running,
+            EventKind::Ended { .. } | EventKind::Abandoned { .. } => Self::Ended,
             _ => self,
         }
     }
@@ -43,7 +43,7 @@ impl State {
     ///
     /// # Errors
     /// Returns the reason why the event is invalid here.
-    pub fn allows(&self, plan: &Plan, kind: &EventKind) -> Result<(), String> {
+    pub fn validate_event(&self, plan: &Plan, kind: &EventKind) -> Result<(), String> {
         let created = matches!(kind, EventKind::Created { .. });
         if created != (self.phase == Phase::New) {
             return Err(if created {
@@ -55,30 +55,30 @@ impl State {
         if self.abandoned {
             return Err("the run was abandoned before".to_owned());
         }
-        let goes_on = matches!(kind, EventKind::Resumed { .. } | EventKind::Abandoned { .. });
-        if self.phase == Phase::Over && !goes_on {
+        let may_follow_end = matches!(kind, EventKind::Resumed { .. } | EventKind::Abandoned { .. });
+        if self.phase == Phase::Ended && !may_follow_end {
             return Err("the run had ended before and was not resumed".to_owned());
         }
         match kind {
-            EventKind::Confirmed { .. } if self.phase != Phase::Open => {
+            EventKind::Confirmed { .. } if self.phase != Phase::Unconfirmed => {
                 Err("the plan was already confirmed".to_owned())
             }
-            EventKind::Locked { hosts, .. } => self.allows_lock(plan, hosts),
-            EventKind::StepStarted { step } => self.allows_step(plan, step),
+            EventKind::Locked { hosts, .. } => self.validate_lock(plan, hosts),
+            EventKind::StepStarted { step } => self.validate_step_start(plan, step),
             EventKind::CallStarted { step, host, attempt, .. } => {
-                let last = self.open_call(plan, (step, host.as_deref()))?;
+                let last = self.validate_open_call(plan, (step, host.as_deref()))?;
                 if *attempt == last + 1 {
                     return Ok(());
                 }
                 Err(format!("attempt {attempt} of step {step} follows attempt {last}"))
             }
-            EventKind::CallEnded { step, host, .. } => self.open_call(plan, (step, host.as_deref())).map(drop),
-            EventKind::StepEnded { step, outcome } => self.allows_step_end(plan, step, *outcome),
-            EventKind::HoldLost { step, host, .. } => self.allows_loss(step, host.as_deref()),
+            EventKind::CallEnded { step, host, .. } => self.validate_open_call(plan, (step, host.as_deref())).map(drop),
+            EventKind::StepEnded { step, outcome } => self.validate_step_end(plan, step, *outcome),
+            EventKind::HoldLost { step, host, .. } => self.validate_hold_lost(step, host.as_deref()),
             EventKind::Verified { step, .. } | EventKind::Reverting { step, .. } if !self.is_done(step) => {
                 Err(format!("step {step} is verified or reverted although it is not done"))
             }
-            EventKind::Ended { outcome: RunOutcome::Done, .. } if !self.broken.is_empty() => {
+            EventKind::Ended { outcome: RunOutcome::Done, .. } if !self.broken_promises.is_empty() => {
                 Err("the run cannot be done: a promise is broken".to_owned())
             }
             EventKind::Ended { outcome: RunOutcome::Done, .. } => {
@@ -91,8 +91,8 @@ impl State {
         }
     }
 
-    fn allows_lock(&self, plan: &Plan, hosts: &[String]) -> Result<(), String> {
-        if self.phase != Phase::Agreed {
+    fn validate_lock(&self, plan: &Plan, hosts: &[String]) -> Result<(), String> {
+        if self.phase != Phase::Confirmed {
             return Err("hosts can only be locked between the confirmation and the first step".to_owned());
         }
         match hosts.iter().find(|host| plan.cluster.host(host).is_none()) {
@@ -101,23 +101,24 @@ impl State {
         }
     }
 
-    fn allows_step(&self, plan: &Plan, path: &str) -> Result<(), String> {
-        if !matches!(self.phase, Phase::Agreed | Phase::Locked | Phase::Working) {
+    fn validate_step_start(&self, plan: &Plan, path: &str) -> Result<(), String> {
+        if !matches!(self.phase, Phase::Confirmed | Phase::Locked | Phase::Running) {
             return Err(format!("step {path} begins without confirmation"));
         }
         // An interrupted step has no record of its end.
-        if let Some(open) = self.open.as_ref().filter(|_| !self.stopping) {
+        if let Some(open) = self.current_step.as_ref().filter(|_| !self.stopping) {
             return Err(format!("step {path} begins before step {open} has ended"));
         }
-        let (place, _) = planned(plan, path)?;
+        let (index, _) = find_step(plan, path)?;
         if self.is_done(path) {
             return Err(format!("step {path} begins again although it is done"));
         }
-        let before = plan.steps[..place].iter().find(|step| !self.is_done(&step.path));
-        let has_begun = |place: usize| self.has_started(&plan.steps[place].path);
-        let may_give_back = plan.holds().any(|hold| hold.give == place && (has_begun(hold.take) || has_begun(place)));
+        let before = plan.steps[..index].iter().find(|step| !self.is_done(&step.path));
+        let has_begun = |index: usize| self.has_started(&plan.steps[index].path);
+        let may_release =
+            plan.holds().any(|hold| hold.release == index && (has_begun(hold.acquire) || has_begun(index)));
         match before {
-            _ if may_give_back => Ok(()),
+            _ if may_release => Ok(()),
             Some(before) => Err(format!("step {path} begins although step {} is not done", before.path)),
             None if self.stopping => Err(format!("step {path} begins after the run was interrupted")),
             None => Ok(()),
@@ -125,36 +126,36 @@ impl State {
     }
 
     /// Checks that the call belongs to the current step and is not done. Returns the number of its last attempt.
-    fn open_call(&self, plan: &Plan, (path, host): (&str, Option<&str>)) -> Result<u32, String> {
+    fn validate_open_call(&self, plan: &Plan, (path, host): (&str, Option<&str>)) -> Result<u32, String> {
         let place = host.map_or_else(String::new, |host| format!(" on {host}"));
-        if self.open.as_deref() != Some(path) {
+        if self.current_step.as_deref() != Some(path) {
             return Err(format!("a call of step {path}{place}, which is not under way"));
         }
-        let (_, step) = planned(plan, path)?;
+        let (_, step) = find_step(plan, path)?;
         if !step.calls.iter().any(|call| call.host.as_deref() == host) {
             return Err(format!("the plan has no call{place} in step {path}"));
         }
-        let so_far = self.call(path, host);
-        if so_far.is_some_and(|call| matches!(call.end, Some(CallEnd::Done { .. }))) {
+        let call_state = self.call(path, host);
+        if call_state.is_some_and(|call| matches!(call.end, Some(CallEnd::Done { .. }))) {
             return Err(format!("step {path}{place} was done before"));
         }
-        Ok(so_far.map_or(0, CallState::last_attempt))
+        Ok(call_state.map_or(0, CallState::last_attempt))
     }
 
-    fn allows_step_end(&self, plan: &Plan, path: &str, outcome: Outcome) -> Result<(), String> {
-        if self.open.as_deref() != Some(path) {
+    fn validate_step_end(&self, plan: &Plan, path: &str, outcome: Outcome) -> Result<(), String> {
+        if self.current_step.as_deref() != Some(path) {
             return Err(format!("step {path} ends without having begun"));
         }
-        let (_, step) = planned(plan, path)?;
-        let whole = step.calls.iter().all(|call| self.is_call_done(path, call));
-        if whole != (outcome == Outcome::Done) {
+        let (_, step) = find_step(plan, path)?;
+        let all_done = step.calls.iter().all(|call| self.is_call_done(path, call));
+        if all_done != (outcome == Outcome::Done) {
             return Err(format!("the outcome of step {path} does not match the outcomes of its calls"));
         }
         Ok(())
     }
 
-    fn allows_loss(&self, path: &str, host: Option<&str>) -> Result<(), String> {
-        if !matches!(self.phase, Phase::Agreed | Phase::Locked) {
+    fn validate_hold_lost(&self, path: &str, host: Option<&str>) -> Result<(), String> {
+        if !matches!(self.phase, Phase::Confirmed | Phase::Locked) {
             return Err("a finished call can only be reset between the confirmation and the first step".to_owned());
         }
         match self.call(path, host).and_then(CallState::output) {
@@ -164,7 +165,7 @@ impl State {
     }
 }
 
-fn planned<'p>(plan: &'p Plan, path: &str) -> Result<(usize, &'p PlannedStep), String> {
+fn find_step<'p>(plan: &'p Plan, path: &str) -> Result<(usize, &'p PlannedStep), String> {
     let mut steps = plan.steps.iter().enumerate();
     steps.find(|(_, step)| step.path == path).ok_or_else(|| format!("the plan has no step {path}"))
 }

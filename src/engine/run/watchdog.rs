@@ -7,7 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::driver::Driver;
-use super::executor::{ELECTION, later};
+use super::executor::{ELECTION_WAIT, add_duration};
 use super::guard;
 use crate::base::hint::etcdops;
 use crate::cluster::model::Model;
@@ -28,7 +28,7 @@ const LOOP_RESTARTS: u32 = 2;
 
 /// What a wait depends on.
 #[derive(Default, PartialEq)]
-pub(super) struct Needs {
+pub(super) struct Dependencies {
     /// A host that must respond.
     pub(super) host: Option<String>,
     /// The hosts on which etcd must run.
@@ -53,7 +53,7 @@ impl FailedHosts {
     }
 
     /// Whether some hosts have failed, but none that the step targets.
-    pub(super) fn are_outside(&self, step: &PlannedStep) -> bool {
+    pub(super) fn are_unrelated_to(&self, step: &PlannedStep) -> bool {
         // The path has the item of each enclosing loop in brackets.
         let items = step.path.split(['[', ']']).skip(1).step_by(2);
         let own: Vec<&str> = step.calls.iter().filter_map(|call| call.host.as_deref()).chain(items).collect();
@@ -76,8 +76,8 @@ struct Failure {
 pub(super) struct Watchdog<'d, 'a, 'r> {
     driver: &'d Driver<'a, 'r>,
     step: &'d PlannedStep,
-    checked: Timestamp,
-    has_named_quorum: bool,
+    checked_at: Timestamp,
+    has_reported_quorum_loss: bool,
     failed_since: BTreeMap<String, Timestamp>,
     /// The restart count of each unit at its first check, and the time of that check.
     restarts: BTreeMap<String, (u32, Timestamp)>,
@@ -88,21 +88,21 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         Self {
             driver,
             step,
-            checked: driver.transport.now(),
-            has_named_quorum: false,
+            checked_at: driver.transport.now(),
+            has_reported_quorum_loss: false,
             failed_since: BTreeMap::new(),
             restarts: BTreeMap::new(),
         }
     }
 
     /// Checks the hosts if that is due. `needs` gets the cluster as the plan expects it after the step.
-    pub(super) async fn check(&mut self, needs: impl FnOnce(&Model) -> Needs) -> Option<DeadEnd> {
-        if self.driver.transport.now() < later(self.checked, INTERVAL) {
+    pub(super) async fn check(&mut self, needs: impl FnOnce(&Model) -> Dependencies) -> Option<DeadEnd> {
+        if self.driver.transport.now() < add_duration(self.checked_at, INTERVAL) {
             return None;
         }
         let model = self.driver.plan.model_after(self.earlier_steps().count());
         let needs = needs(&model);
-        if needs == Needs::default() {
+        if needs == Dependencies::default() {
             self.failed_since.clear();
             return None;
         }
@@ -111,35 +111,39 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
 
     /// After a step has failed, names the members that caused a loss of quorum, unless that was already reported.
     pub(super) async fn explain_lost_quorum(&mut self) -> Option<DeadEnd> {
-        if self.has_named_quorum || self.step.gives_back() || !self.step.keeps_quorum() {
+        if self.has_reported_quorum_loss || self.step.releases_hold() || !self.step.keeps_quorum() {
             return None;
         }
         let model = &self.driver.plan.model_after(self.earlier_steps().count());
-        Box::pin(self.find_dead_end(&Needs { quorum: true, ..Needs::default() }, model, true)).await
+        Box::pin(self.find_dead_end(&Dependencies { quorum: true, ..Dependencies::default() }, model, true)).await
     }
 
     fn earlier_steps(&self) -> impl Iterator<Item = &PlannedStep> {
         self.driver.plan.steps.iter().take_while(|step| step.path != self.step.path)
     }
 
-    async fn find_dead_end(&mut self, needs: &Needs, model: &Model, has_waited: bool) -> Option<DeadEnd> {
+    async fn find_dead_end(&mut self, needs: &Dependencies, model: &Model, has_waited: bool) -> Option<DeadEnd> {
         let driver = self.driver;
         let began = driver.transport.now();
         let ((failures, is_leaderless), observations) =
             driver.observe(|observations| self.find_failures(needs, model, observations)).await;
-        self.remember(&failures, &observations, began);
+        self.record_check(&failures, &observations, began);
         let mut failed_hosts = driver.failed_hosts.lock();
         let has_lasted = |failure: &Failure, grace: Duration| {
             has_waited
-                || self.step.gives_back() && failed_hosts.contains(&failure.host)
-                || self.failed_since.get(&failure.host).is_some_and(|since| self.checked >= later(*since, grace))
+                || self.step.releases_hold() && failed_hosts.contains(&failure.host)
+                || self
+                    .failed_since
+                    .get(&failure.host)
+                    .is_some_and(|since| self.checked_at >= add_duration(*since, grace))
         };
         // The members that the step itself stops or starts may still return.
         let others = failures.iter().filter(|failure| self.step.service_hosts().all(|host| host != failure.host));
         let voters = others.filter(|failure| model.on_host(&failure.host).is_some_and(|member| !member.learner));
-        let mut causes: Vec<_> = voters.filter(|failure| has_lasted(failure, failure.grace.min(ELECTION.0))).collect();
+        let mut causes: Vec<_> =
+            voters.filter(|failure| has_lasted(failure, failure.grace.min(ELECTION_WAIT.0))).collect();
         let down: Vec<String> = causes.iter().map(|failure| failure.host.clone()).collect();
-        let is_quorum_lost = is_leaderless && !guard::without(model, &down).has_quorum();
+        let is_quorum_lost = is_leaderless && !guard::mark_down(model, &down).has_quorum();
         if !is_quorum_lost {
             let is_needed = |failure: &&Failure| {
                 needs.members.contains(&failure.host)
@@ -152,7 +156,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
             failed_hosts.clear();
         }
         failed_hosts.extend(causes.iter().map(|failure| failure.host.clone()));
-        self.has_named_quorum = is_quorum_lost;
+        self.has_reported_quorum_loss = is_quorum_lost;
         let reason = causes.iter().map(|failure| failure.reason.as_str()).collect::<Vec<_>>().join(". ");
         Some(DeadEnd {
             reason: if is_quorum_lost { format!("the cluster has no quorum because {reason}") } else { reason },
@@ -160,8 +164,8 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         })
     }
 
-    fn remember(&mut self, failures: &[Failure], observations: &Observations, began: Timestamp) {
-        self.checked = self.driver.transport.now();
+    fn record_check(&mut self, failures: &[Failure], observations: &Observations, began: Timestamp) {
+        self.checked_at = self.driver.transport.now();
         let since = |host: &String| self.failed_since.get(host).copied().unwrap_or(began);
         self.failed_since = failures.iter().map(|failure| (failure.host.clone(), since(&failure.host))).collect();
         for host in &self.driver.plan.cluster.hosts {
@@ -172,7 +176,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
     }
 
     /// The failed hosts, and whether the cluster lacks a leader that the wait needs.
-    fn find_failures(&self, needs: &Needs, model: &Model, observations: &Observations) -> (Vec<Failure>, bool) {
+    fn find_failures(&self, needs: &Dependencies, model: &Model, observations: &Observations) -> (Vec<Failure>, bool) {
         let observed = observations.cluster().ok();
         let is_leaderless = needs.quorum
             && model.has_quorum()
@@ -182,18 +186,18 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         let failures = hosts.into_iter().filter_map(|host| {
             // A busy host may be too slow for an inspection, but not for reading its clock.
             match (observations.service(host), observations.query_host(host, op::Clock)) {
-                (Ok(unit), _) => self.judge_unit(host, unit, observations),
-                (Err(_), Err(error)) => self.judge_silence(host, error, observed?),
+                (Ok(unit), _) => self.check_unit(host, unit, observations),
+                (Err(_), Err(error)) => self.check_unreachable_host(host, error, observed?),
                 (Err(_), Ok(_)) => None,
             }
         });
         (failures.collect(), is_leaderless)
     }
 
-    fn judge_unit(&self, host: &str, unit: &ServiceState, latest: &Observations) -> Option<Failure> {
+    fn check_unit(&self, host: &str, unit: &ServiceState, latest: &Observations) -> Option<Failure> {
         let has_looped = self.restarts.get(host).is_some_and(|(first, since)| {
             unit.restarts.saturating_sub(*first) >= LOOP_RESTARTS
-                && self.driver.transport.now() >= later(*since, STOPPED_AFTER)
+                && self.driver.transport.now() >= add_duration(*since, STOPPED_AFTER)
         });
         let is_healthy = latest.cluster().ok()?.on_host(host).is_some_and(|row| row.standing == Standing::Healthy);
         let grace = match unit.active.as_str() {
@@ -209,7 +213,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         Some(Failure { host: host.to_owned(), is_host_dead: false, grace, reason: obstacle.text, hint: obstacle.hint })
     }
 
-    fn judge_silence(&self, host: &str, error: &CallError, observed: &Observed) -> Option<Failure> {
+    fn check_unreachable_host(&self, host: &str, error: &CallError, observed: &Observed) -> Option<Failure> {
         let is_alive = |row: &MemberState| {
             // A member that has never started counts as unhealthy even without a response.
             row.symptom().is_some() || row.standing != Standing::Unreachable && row.role != Some(Role::Unstarted)

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
+use super::document::Document;
 use super::embedded::{EMBEDDED, PARTS};
-use super::parse::parse;
-use super::place::Document;
+use super::parse::parse_runbook;
 use crate::base::suggest::closest_match;
 use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
@@ -40,7 +40,7 @@ pub struct CatalogueEntry {
     pub name: String,
     pub origin: RunbookOrigin,
     /// It replaces an embedded one of the same name.
-    pub shadows: bool,
+    pub is_override: bool,
     pub source: SourceFile,
     /// The runbook, or its parse errors.
     pub document: Result<Document, Vec<Diagnostic>>,
@@ -48,8 +48,8 @@ pub struct CatalogueEntry {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogueError {
-    #[error("runbook `{name}` not found{}", near.as_ref().map_or_else(|| "; `etcdops runbooks list` shows them".to_owned(), |near| format!("; did you mean `{near}`?")))]
-    Unknown { name: String, near: Option<String> },
+    #[error("runbook `{name}` not found{}", suggestion.as_ref().map_or_else(|| "; `etcdops runbooks list` shows them".to_owned(), |suggestion| format!("; did you mean `{suggestion}`?")))]
+    Unknown { name: String, suggestion: Option<String> },
     /// `text` holds the rendered diagnostics.
     #[error("runbook `{name}` is invalid:\n{text}")]
     Broken { name: String, text: String },
@@ -68,7 +68,7 @@ pub struct Catalogue {
     /// The built-in runbooks that the user overrides, by [`overrides::fallback_name`].
     fallbacks: BTreeMap<String, CatalogueEntry>,
     /// Why an include cannot use an override, by the name of its fallback.
-    misfits: BTreeMap<String, String>,
+    override_errors: BTreeMap<String, String>,
 }
 
 impl Catalogue {
@@ -77,14 +77,17 @@ impl Catalogue {
         let entry = |(name, text): &(&str, &str)| {
             let name = (*name).to_owned();
             let source = SourceFile::new(format!("{name}.yaml"), *text);
-            let document = parse(source.clone());
-            (name.clone(), CatalogueEntry { name, origin: RunbookOrigin::Embedded, shadows: false, source, document })
+            let document = parse_runbook(source.clone());
+            (
+                name.clone(),
+                CatalogueEntry { name, origin: RunbookOrigin::Embedded, is_override: false, source, document },
+            )
         };
         Self {
             entries: EMBEDDED.iter().map(entry).collect(),
             parts: PARTS.iter().map(entry).collect(),
             fallbacks: BTreeMap::new(),
-            misfits: BTreeMap::new(),
+            override_errors: BTreeMap::new(),
         }
     }
 
@@ -97,10 +100,10 @@ impl Catalogue {
         let files = match std::fs::read_dir(dir) {
             Ok(files) => files,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(catalogue),
-            Err(error) => return Err(unreadable(dir, &error)),
+            Err(error) => return Err(to_read_error(dir, &error)),
         };
         for file in files {
-            let path = file.map_err(|error| unreadable(dir, &error))?.path();
+            let path = file.map_err(|error| to_read_error(dir, &error))?.path();
             if is_yaml(&path) {
                 catalogue.add(&path, RunbookOrigin::User(path.clone()))?;
             }
@@ -117,7 +120,7 @@ impl Catalogue {
         }
         if name_or_path.contains('/') || is_yaml(&path) {
             let name = self.add(&path, RunbookOrigin::Path(path.clone()))?;
-            self.redirect_misfits(&name);
+            self.redirect_incompatible(&name);
             self.redirect_invalid();
             return self.entry(&name);
         }
@@ -125,7 +128,7 @@ impl Catalogue {
     }
 
     /// Like [`Catalogue::find`], but also finds parts, which can be shown but not run.
-    pub fn find_or_part(&mut self, name_or_path: &str) -> Result<&CatalogueEntry, CatalogueError> {
+    pub fn find_including_parts(&mut self, name_or_path: &str) -> Result<&CatalogueEntry, CatalogueError> {
         if self.parts.contains_key(name_or_path) { self.entry(name_or_path) } else { self.find(name_or_path) }
     }
 
@@ -143,7 +146,8 @@ impl Catalogue {
         let found = [&self.entries, &self.parts, &self.fallbacks].into_iter().find_map(|entries| entries.get(name));
         found.ok_or_else(|| CatalogueError::Unknown {
             name: name.to_owned(),
-            near: closest_match(name, self.names().chain(self.parts.keys().map(String::as_str))).map(str::to_owned),
+            suggestion: closest_match(name, self.names().chain(self.parts.keys().map(String::as_str)))
+                .map(str::to_owned),
         })
     }
 
@@ -169,7 +173,7 @@ impl Catalogue {
         };
         let (source, document) = match SourceFile::read_bytes(path) {
             Ok(bytes) => match SourceFile::from_bytes(&shown, &bytes) {
-                Ok(source) => (source.clone(), parse(source)),
+                Ok(source) => (source.clone(), parse_runbook(source)),
                 Err(found) => {
                     (SourceFile::new(shown, String::from_utf8_lossy(&decode_with_bom(&bytes))), Err(vec![*found]))
                 }
@@ -180,10 +184,10 @@ impl Catalogue {
                 let found = Diagnostic::at(&source, 0..0, format!("cannot read the file: {error}"));
                 (source, Err(vec![found]))
             }
-            Err(error) => return Err(unreadable(path, &error)),
+            Err(error) => return Err(to_read_error(path, &error)),
         };
-        let shadows = EMBEDDED.iter().any(|(embedded, _)| *embedded == name);
-        let entry = CatalogueEntry { name: name.clone(), origin, shadows, source, document };
+        let is_override = EMBEDDED.iter().any(|(embedded, _)| *embedded == name);
+        let entry = CatalogueEntry { name: name.clone(), origin, is_override, source, document };
         let replaced = self.entries.insert(name.clone(), entry);
         if let Some(built_in) = replaced.filter(|replaced| replaced.origin == RunbookOrigin::Embedded) {
             self.fallbacks.insert(overrides::fallback_name(&name), built_in);
@@ -194,8 +198,8 @@ impl Catalogue {
 
 impl CatalogueEntry {
     /// The note for each use of a runbook that replaces the built-in one.
-    pub fn shadow_note(&self) -> Option<String> {
-        self.shadows.then(|| format!("{} overrides the built-in runbook `{}`", self.origin, self.name))
+    pub fn override_note(&self) -> Option<String> {
+        self.is_override.then(|| format!("{} overrides the built-in runbook `{}`", self.origin, self.name))
     }
 }
 
@@ -203,6 +207,6 @@ fn is_yaml(path: &Path) -> bool {
     matches!(path.extension().and_then(|end| end.to_str()), Some("yaml" | "yml"))
 }
 
-fn unreadable(path: &Path, error: &std::io::Error) -> CatalogueError {
+fn to_read_error(path: &Path, error: &std::io::Error) -> CatalogueError {
     CatalogueError::Unreadable { path: path.to_owned(), reason: error.to_string() }
 }

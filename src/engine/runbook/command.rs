@@ -81,7 +81,7 @@ pub static COMMANDS: LazyLock<Vec<RunbookCommand>> = LazyLock::new(|| {
 });
 
 /// The text of a runbook without its header, for a copy that a user edits.
-pub fn without_header(text: &str) -> String {
+pub fn strip_header(text: &str) -> String {
     let mut inside = false;
     let kept = text.split_inclusive('\n').filter(|line| {
         inside = line.trim_end() == "command:" || inside && line.starts_with(' ');
@@ -99,9 +99,9 @@ mod tests {
     fn strip_header_removes_only_the_header() {
         for (name, text) in EMBEDDED {
             let read = |text: &str| serde_yaml::from_str::<Runbook>(text).unwrap();
-            let whole = read(text);
-            assert_eq!(whole.command.is_some(), COMMANDS.iter().any(|command| command.runbook == *name), "{name}");
-            assert_eq!(read(&without_header(text)), Runbook { command: None, ..whole }, "{name}");
+            let original = read(text);
+            assert_eq!(original.command.is_some(), COMMANDS.iter().any(|command| command.runbook == *name), "{name}");
+            assert_eq!(read(&strip_header(text)), Runbook { command: None, ..original }, "{name}");
         }
     }
 }

@@ -4,9 +4,9 @@ pub mod catalogue;
 pub mod check;
 pub mod command;
 mod defaults;
+pub mod document;
 pub mod embedded;
 pub mod parse;
-pub mod place;
 pub mod reference;
 pub mod schema;
 pub mod scope;
@@ -15,4 +15,4 @@ pub mod topics;
 pub mod types;
 
 pub use catalogue::Catalogue;
-pub use place::Document;
+pub use document::Document;

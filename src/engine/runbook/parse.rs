@@ -4,26 +4,26 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
+use super::document::{CheckedFile, Document, child_pointer};
 use super::embedded::is_part;
-use super::place::{CheckedFile, Document, child};
-use super::shape::{Given, misfits};
+use super::shape::{TemplateType, validate_value};
 use super::types::Runbook;
 use crate::base::yaml::{self, Diagnostic, Positions, SourceFile};
 
 /// Validates only the structure. The `check` module resolves names and expressions.
-pub fn parse(source: SourceFile) -> Result<Document, Vec<Diagnostic>> {
+pub fn parse_runbook(source: SourceFile) -> Result<Document, Vec<Diagnostic>> {
     let positions = Positions::parse(&source).map_err(|found| vec![*found])?;
     let mut found = positions.diagnostics().to_vec();
-    let place = CheckedFile { source: &source, positions: &positions };
+    let file = CheckedFile { source: &source, positions: &positions };
     match serde_yaml::from_str::<Value>(&source.text) {
         Ok(tree) => {
-            let mut literal = |_: &str, _: &str, _: bool| Given::Literal;
-            found.extend(misfits(&place, &tree, &SCHEMA, "", "key", &mut literal));
+            let mut literal = |_: &str, _: &str, _: bool| TemplateType::Literal;
+            found.extend(validate_value(&file, &tree, &SCHEMA, "", "key", &mut literal));
             for (name, fact) in tree.get("facts").and_then(Value::as_object).into_iter().flatten() {
-                one_action(&place, fact, "do", &child("/facts", name), &mut found);
+                check_action(&file, fact, "do", &child_pointer("/facts", name), &mut found);
             }
-            conditions(&place, &tree, "requires", "", &mut found);
-            steps(&place, &tree, "", &mut found);
+            check_conditions(&file, &tree, "requires", "", &mut found);
+            check_steps(&file, &tree, "", &mut found);
         }
         Err(_) if !found.is_empty() => {}
         Err(_) => found = yaml::parse::<Value>(&source).err().unwrap_or_default(),
@@ -39,63 +39,62 @@ pub fn parse(source: SourceFile) -> Result<Document, Vec<Diagnostic>> {
 static SCHEMA: LazyLock<Value> = LazyLock::new(|| schemars::schema_for!(Runbook).to_value());
 
 /// Checks that each step has exactly one of `do`, `include` and `steps`.
-fn steps(place: &CheckedFile<'_>, around: &Value, pointer: &str, found: &mut Vec<Diagnostic>) {
-    let Some(all) = around.get("steps").and_then(Value::as_array) else {
+fn check_steps(file: &CheckedFile<'_>, parent: &Value, pointer: &str, found: &mut Vec<Diagnostic>) {
+    let Some(all) = parent.get("steps").and_then(Value::as_array) else {
         return;
     };
-    let pointer = child(pointer, "steps");
+    let pointer = child_pointer(pointer, "steps");
     // A part may consist of conditions.
-    if all.is_empty() && !is_part(&place.source.name) {
-        found
-            .push(place.at_key(&pointer, "this runbook has no steps").hint("a runbook or group has at least one step"));
+    if all.is_empty() && !is_part(&file.source.name) {
+        found.push(file.at_key(&pointer, "this runbook has no steps").hint("a runbook or group has at least one step"));
     }
     for (index, step) in all.iter().enumerate() {
-        let below = child(&pointer, &index.to_string());
+        let below = child_pointer(&pointer, &index.to_string());
         let Some(fields) = step.as_object() else { continue };
-        let does: Vec<&str> = ["do", "include", "steps"].into_iter().filter(|key| fields.contains_key(*key)).collect();
-        match does.as_slice() {
+        let kinds: Vec<&str> = ["do", "include", "steps"].into_iter().filter(|key| fields.contains_key(*key)).collect();
+        match kinds.as_slice() {
             [] => {
                 let hint = "give it one of `do:` (an action), `include:` (a runbook) or `steps:` (a group)";
-                found.push(place.at_value(&below, "the step does nothing").hint(hint));
+                found.push(file.at_value(&below, "the step does nothing").hint(hint));
             }
             [_] => {}
             [_, second, ..] => {
-                let message = format!("a step cannot have both `{}`", does.join("` and `"));
+                let message = format!("a step cannot have both `{}`", kinds.join("` and `"));
                 let hint = "split it into separate steps under `steps:`";
-                found.push(place.at_key(&child(&below, second), message).hint(hint));
+                found.push(file.at_key(&child_pointer(&below, second), message).hint(hint));
             }
         }
         for key in ["do", "hold"] {
-            one_action(place, step, key, &below, found);
+            check_action(file, step, key, &below, found);
         }
         if let Some(also) = fields.get("also") {
-            one_action(place, also, "hold", &child(&below, "also"), found);
+            check_action(file, also, "hold", &child_pointer(&below, "also"), found);
         }
         for key in ["guard", "done_when", "expect"] {
-            conditions(place, step, key, &below, found);
+            check_conditions(file, step, key, &below, found);
         }
-        steps(place, step, &below, found);
+        check_steps(file, step, &below, found);
     }
 }
 
-fn one_action(place: &CheckedFile<'_>, around: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
-    if let Some(action) = around.get(key) {
+fn check_action(file: &CheckedFile<'_>, parent: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
+    if let Some(action) = parent.get(key) {
         let hint = "write `name: {parameters}`, for example `service.stop: {}`";
-        keyed(place, action, &child(pointer, key), ("action", hint), found);
+        check_entry(file, action, &child_pointer(pointer, key), ("action", hint), found);
     }
 }
 
-fn conditions(place: &CheckedFile<'_>, around: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
-    let entries = around.get(key).and_then(Value::as_array);
+fn check_conditions(file: &CheckedFile<'_>, parent: &Value, key: &str, pointer: &str, found: &mut Vec<Diagnostic>) {
+    let entries = parent.get(key).and_then(Value::as_array);
     for (index, entry) in entries.into_iter().flatten().enumerate() {
         let hint = "write one list entry per condition: `- name: {…}`";
-        keyed(place, entry, &format!("{pointer}/{key}/{index}"), ("condition", hint), found);
+        check_entry(file, entry, &format!("{pointer}/{key}/{index}"), ("condition", hint), found);
     }
 }
 
 /// Checks that an action or condition has the form `name: {parameters}`.
-fn keyed(
-    place: &CheckedFile<'_>,
+fn check_entry(
+    file: &CheckedFile<'_>,
     value: &Value,
     pointer: &str,
     (what, hint): (&str, &str),
@@ -104,7 +103,7 @@ fn keyed(
     if let Some(name) = value.as_str() {
         // Replaces the generic type error at the same position.
         let better =
-            place.at_value(pointer, format!("the {what} `{name}` needs a map of parameters, even if it is empty"));
+            file.at_value(pointer, format!("the {what} `{name}` needs a map of parameters, even if it is empty"));
         found.retain(|one| one.span != better.span);
         found.push(better.hint(format!("write `{{{name}: {{}}}}`")));
     }
@@ -114,15 +113,15 @@ fn keyed(
             0 => format!("{what} is missing"),
             count => format!("expected one {what}, found {count}"),
         };
-        found.push(place.at_value(pointer, message).hint(hint));
+        found.push(file.at_value(pointer, message).hint(hint));
     }
     for (name, with) in fields {
         if with.is_null() {
             let message = format!("`{name}` needs its parameters");
-            found.push(place.at_key(&child(pointer, name), message).hint(format!("write `{name}: {{}}`")));
+            found.push(file.at_key(&child_pointer(pointer, name), message).hint(format!("write `{name}: {{}}`")));
         } else if !with.is_object() {
             let message = format!("the parameters of `{name}` must be a map");
-            found.push(place.at_value(&child(pointer, name), message).hint(format!("write `{name}: {{…}}`")));
+            found.push(file.at_value(&child_pointer(pointer, name), message).hint(format!("write `{name}: {{…}}`")));
         }
     }
 }

@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::scope::Type;
-use super::shape::{describe_json_type, fixed_texts, is_size, is_span};
+use super::shape::{describe_json_type, enum_values, is_duration, is_size};
 use crate::engine::registry::{ACTIONS, CONDITIONS};
 use crate::step::condition::kind::ConditionKind;
 use crate::step::kind::ActionKind;
@@ -64,108 +64,108 @@ impl ParameterPage {
 }
 
 /// The pages of all actions, then those of all conditions.
-pub fn all() -> Vec<ReferencePage> {
-    ACTIONS.iter().map(of_action).chain(CONDITIONS.iter().map(of_condition)).collect()
+pub fn list_pages() -> Vec<ReferencePage> {
+    ACTIONS.iter().map(document_action).chain(CONDITIONS.iter().map(document_condition)).collect()
 }
 
-pub fn of_action(kind: &ActionKind) -> ReferencePage {
+pub fn document_action(kind: &ActionKind) -> ReferencePage {
     ReferencePage {
         name: kind.name,
         sort: "action",
         doc: kind.doc(),
         on_hosts: kind.on_hosts,
         holds: kind.is_holdable,
-        parameters: parameters((kind.schema)()),
-        output: kind.output.iter().map(output).collect(),
+        parameters: document_parameters((kind.schema)()),
+        output: kind.output.iter().map(document_output).collect(),
     }
 }
 
-pub fn of_condition(kind: &ConditionKind) -> ReferencePage {
+pub fn document_condition(kind: &ConditionKind) -> ReferencePage {
     ReferencePage {
         name: kind.name,
         sort: "condition",
         doc: kind.doc(),
         on_hosts: false,
         holds: false,
-        parameters: parameters((kind.schema)()),
+        parameters: document_parameters((kind.schema)()),
         output: Vec::new(),
     }
 }
 
-fn output(field: &Output) -> OutputPage {
+fn document_output(field: &Output) -> OutputPage {
     let gives = if field.value_type == OutputType::Object {
         "an object"
     } else {
-        Type::of_output(field.value_type).description()
+        Type::from_output(field.value_type).description()
     };
     OutputPage { name: field.name, gives, doc: field.doc }
 }
 
-fn parameters(schema: Schema) -> Vec<ParameterPage> {
+fn document_parameters(schema: Schema) -> Vec<ParameterPage> {
     let schema = schema.to_value();
     let required = schema.get("required").and_then(Value::as_array);
     let properties = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
-    let pages = properties.map(|(name, of)| ParameterPage {
+    let pages = properties.map(|(name, node)| ParameterPage {
         name: name.clone(),
-        takes: takes(of, &schema, 0),
+        takes: describe_type(node, &schema, 0),
         required: required.is_some_and(|names| names.iter().any(|required| required == name)),
-        late: of.get("x-late") == Some(&Value::Bool(true)),
-        doc: doc(of, &schema),
+        late: node.get("x-late") == Some(&Value::Bool(true)),
+        doc: read_description(node, &schema),
     });
     pages.collect()
 }
 
 /// The schema's description on one line. Falls back to the target of its `$ref`.
-fn doc(of: &Value, root: &Value) -> String {
-    let own = of.get("description").and_then(Value::as_str);
-    let target = follow(of, root).and_then(|of| of.get("description")).and_then(Value::as_str);
+fn read_description(node: &Value, root: &Value) -> String {
+    let own = node.get("description").and_then(Value::as_str);
+    let target = resolve_ref(node, root).and_then(|node| node.get("description")).and_then(Value::as_str);
     own.or(target).unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn follow<'a>(of: &'a Value, root: &'a Value) -> Option<&'a Value> {
-    root.pointer(of.get("$ref")?.as_str()?.trim_start_matches('#'))
+fn resolve_ref<'a>(node: &'a Value, root: &'a Value) -> Option<&'a Value> {
+    root.pointer(node.get("$ref")?.as_str()?.trim_start_matches('#'))
 }
 
-fn takes(of: &Value, root: &Value, depth: u8) -> String {
+fn describe_type(node: &Value, root: &Value, depth: u8) -> String {
     if depth > 4 {
         return "a value".to_owned();
     }
-    if let Some(target) = follow(of, root) {
-        return takes(target, root, depth + 1);
+    if let Some(target) = resolve_ref(node, root) {
+        return describe_type(target, root, depth + 1);
     }
-    let alternatives = of.get("anyOf").or_else(|| of.get("oneOf")).and_then(Value::as_array);
+    let alternatives = node.get("anyOf").or_else(|| node.get("oneOf")).and_then(Value::as_array);
     if let Some(alternatives) = alternatives {
         let parts: Vec<String> = alternatives
             .iter()
-            .filter(|of| of.get("type").and_then(Value::as_str) != Some("null"))
-            .map(|of| takes(of, root, depth + 1))
+            .filter(|node| node.get("type").and_then(Value::as_str) != Some("null"))
+            .map(|node| describe_type(node, root, depth + 1))
             .collect();
         return parts.join(" or ");
     }
-    let fixed: Vec<String> = fixed_texts(of).iter().map(|text| format!("`{text}`")).collect();
+    let fixed: Vec<String> = enum_values(node).iter().map(|text| format!("`{text}`")).collect();
     if !fixed.is_empty() {
         return fixed.join(" or ");
     }
-    let name = match of.get("type") {
+    let name = match node.get("type") {
         Some(Value::String(name)) => name.as_str(),
         Some(Value::Array(names)) => {
             names.iter().filter_map(Value::as_str).find(|name| *name != "null").unwrap_or_default()
         }
         _ => "",
     };
-    if let Some(keys) = of.get("properties").and_then(Value::as_object).filter(|keys| !keys.is_empty()) {
+    if let Some(keys) = node.get("properties").and_then(Value::as_object).filter(|keys| !keys.is_empty()) {
         let keys: Vec<String> = keys.keys().map(|key| format!("{key}: …")).collect();
         return format!("`{{{}}}`", keys.join(", "));
     }
     let inner = match name {
-        "array" => of.get("items").map(|items| ("a list of", items)),
-        "object" => of.get("additionalProperties").filter(|inner| inner.is_object()).map(|inner| ("a map of", inner)),
+        "array" => node.get("items").map(|items| ("a list of", items)),
+        "object" => node.get("additionalProperties").filter(|inner| inner.is_object()).map(|inner| ("a map of", inner)),
         _ => None,
     };
     match inner {
-        Some((prefix, inner)) => format!("{prefix} {}", takes(inner, root, depth + 1)),
-        None if is_span(of) => "a duration".to_owned(),
-        None if is_size(of) => "bytes, or a size such as `1GiB`".to_owned(),
+        Some((prefix, inner)) => format!("{prefix} {}", describe_type(inner, root, depth + 1)),
+        None if is_duration(node) => "a duration".to_owned(),
+        None if is_size(node) => "bytes, or a size such as `1GiB`".to_owned(),
         None => describe_json_type(name).unwrap_or("a value").to_owned(),
     }
 }
@@ -177,30 +177,30 @@ mod tests {
 
     #[test]
     fn page_marks_required_and_deferred_parameters() {
-        let page = of_condition(condition_kind("member").unwrap());
+        let page = document_condition(condition_kind("member").unwrap());
         let is = page.parameters.iter().find(|parameter| parameter.name == "is").unwrap();
         assert!(is.required && is.late);
         assert_eq!(is.takes, "text");
-        let quorum = of_condition(condition_kind("quorum").unwrap());
+        let quorum = document_condition(condition_kind("quorum").unwrap());
         assert!(quorum.parameters[0].takes.contains("`stop` or `restart`"), "{quorum:?}");
-        assert!(of_action(action_kind("service.stop").unwrap()).holds);
-        let pages = ACTIONS.iter().map(of_action).chain(CONDITIONS.iter().map(of_condition));
+        assert!(document_action(action_kind("service.stop").unwrap()).holds);
+        let pages = ACTIONS.iter().map(document_action).chain(CONDITIONS.iter().map(document_condition));
         let vague = |parameter: &ParameterPage| parameter.takes.contains("an object or an object");
         assert!(!pages.flat_map(|page| page.parameters).any(|parameter| vague(&parameter)));
     }
 
     #[test]
     fn everything_is_documented() {
-        let actions = ACTIONS.iter().map(of_action);
-        let bare: Vec<String> = actions
-            .chain(CONDITIONS.iter().map(of_condition))
+        let actions = ACTIONS.iter().map(document_action);
+        let undocumented: Vec<String> = actions
+            .chain(CONDITIONS.iter().map(document_condition))
             .flat_map(|page| {
-                let bare = page.parameters.into_iter().filter(|parameter| parameter.doc.is_empty());
-                bare.map(move |parameter| format!("{}.{}", page.name, parameter.name)).collect::<Vec<_>>()
+                let undocumented = page.parameters.into_iter().filter(|parameter| parameter.doc.is_empty());
+                undocumented.map(move |parameter| format!("{}.{}", page.name, parameter.name)).collect::<Vec<_>>()
             })
             .collect();
-        assert!(bare.is_empty(), "parameters without a doc comment: {}", bare.join(", "));
-        for page in ACTIONS.iter().map(of_action).chain(CONDITIONS.iter().map(of_condition)) {
+        assert!(undocumented.is_empty(), "parameters without a doc comment: {}", undocumented.join(", "));
+        for page in ACTIONS.iter().map(document_action).chain(CONDITIONS.iter().map(document_condition)) {
             assert!(page.doc.ends_with('.') && !page.doc.contains('\n'), "{}: {:?}", page.name, page.doc);
             assert!(page.output.iter().all(|field| field.doc.ends_with('.')), "{}", page.name);
         }

@@ -12,43 +12,44 @@ pub fn json_schema() -> Value {
     let mut definitions =
         schema.get_mut("$defs").and_then(Value::as_object_mut).map(std::mem::take).unwrap_or_default();
     for kind in ACTIONS {
-        define(&format!("action.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
+        add_definition(&format!("action.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
     }
     for kind in CONDITIONS {
-        define(&format!("condition.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
+        add_definition(&format!("condition.{}", kind.name), kind.doc(), (kind.schema)().to_value(), &mut definitions);
     }
     let holds = ACTIONS.iter().filter(|kind| kind.is_holdable);
-    definitions.insert("action".to_owned(), one_of("action", ACTIONS.iter().map(|kind| kind.name)));
-    definitions.insert("hold".to_owned(), one_of("action", holds.map(|kind| kind.name)));
-    definitions.insert("condition".to_owned(), one_of("condition", CONDITIONS.iter().map(|kind| kind.name)));
+    definitions.insert("action".to_owned(), build_single_key_schema("action", ACTIONS.iter().map(|kind| kind.name)));
+    definitions.insert("hold".to_owned(), build_single_key_schema("action", holds.map(|kind| kind.name)));
+    definitions
+        .insert("condition".to_owned(), build_single_key_schema("condition", CONDITIONS.iter().map(|kind| kind.name)));
     let part =
         json!({"type": "object", "propertyNames": {"pattern": "^parts/"}, "minProperties": 1, "maxProperties": 1});
     definitions.insert("requirement".to_owned(), json!({"anyOf": [{"$ref": "#/$defs/condition"}, part]}));
     definitions.insert("expression".to_owned(), json!({"type": "string", "pattern": "\\$\\{\\{"}));
-    refer(&mut definitions);
+    link_definitions(&mut definitions);
     if let Some(fields) = schema.as_object_mut() {
         fields.insert("title".to_owned(), json!("etcdops runbook"));
         fields.insert("$defs".to_owned(), Value::Object(definitions));
-        put(&mut schema, "/properties/requires/items", "requirement");
+        set_ref(&mut schema, "/properties/requires/items", "requirement");
     }
     schema
 }
 
 /// Inserts the actions and conditions into the schema, in which the Rust types say only "an object with one key".
-fn refer(definitions: &mut Map<String, Value>) {
+fn link_definitions(definitions: &mut Map<String, Value>) {
     if let Some(fact) = definitions.get_mut("Fact") {
-        put(fact, "/properties/do", "action");
+        set_ref(fact, "/properties/do", "action");
     }
     if let Some(also) = definitions.get_mut("AlsoHold") {
-        put(also, "/properties/hold", "hold");
+        set_ref(also, "/properties/hold", "hold");
     }
     let Some(step) = definitions.get_mut("Step") else {
         return;
     };
-    put(step, "/properties/do", "action");
-    put(step, "/properties/hold", "hold");
+    set_ref(step, "/properties/do", "action");
+    set_ref(step, "/properties/hold", "hold");
     for list in ["guard", "done_when", "expect"] {
-        put(step, &format!("/properties/{list}/items"), "condition");
+        set_ref(step, &format!("/properties/{list}/items"), "condition");
     }
     if let Some(fields) = step.as_object_mut() {
         let one_of = ["do", "include", "steps"].map(|key| json!({"required": [key]}));
@@ -56,7 +57,7 @@ fn refer(definitions: &mut Map<String, Value>) {
     }
 }
 
-fn put(schema: &mut Value, pointer: &str, definition: &str) {
+fn set_ref(schema: &mut Value, pointer: &str, definition: &str) {
     let Some(place) = schema.pointer_mut(pointer) else {
         return;
     };
@@ -68,7 +69,7 @@ fn put(schema: &mut Value, pointer: &str, definition: &str) {
 }
 
 /// The schema of an object whose only key is one of `names`, with that entry's parameters as the value.
-fn one_of(what: &str, names: impl Iterator<Item = &'static str>) -> Value {
+fn build_single_key_schema(what: &str, names: impl Iterator<Item = &'static str>) -> Value {
     let references = names.map(|name| (name.to_owned(), json!({"$ref": format!("#/$defs/{what}.{name}")})));
     let properties: Map<String, Value> = references.collect();
     json!({
@@ -81,58 +82,59 @@ fn one_of(what: &str, names: impl Iterator<Item = &'static str>) -> Value {
 }
 
 /// Moves a schema and its nested `$defs` into the top-level definitions.
-fn define(place: &str, doc: String, mut schema: Value, definitions: &mut Map<String, Value>) {
+fn add_definition(prefix: &str, doc: String, mut schema: Value, definitions: &mut Map<String, Value>) {
     let inner = schema.get_mut("$defs").and_then(Value::as_object_mut).map(std::mem::take);
     for (name, mut definition) in inner.unwrap_or_default() {
-        rename(&mut definition, place);
-        definitions.insert(format!("{place}.{name}"), definition);
+        prefix_refs(&mut definition, prefix);
+        definitions.insert(format!("{prefix}.{name}"), definition);
     }
-    rename(&mut schema, place);
-    expressions(&mut schema);
+    prefix_refs(&mut schema, prefix);
+    allow_expressions(&mut schema);
     if let Some(fields) = schema.as_object_mut() {
         for name in ["$schema", "$defs", "title"] {
             fields.remove(name);
         }
         fields.insert("description".to_owned(), Value::String(doc));
     }
-    definitions.insert(place.to_owned(), schema);
+    definitions.insert(prefix.to_owned(), schema);
 }
 
 /// Rewrites each `$ref` to point to the moved definition.
-fn rename(schema: &mut Value, place: &str) {
+fn prefix_refs(schema: &mut Value, prefix: &str) {
     match schema {
         Value::Object(fields) => {
             for (name, field) in fields {
                 match field {
-                    Value::String(to) if name == "$ref" => *to = to.replace("#/$defs/", &format!("#/$defs/{place}.")),
-                    other => rename(other, place),
+                    Value::String(to) if name == "$ref" => *to = to.replace("#/$defs/", &format!("#/$defs/{prefix}.")),
+                    other => prefix_refs(other, prefix),
                 }
             }
         }
-        Value::Array(items) => items.iter_mut().for_each(|item| rename(item, place)),
+        Value::Array(items) => items.iter_mut().for_each(|item| prefix_refs(item, prefix)),
         _ => {}
     }
 }
 
 /// A parameter that is not plain text may also be an expression.
-fn expressions(schema: &mut Value) {
+fn allow_expressions(schema: &mut Value) {
     let Some(properties) = schema.get_mut("properties").and_then(Value::as_object_mut) else {
         return;
     };
-    for of in properties.values_mut() {
-        let is_plain_text = of.get("type").and_then(Value::as_str) == Some("string")
-            && of.get("pattern").is_none()
-            && of.get("enum").is_none();
+    for property in properties.values_mut() {
+        let is_plain_text = property.get("type").and_then(Value::as_str) == Some("string")
+            && property.get("pattern").is_none()
+            && property.get("enum").is_none();
         if is_plain_text {
             continue;
         }
-        let doc = of.get("description").cloned();
-        let size = is_size(of).then(|| json!({"type": "string", "pattern": "^[0-9.]+ ?([KMGT]iB?|[kKMGT]?B)$"}));
-        let forms: Vec<Value> = [of.take(), json!({"$ref": "#/$defs/expression"})].into_iter().chain(size).collect();
+        let doc = property.get("description").cloned();
+        let size = is_size(property).then(|| json!({"type": "string", "pattern": "^[0-9.]+ ?([KMGT]iB?|[kKMGT]?B)$"}));
+        let forms: Vec<Value> =
+            [property.take(), json!({"$ref": "#/$defs/expression"})].into_iter().chain(size).collect();
         let mut either = json!({"anyOf": forms});
         if let (Some(doc), Some(fields)) = (doc, either.as_object_mut()) {
             fields.insert("description".to_owned(), doc);
         }
-        *of = either;
+        *property = either;
     }
 }

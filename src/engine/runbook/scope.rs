@@ -17,7 +17,7 @@ use crate::step::OutputType;
 
 use tables::{ANY_LIST, BACKUPS, HOSTS, MEMBERS, TEXTS};
 pub use tables::{BACKUP, HOST, MEMBER, ROOTS};
-pub use values::{entity, plain, plain_of};
+pub use values::{collapse_entities, make_entity, try_collapse_entities};
 
 /// The type of a value that an expression can see.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub enum Type {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Field {
     pub name: &'static str,
-    pub of: Type,
+    pub ty: Type,
     /// The description in the reference. It must say when the value can be none.
     pub doc: &'static str,
 }
@@ -99,7 +99,7 @@ impl Type {
     }
 
     /// The JSON type after [`collapse_entities`], or `None` if it is unknown.
-    pub fn json(self) -> Option<&'static str> {
+    pub fn json_type(self) -> Option<&'static str> {
         match self {
             Self::Text | Self::Host | Self::Member | Self::Backup => Some("string"),
             Self::Secret => Some("secret"),
@@ -111,7 +111,7 @@ impl Type {
         }
     }
 
-    pub fn of_parameter(kind: ParameterType, many: bool) -> Self {
+    pub fn from_parameter(kind: ParameterType, many: bool) -> Self {
         match (kind, many) {
             (ParameterType::Host, true) => HOSTS,
             (ParameterType::Member, true) => MEMBERS,
@@ -135,7 +135,7 @@ impl Type {
         }
     }
 
-    pub fn of_output(kind: OutputType) -> Self {
+    pub fn from_output(kind: OutputType) -> Self {
         match kind {
             OutputType::Text => Self::Text,
             OutputType::Number => Self::Number,

@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::place::{CheckedFile, child};
+use super::document::{CheckedFile, child_pointer};
 use super::scope::Type;
 use crate::base::duration::Span;
 use crate::base::size;
@@ -12,7 +12,7 @@ use crate::base::yaml::Diagnostic;
 
 /// What a string evaluates to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Given {
+pub(super) enum TemplateType {
     /// The string contains no expression.
     Literal,
     /// A value of a known type.
@@ -22,55 +22,55 @@ pub(super) enum Given {
 }
 
 /// Checks a string as a template. The arguments are its JSON pointer, its text, and whether it may use step output.
-pub(super) type ReadText<'a> = dyn FnMut(&str, &str, bool) -> Given + 'a;
+pub(super) type TemplateChecker<'a> = dyn FnMut(&str, &str, bool) -> TemplateType + 'a;
 
-pub(super) struct Shape<'a> {
-    place: &'a CheckedFile<'a>,
+pub(super) struct Validator<'a> {
+    file: &'a CheckedFile<'a>,
     root: &'a Value,
-    read: &'a mut ReadText<'a>,
-    found: Vec<Diagnostic>,
+    check_template: &'a mut TemplateChecker<'a>,
+    diagnostics: Vec<Diagnostic>,
     /// What messages call an object's entries: `key` or `parameter`.
     noun: &'a str,
 }
 
 /// Returns all errors in `value`, which is located at `pointer` in the file.
-pub(super) fn misfits<'a>(
-    place: &'a CheckedFile<'a>,
+pub(super) fn validate_value<'a>(
+    file: &'a CheckedFile<'a>,
     value: &Value,
     schema: &'a Value,
     pointer: &str,
     noun: &'a str,
-    read: &'a mut ReadText<'a>,
+    check_template: &'a mut TemplateChecker<'a>,
 ) -> Vec<Diagnostic> {
-    let mut shape = Shape { place, root: schema, read, found: Vec::new(), noun };
-    shape.value(value, schema, pointer);
-    shape.found
+    let mut shape = Validator { file, root: schema, check_template, diagnostics: Vec::new(), noun };
+    shape.check_value(value, schema, pointer);
+    shape.diagnostics
 }
 
-impl<'a> Shape<'a> {
-    fn value(&mut self, value: &Value, schema: &'a Value, pointer: &str) {
+impl<'a> Validator<'a> {
+    fn check_value(&mut self, value: &Value, schema: &'a Value, pointer: &str) {
         let branches = self.branches(schema);
         if let Value::String(text) = value {
-            let late = branches.iter().any(|branch| branch.get("x-late") == Some(&Value::Bool(true)));
+            let allows_deferred = branches.iter().any(|branch| branch.get("x-late") == Some(&Value::Bool(true)));
             let is_size = branches.iter().any(|branch| is_size(branch));
-            match (self.read)(pointer, text, late) {
-                Given::Literal if is_size => {
+            match (self.check_template)(pointer, text, allows_deferred) {
+                TemplateType::Literal if is_size => {
                     if size::parse(text).is_none() {
-                        self.found.push(self.place.at_value(pointer, size::invalid_size_message(text)));
+                        self.diagnostics.push(self.file.at_value(pointer, size::invalid_size_message(text)));
                     }
                     return;
                 }
-                Given::Typed(Type::Text) if is_size => return,
-                Given::Literal => {}
-                Given::Unknown => return,
-                Given::Typed(of) => return self.typed(of, &branches, pointer),
+                TemplateType::Typed(Type::Text) if is_size => return,
+                TemplateType::Literal => {}
+                TemplateType::Unknown => return,
+                TemplateType::Typed(of) => return self.check_expression_type(of, &branches, pointer),
             }
         }
-        let fitting: Vec<&'a Value> = branches.iter().copied().filter(|branch| has_type(value, branch)).collect();
-        match fitting.as_slice() {
-            [] => self.wrong_type(value, &branches, pointer),
-            [one] => self.branch(value, one, pointer),
-            several => self.one_of(value, several, pointer),
+        let matching: Vec<&'a Value> = branches.iter().copied().filter(|branch| has_type(value, branch)).collect();
+        match matching.as_slice() {
+            [] => self.report_wrong_type(value, &branches, pointer),
+            [one] => self.check_branch(value, one, pointer),
+            several => self.check_alternatives(value, several, pointer),
         }
     }
 
@@ -96,26 +96,26 @@ impl<'a> Shape<'a> {
         found
     }
 
-    fn branch(&mut self, value: &Value, schema: &'a Value, pointer: &str) {
+    fn check_branch(&mut self, value: &Value, schema: &'a Value, pointer: &str) {
         match value {
-            Value::Object(_) => self.object(value, schema, pointer),
+            Value::Object(_) => self.check_object(value, schema, pointer),
             Value::Array(items) => {
                 if let Some(of) = schema.get("items") {
                     for (index, item) in items.iter().enumerate() {
-                        self.value(item, of, &child(pointer, &index.to_string()));
+                        self.check_value(item, of, &child_pointer(pointer, &index.to_string()));
                     }
                 } else {
-                    self.free(value, pointer);
+                    self.check_untyped(value, pointer);
                 }
             }
-            Value::String(text) => self.text(text, schema, pointer),
+            Value::String(text) => self.check_string(text, schema, pointer),
             Value::Number(number) => {
                 let minimum = schema.get("minimum").and_then(Value::as_f64);
                 if let (Some(minimum), Some(number)) = (minimum, number.as_f64())
                     && number < minimum
                 {
                     let message = format!("`{number}` is below the minimum of {minimum}");
-                    self.found.push(self.place.at_value(pointer, message));
+                    self.diagnostics.push(self.file.at_value(pointer, message));
                 }
             }
             Value::Null | Value::Bool(_) => {}
@@ -123,35 +123,35 @@ impl<'a> Shape<'a> {
     }
 
     /// Checks only the templates in a value that has no schema.
-    fn free(&mut self, value: &Value, pointer: &str) {
+    fn check_untyped(&mut self, value: &Value, pointer: &str) {
         match value {
             Value::String(text) => {
-                (self.read)(pointer, text, false);
+                (self.check_template)(pointer, text, false);
             }
             Value::Array(items) => {
                 for (index, item) in items.iter().enumerate() {
-                    self.free(item, &child(pointer, &index.to_string()));
+                    self.check_untyped(item, &child_pointer(pointer, &index.to_string()));
                 }
             }
             Value::Object(fields) => {
                 for (name, field) in fields {
-                    self.free(field, &child(pointer, name));
+                    self.check_untyped(field, &child_pointer(pointer, name));
                 }
             }
             _ => {}
         }
     }
 
-    fn object(&mut self, value: &Value, schema: &'a Value, pointer: &str) {
+    fn check_object(&mut self, value: &Value, schema: &'a Value, pointer: &str) {
         let Value::Object(fields) = value else { return };
         let known = schema.get("properties").and_then(Value::as_object);
         let rest = schema.get("additionalProperties");
         for (name, field) in fields {
-            let below = child(pointer, name);
+            let below = child_pointer(pointer, name);
             match (known.and_then(|known| known.get(name)), rest) {
-                (Some(of), _) | (None, Some(of @ Value::Object(_))) => self.value(field, of, &below),
-                (None, Some(Value::Bool(false))) => self.unknown_name(name, known, &below),
-                (None, _) => self.free(field, &below),
+                (Some(of), _) | (None, Some(of @ Value::Object(_))) => self.check_value(field, of, &below),
+                (None, Some(Value::Bool(false))) => self.report_unknown_name(name, known, &below),
+                (None, _) => self.check_untyped(field, &below),
             }
         }
         let required = schema.get("required").and_then(Value::as_array);
@@ -160,12 +160,12 @@ impl<'a> Shape<'a> {
                 let doc = known.and_then(|known| known.get(name)?.get("description")?.as_str());
                 let hint = doc.map(|doc| format!("`{name}`: {doc}"));
                 let message = format!("the {} `{name}` is missing", self.noun);
-                self.found.push(Diagnostic { hint, ..self.place.at_key(pointer, message) });
+                self.diagnostics.push(Diagnostic { hint, ..self.file.at_key(pointer, message) });
             }
         }
     }
 
-    fn unknown_name(&mut self, name: &str, known: Option<&serde_json::Map<String, Value>>, pointer: &str) {
+    fn report_unknown_name(&mut self, name: &str, known: Option<&serde_json::Map<String, Value>>, pointer: &str) {
         let names: Vec<&str> = known.map(|known| known.keys().map(String::as_str).collect()).unwrap_or_default();
         let hint = match closest_match(name, names.iter().copied()) {
             Some(near) => format!("did you mean `{near}`?"),
@@ -173,59 +173,59 @@ impl<'a> Shape<'a> {
             None => format!("expected one of: {}", names.join(", ")),
         };
         let message = format!("unknown {} `{name}`", self.noun);
-        self.found.push(self.place.at_key(pointer, message).hint(hint));
+        self.diagnostics.push(self.file.at_key(pointer, message).hint(hint));
     }
 
-    fn text(&mut self, text: &str, schema: &'a Value, pointer: &str) {
-        let allowed = fixed_texts(schema);
+    fn check_string(&mut self, text: &str, schema: &'a Value, pointer: &str) {
+        let allowed = enum_values(schema);
         if !allowed.is_empty() {
             if !allowed.contains(&text) {
-                self.not_allowed(text, &allowed, pointer);
+                self.report_invalid_value(text, &allowed, pointer);
             }
             return;
         }
-        if is_span(schema)
+        if is_duration(schema)
             && let Err(error) = text.parse::<Span>()
         {
-            self.found.push(self.place.at_value(pointer, error.to_string()));
+            self.diagnostics.push(self.file.at_value(pointer, error.to_string()));
         }
     }
 
-    fn not_allowed(&mut self, text: &str, allowed: &[&str], pointer: &str) {
+    fn report_invalid_value(&mut self, text: &str, allowed: &[&str], pointer: &str) {
         let hint = closest_match(text, allowed.iter().copied()).map_or_else(
             || format!("expected one of: {}", allowed.join(", ")),
             |near| format!("did you mean `{near}`?"),
         );
-        self.found.push(self.place.at_value(pointer, format!("invalid value `{text}`")).hint(hint));
+        self.diagnostics.push(self.file.at_value(pointer, format!("invalid value `{text}`")).hint(hint));
     }
 
     /// Handles a value whose type matches several alternatives, such as string constants or objects with different
     /// keys.
-    fn one_of(&mut self, value: &Value, branches: &[&'a Value], pointer: &str) {
+    fn check_alternatives(&mut self, value: &Value, branches: &[&'a Value], pointer: &str) {
         if let Value::String(text) = value {
-            let fixed: Vec<&str> = branches.iter().flat_map(|branch| fixed_texts(branch)).collect();
-            let is_open = branches.iter().any(|branch| fixed_texts(branch).is_empty());
+            let fixed: Vec<&str> = branches.iter().flat_map(|branch| enum_values(branch)).collect();
+            let is_open = branches.iter().any(|branch| enum_values(branch).is_empty());
             if !is_open && !fixed.contains(&text.as_str()) {
-                self.not_allowed(text, &fixed, pointer);
+                self.report_invalid_value(text, &fixed, pointer);
             }
             return;
         }
         // Assume that the author meant the alternative with the fewest errors.
-        let before = std::mem::take(&mut self.found);
+        let before = std::mem::take(&mut self.diagnostics);
         let mut best: Option<Vec<Diagnostic>> = None;
         for branch in branches {
-            self.branch(value, branch, pointer);
-            let found = std::mem::take(&mut self.found);
+            self.check_branch(value, branch, pointer);
+            let found = std::mem::take(&mut self.diagnostics);
             if best.as_ref().is_none_or(|best| found.len() < best.len()) {
                 best = Some(found);
             }
         }
-        self.found = before;
-        self.found.extend(best.unwrap_or_default());
+        self.diagnostics = before;
+        self.diagnostics.extend(best.unwrap_or_default());
     }
 
-    fn typed(&mut self, of: Type, branches: &[&'a Value], pointer: &str) {
-        let Some(given) = of.json() else { return };
+    fn check_expression_type(&mut self, of: Type, branches: &[&'a Value], pointer: &str) {
+        let Some(given) = of.json_type() else { return };
         let fits = |branch: &&Value| match json_types(branch).as_slice() {
             [] => true,
             names => names.iter().any(|name| match *name {
@@ -238,11 +238,11 @@ impl<'a> Shape<'a> {
         if !branches.iter().any(fits) {
             let wanted = describe_types(branches);
             let message = format!("expected {wanted}, found {}", of.description());
-            self.found.push(self.place.at_value(pointer, message));
+            self.diagnostics.push(self.file.at_value(pointer, message));
         }
     }
 
-    fn wrong_type(&mut self, value: &Value, branches: &[&'a Value], pointer: &str) {
+    fn report_wrong_type(&mut self, value: &Value, branches: &[&'a Value], pointer: &str) {
         let wanted = describe_types(branches);
         let is_text_wanted = branches.iter().any(|branch| json_types(branch).contains(&"string"));
         let mut types = branches
@@ -260,10 +260,10 @@ impl<'a> Shape<'a> {
             _ if is_secret_wanted => Some("write `${{ NAME }}` with a parameter of the type `secret`".to_owned()),
             _ => None,
         };
-        let message = format!("expected {wanted}, found {}", name_of(value));
+        let message = format!("expected {wanted}, found {}", describe_value_type(value));
         let found =
-            if value.is_null() { self.place.at_key(pointer, message) } else { self.place.at_value(pointer, message) };
-        self.found.push(Diagnostic { hint, ..found });
+            if value.is_null() { self.file.at_key(pointer, message) } else { self.file.at_value(pointer, message) };
+        self.diagnostics.push(Diagnostic { hint, ..found });
     }
 }
 
@@ -272,16 +272,16 @@ pub(super) fn is_size(schema: &Value) -> bool {
     schema.get(crate::engine::registry::BYTES_MARK).is_some()
 }
 
-pub(super) fn is_span(schema: &Value) -> bool {
+pub(super) fn is_duration(schema: &Value) -> bool {
     schema.get("pattern").and_then(Value::as_str).is_some_and(|pattern| pattern.contains("ms|us|ns"))
 }
 
 fn is_any_text(schema: &Value) -> bool {
-    fixed_texts(schema).is_empty() && schema.get("pattern").is_none()
+    enum_values(schema).is_empty() && schema.get("pattern").is_none()
 }
 
 /// The strings that `enum` or `const` allows.
-pub(super) fn fixed_texts(schema: &Value) -> Vec<&str> {
+pub(super) fn enum_values(schema: &Value) -> Vec<&str> {
     match (schema.get("enum"), schema.get("const")) {
         (Some(Value::Array(values)), _) => values.iter().filter_map(Value::as_str).collect(),
         (_, Some(Value::String(only))) => vec![only],
@@ -296,7 +296,7 @@ fn json_types(schema: &Value) -> Vec<&str> {
         Some(_) if schema.get("format").is_some_and(|format| format == "secret") => vec!["secret"],
         Some(Value::String(one)) => vec![one],
         Some(Value::Array(several)) => several.iter().filter_map(Value::as_str).collect(),
-        _ if !fixed_texts(schema).is_empty() => vec!["string"],
+        _ if !enum_values(schema).is_empty() => vec!["string"],
         _ => Vec::new(),
     }
 }
@@ -342,7 +342,7 @@ pub(super) fn describe_json_type(json_type: &str) -> Option<&'static str> {
     })
 }
 
-fn name_of(value: &Value) -> &'static str {
+fn describe_value_type(value: &Value) -> &'static str {
     match value {
         Value::Null => "nothing",
         Value::Bool(_) => "true or false",

@@ -49,12 +49,12 @@ const LOCALS: &[(&str, &str)] = &[
 ];
 
 /// All topics, in reading order.
-pub fn all() -> Vec<Topic> {
+pub fn list_topics() -> Vec<Topic> {
     let names = |list: &str| list.split(' ').map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
-    let mut syntax = entries(SYNTAX);
-    syntax.push(entry("a is test", &format!("Applies a test: {}.", names(TESTS))));
-    syntax.push(entry("function(arguments)", &format!("Calls a function: {}.", names(FUNCTIONS))));
-    let variables = ROOTS.iter().map(|root| entry(root.name, root.doc)).chain(entries(LOCALS)).collect();
+    let mut syntax = make_entries(SYNTAX);
+    syntax.push(make_entry("a is test", &format!("Applies a test: {}.", names(TESTS))));
+    syntax.push(make_entry("function(arguments)", &format!("Calls a function: {}.", names(FUNCTIONS))));
+    let variables = ROOTS.iter().map(|root| make_entry(root.name, root.doc)).chain(make_entries(LOCALS)).collect();
     let topic = |name, sort, doc: &str, entries| Topic { name, sort, doc: doc.to_owned(), entries };
     let mut topics = vec![
         topic("expressions", "language", LANGUAGE, syntax),
@@ -63,31 +63,43 @@ pub fn all() -> Vec<Topic> {
             "filters",
             "language",
             "Filters transform a value, as in `cluster.hosts | sort(attribute='leads')`.",
-            entries(FILTERS),
+            make_entries(FILTERS),
         ),
     ];
     topics.extend(
-        ROOTS.iter().map(|root| topic(root.name, "variable", root.doc, fields(root.of.fields().unwrap_or_default()))),
+        ROOTS
+            .iter()
+            .map(|root| topic(root.name, "variable", root.doc, document_fields(root.ty.fields().unwrap_or_default()))),
     );
     topics.extend([
-        topic("host", "type", "A host of the inventory. Used as text, it is the host's name.", fields(HOST)),
-        topic("member", "type", "A member of the cluster. Used as text, it is the member's ID.", fields(MEMBER)),
-        topic("backup", "type", "A backup in the backup store. Used as text, it is the backup's name.", fields(BACKUP)),
+        topic("host", "type", "A host of the inventory. Used as text, it is the host's name.", document_fields(HOST)),
+        topic(
+            "member",
+            "type",
+            "A member of the cluster. Used as text, it is the member's ID.",
+            document_fields(MEMBER),
+        ),
+        topic(
+            "backup",
+            "type",
+            "A backup in the backup store. Used as text, it is the backup's name.",
+            document_fields(BACKUP),
+        ),
     ]);
     topics
 }
 
-fn entry(name: &str, doc: &str) -> TopicEntry {
+fn make_entry(name: &str, doc: &str) -> TopicEntry {
     TopicEntry { name: name.to_owned(), gives: None, doc: doc.to_owned() }
 }
 
-fn entries(table: &[(&str, &str)]) -> Vec<TopicEntry> {
-    table.iter().map(|(name, doc)| entry(name, doc)).collect()
+fn make_entries(table: &[(&str, &str)]) -> Vec<TopicEntry> {
+    table.iter().map(|(name, doc)| make_entry(name, doc)).collect()
 }
 
-fn fields(table: &[Field]) -> Vec<TopicEntry> {
+fn document_fields(table: &[Field]) -> Vec<TopicEntry> {
     table
         .iter()
-        .map(|field| TopicEntry { gives: Some(field.of.description()), ..entry(field.name, field.doc) })
+        .map(|field| TopicEntry { gives: Some(field.ty.description()), ..make_entry(field.name, field.doc) })
         .collect()
 }

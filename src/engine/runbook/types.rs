@@ -34,7 +34,7 @@ pub struct Runbook {
     pub facts: BTreeMap<String, Fact>,
     /// Conditions that must hold before anything is changed, or parts that consist of such; all are reported at once.
     #[serde(default)]
-    pub requires: Vec<Keyed>,
+    pub requires: Vec<SingleKeyMap>,
     pub steps: Vec<Step>,
 }
 
@@ -50,10 +50,10 @@ impl Runbook {
 
     /// All steps, including nested ones, in file order.
     pub fn all_steps(&self) -> Vec<&Step> {
-        fn all(steps: &[Step]) -> Vec<&Step> {
-            steps.iter().flat_map(|step| std::iter::once(step).chain(all(&step.steps))).collect()
+        fn flatten_steps(steps: &[Step]) -> Vec<&Step> {
+            steps.iter().flat_map(|step| std::iter::once(step).chain(flatten_steps(&step.steps))).collect()
         }
-        all(&self.steps)
+        flatten_steps(&self.steps)
     }
 }
 
@@ -132,11 +132,11 @@ pub struct Fact {
     #[serde(default)]
     pub unreachable: Unreachable,
     #[serde(rename = "do")]
-    pub action: Keyed,
+    pub action: SingleKeyMap,
 }
 
 /// An action or condition in the form `{name: {parameters}}`.
-pub type Keyed = BTreeMap<String, Value>;
+pub type SingleKeyMap = BTreeMap<String, Value>;
 
 /// A step: exactly one of `do`, `include`, `steps`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -161,7 +161,7 @@ pub struct Step {
     #[serde(default)]
     pub when: Option<String>,
     #[serde(default, rename = "do")]
-    pub action: Option<Keyed>,
+    pub action: Option<SingleKeyMap>,
     /// Another runbook.
     #[serde(default)]
     pub include: Option<String>,
@@ -172,19 +172,19 @@ pub struct Step {
     pub steps: Vec<Step>,
     /// A change that is made before the group's steps and reverted after them.
     #[serde(default)]
-    pub hold: Option<Keyed>,
+    pub hold: Option<SingleKeyMap>,
     /// A second hold with its own hosts. It is acquired after `hold` and released before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub also: Option<AlsoHold>,
     /// Must hold right before the call.
     #[serde(default)]
-    pub guard: Vec<Keyed>,
+    pub guard: Vec<SingleKeyMap>,
     /// Already so: nothing to do.
     #[serde(default)]
-    pub done_when: Vec<Keyed>,
+    pub done_when: Vec<SingleKeyMap>,
     /// Must hold after the call, within `within`.
     #[serde(default)]
-    pub expect: Vec<Keyed>,
+    pub expect: Vec<SingleKeyMap>,
     #[serde(default)]
     pub within: Option<Span>,
     /// The timeout of the call itself.
@@ -213,7 +213,7 @@ pub struct Step {
 pub struct AlsoHold {
     /// A host, or a list of hosts. The step does not inherit them.
     pub hosts: Value,
-    pub hold: Keyed,
+    pub hold: SingleKeyMap,
 }
 
 impl Step {
@@ -229,7 +229,7 @@ impl Step {
 
     /// Whether this is a `plan.*` action, which adds to the summary and does not become a step.
     pub fn is_declaration(&self) -> bool {
-        self.action.iter().flat_map(Keyed::keys).any(|name| is_declaration(name))
+        self.action.iter().flat_map(SingleKeyMap::keys).any(|name| is_declaration(name))
     }
 }
 

@@ -7,7 +7,7 @@ use super::{View, during};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::cluster::model::Model;
-use crate::engine::plan::impact::{DataLoss, Downtime, OpenStep, downtime};
+use crate::engine::plan::impact::{DataLoss, Downtime, PendingStep, predict_downtime};
 use crate::engine::plan::types::Plan;
 use crate::ui::paint::{Paint, Tone};
 use crate::ui::text::{self, escape_line};
@@ -19,7 +19,7 @@ const LONGEST_INTERRUPTION: Duration = Duration::from_mins(30);
 type Numbering<'a> = dyn Fn(usize) -> usize + 'a;
 
 /// The rows. A plan that changes neither the cluster nor a host has only those that its runbook declares.
-pub(super) fn render(plan: &Plan, open: &[OpenStep<'_>], view: &View<'_>, number: &Numbering<'_>) -> String {
+pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, number: &Numbering<'_>) -> String {
     let first = open.iter().find_map(|(_, step)| step.model_before.as_ref());
     let now = view.now.or(first).unwrap_or(&plan.baseline.model);
     let touches_cluster = plan.locks_hosts();
@@ -46,8 +46,8 @@ fn numbers(steps: &[usize], number: &Numbering<'_>) -> String {
     format!("{} {}", if numbers.len() == 1 { "step" } else { "steps" }, and_list(&numbers))
 }
 
-fn derived_downtime(plan: &Plan, now: &Model, open: &[OpenStep<'_>], number: &Numbering<'_>) -> String {
-    match downtime(now, open) {
+fn derived_downtime(plan: &Plan, now: &Model, open: &[PendingStep<'_>], number: &Numbering<'_>) -> String {
+    match predict_downtime(now, open) {
         Downtime::None => {
             let opaque = open.iter().filter(|(_, step)| plan.is_opaque(step));
             let opaque: Vec<usize> = opaque.map(|(index, _)| *index).collect();
@@ -70,7 +70,7 @@ fn derived_downtime(plan: &Plan, now: &Model, open: &[OpenStep<'_>], number: &Nu
 }
 
 /// The sum of the time limits of these steps, if it is informative.
-fn limit(open: &[OpenStep<'_>], from: usize, to: usize) -> String {
+fn limit(open: &[PendingStep<'_>], from: usize, to: usize) -> String {
     let inside = open.iter().filter(|(index, _)| (from..=to).contains(index));
     let spans = inside.filter_map(|(_, step)| step.within.or(step.timeout));
     let sum = spans.fold(Duration::ZERO, |sum, span| sum.saturating_add(span.0));
@@ -81,7 +81,7 @@ fn limit(open: &[OpenStep<'_>], from: usize, to: usize) -> String {
 }
 
 /// The voters now, at their lowest, and in the end, as far as they differ. `None` if they are never known.
-fn quorum(now: &Model, open: &[OpenStep<'_>], paint: Paint) -> Option<String> {
+fn quorum(now: &Model, open: &[PendingStep<'_>], paint: Paint) -> Option<String> {
     let mut moments = Vec::new();
     for (_, step) in open {
         let (Some(before), Some(after)) = (&step.model_before, &step.model_after) else {

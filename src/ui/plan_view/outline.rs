@@ -2,7 +2,7 @@
 
 use super::View;
 use super::brief::{brief, continues, is_minor, place};
-use crate::engine::plan::impact::OpenStep;
+use crate::engine::plan::impact::PendingStep;
 use crate::engine::plan::types::Plan;
 use crate::engine::runbook::types::MAX_PHASES;
 use crate::step::Risk;
@@ -21,7 +21,7 @@ struct Item {
 }
 
 impl Outline {
-    pub(super) fn of(plan: &Plan, open: &[OpenStep<'_>]) -> Self {
+    pub(super) fn of(plan: &Plan, open: &[PendingStep<'_>]) -> Self {
         if plan.summary.phases.is_empty() {
             return Self { items: digest(plan, open) };
         }
@@ -48,7 +48,7 @@ impl Outline {
 }
 
 /// At most seven items for the steps that change something, or for all steps if none does.
-fn digest(plan: &Plan, open: &[OpenStep<'_>]) -> Vec<Item> {
+fn digest(plan: &Plan, open: &[PendingStep<'_>]) -> Vec<Item> {
     let mut groups = groups(plan, open);
     if groups.is_empty() {
         let checks = open.iter().map(|(start, step)| StepGroup {
@@ -92,7 +92,7 @@ impl StepGroup<'_> {
     }
 }
 
-fn groups<'p>(plan: &'p Plan, open: &[OpenStep<'p>]) -> Vec<StepGroup<'p>> {
+fn groups<'p>(plan: &'p Plan, open: &[PendingStep<'p>]) -> Vec<StepGroup<'p>> {
     let changes = open.iter().filter(|(_, step)| step.risk > Risk::ReadOnly);
     let changes = changes.filter_map(|(index, step)| Some((*index, *step, step.calls.first()?)));
     let (major, minor): (Vec<_>, Vec<_>) = changes.partition(|(_, _, call)| !is_minor(call));

@@ -3,7 +3,7 @@
 use super::outline::Outline;
 use super::{View, heading, impact, warnings};
 use crate::cluster::model::Model;
-use crate::engine::plan::types::{NO_HOST, Plan};
+use crate::engine::plan::types::{NO_HOST_SUFFIX, Plan};
 use crate::step::actions::{clients_stop, config_freeze};
 use crate::ui::paint::{Paint, Tone};
 use crate::ui::text;
@@ -13,7 +13,7 @@ const MAX_DOTS: usize = 9;
 
 /// The short plan, without a line feed at its end. `asked`: the questions of `confirm` steps follow, with their whole text.
 pub fn render(plan: &Plan, view: &View<'_>, asked: bool) -> String {
-    let open = plan.open_steps(|path| view.done.contains(path));
+    let open = plan.pending_steps(|path| view.done.contains(path));
     let outline = Outline::of(plan, &open);
     let mut remarks = warnings::lines(plan, &open, view, asked);
     remarks.extend(checks(plan, view));
@@ -58,7 +58,7 @@ fn checks(plan: &Plan, view: &View<'_>) -> Option<String> {
 /// Whether a note of the plan is worth a line outside the full plan. Saved plans hold their notes as text, so the
 /// routine ones are recognized by the constants that they are made from.
 pub fn is_worth_showing(note: &str) -> bool {
-    !note.ends_with(NO_HOST) && ![config_freeze::NOT_CONFIGURED, clients_stop::NOT_CONFIGURED].contains(&note)
+    !note.ends_with(NO_HOST_SUFFIX) && ![config_freeze::NOT_CONFIGURED, clients_stop::NOT_CONFIGURED].contains(&note)
 }
 
 /// `●●○ 2 of 3`.

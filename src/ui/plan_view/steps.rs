@@ -144,14 +144,14 @@ impl<'a> Drawn<'a> {
 
     fn hold(&mut self, plan: &Plan) {
         for hold in plan.holds() {
-            if hold.take == self.index {
-                let also = match hold.give_back {
+            if hold.acquire == self.index {
+                let also = match hold.release_when {
                     ReleaseWhen::Always => "also after a failure",
                     ReleaseWhen::OnSuccess => "but not after a failure",
                 };
-                self.under("temporary:", &format!("reverted by step {}, {also}", hold.give + 1));
-            } else if hold.give == self.index {
-                self.under("reverts:", &format!("step {}", hold.take + 1));
+                self.under("temporary:", &format!("reverted by step {}, {also}", hold.release + 1));
+            } else if hold.release == self.index {
+                self.under("reverts:", &format!("step {}", hold.acquire + 1));
             }
         }
     }

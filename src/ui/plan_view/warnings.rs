@@ -4,8 +4,8 @@ use super::View;
 use super::brief::deletes_backups;
 use super::short::is_worth_showing;
 use crate::base::humanize::and_list;
-use crate::engine::plan::impact::{DataLoss, OpenStep};
-use crate::engine::plan::types::{DECLARED_DEAD, Plan};
+use crate::engine::plan::impact::{DataLoss, PendingStep};
+use crate::engine::plan::types::{DECLARED_DEAD_SUFFIX, Plan};
 use crate::step::Risk;
 use crate::ui::step_description::{in_one_line, note, warning};
 use crate::ui::text::{self, escape_line};
@@ -14,7 +14,7 @@ use crate::ui::text::{self, escape_line};
 const HOST: &str = "\u{1}";
 
 /// The warnings, wrapped. `asked`: the questions of `confirm` steps follow, with their whole text.
-pub(super) fn lines(plan: &Plan, open: &[OpenStep<'_>], view: &View<'_>, asked: bool) -> Vec<String> {
+pub(super) fn lines(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, asked: bool) -> Vec<String> {
     let calls = || open.iter().flat_map(|(_, step)| &step.calls);
     let mut all: Vec<String> = dead(plan).into_iter().collect();
     let accepted = plan.requires.iter().filter(|check| check.accepted);
@@ -33,7 +33,7 @@ pub(super) fn lines(plan: &Plan, open: &[OpenStep<'_>], view: &View<'_>, asked: 
     }
     all.extend(weaker_at_end(plan));
     all.extend(early_notes(open));
-    let notes = plan.notes.iter().filter(|note| is_worth_showing(note) && !note.ends_with(DECLARED_DEAD));
+    let notes = plan.notes.iter().filter(|note| is_worth_showing(note) && !note.ends_with(DECLARED_DEAD_SUFFIX));
     all.extend(notes.cloned());
 
     let head = format!("  {} ", view.paint.yellow("!"));
@@ -52,7 +52,7 @@ fn dead(plan: &Plan) -> Option<String> {
 }
 
 /// What the destructive steps lose. Hosts that lose the same share a sentence.
-fn destructive(plan: &Plan, open: &[OpenStep<'_>]) -> Vec<String> {
+fn destructive(plan: &Plan, open: &[PendingStep<'_>]) -> Vec<String> {
     let in_row = plan.data_loss(open);
     let mut losses: Vec<(String, Vec<&str>)> = Vec::new();
     for (_, step) in open {
@@ -94,7 +94,7 @@ fn weaker_at_end(plan: &Plan) -> Option<String> {
 }
 
 /// The `note` steps before the first change, which may be a reason against it. Later notes are shown during the run.
-fn early_notes(open: &[OpenStep<'_>]) -> Vec<String> {
+fn early_notes(open: &[PendingStep<'_>]) -> Vec<String> {
     let first_change = open.iter().position(|(_, step)| step.risk > Risk::ReadOnly).unwrap_or(0);
     open[..first_change].iter().flat_map(|(_, step)| &step.calls).filter_map(note).collect()
 }

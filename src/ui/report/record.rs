@@ -4,7 +4,7 @@ use super::rows::{CallRow, calls};
 use super::{facts, messages};
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::plan::types::Plan;
-use crate::engine::run::store::Stored;
+use crate::engine::run::store::StoredRun;
 use crate::ui::step_description::{in_one_line, note};
 use crate::ui::text::{self, escape_controls};
 use crate::ui::{Ui, closing, runs_view, step_output};
@@ -13,7 +13,7 @@ use crate::ui::{Ui, closing, runs_view, step_output};
 const UNDER_STEP: &str = "                ";
 
 /// The whole screen.
-pub fn render(stored: &Stored, ui: &Ui) -> String {
+pub fn render(stored: &StoredRun, ui: &Ui) -> String {
     let (plan, paint) = (&stored.plan, ui.paint());
     let mut page = Page { ui, plan, lines: Vec::new() };
     let (state, tone) = runs_view::standing(&stored.state).label();
@@ -54,7 +54,7 @@ struct Page<'a> {
 
 impl Page<'_> {
     fn add(&mut self, head: &str, body: &str) {
-        let body = self.ui.with_cluster_flags(&escape_controls(&self.plan.in_names(body)));
+        let body = self.ui.with_cluster_flags(&escape_controls(&self.plan.replace_member_ids(body)));
         self.lines.push(text::wrap(head, &body, self.ui.screen.data_columns.unwrap_or(usize::MAX)));
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use crate::engine::event::{CallEnd, EventKind};
-use crate::engine::run::store::Stored;
+use crate::engine::run::store::StoredRun;
 use crate::ui::step_description::{in_one_line, message};
 
 pub(super) struct CallRow {
@@ -62,7 +62,7 @@ impl CallRow {
 }
 
 /// All calls that were started or found done, in the order of their start.
-pub(super) fn calls(stored: &Stored) -> Vec<CallRow> {
+pub(super) fn calls(stored: &StoredRun) -> Vec<CallRow> {
     let plan = &stored.plan;
     let (Some(first), Some(last)) = (stored.events.first(), stored.events.last()) else {
         return Vec::new();
@@ -84,7 +84,7 @@ pub(super) fn calls(stored: &Stored) -> Vec<CallRow> {
         let place = known.unwrap_or_else(|| {
             found.push(CallRow {
                 number,
-                what: plan.in_names(&in_one_line(plan, &plan.steps[number - 1])),
+                what: plan.replace_member_ids(&in_one_line(plan, &plan.steps[number - 1])),
                 host: host.clone(),
                 attempts: 0,
                 // Calls that change nothing have no record of their start.

@@ -10,7 +10,7 @@ fn three(prepare: fn(&World)) -> (World, ClusterConfig) {
     (world, cluster)
 }
 
-fn planned_for(world: &World, cluster: &ClusterConfig, members: usize) -> Prepared {
+fn planned_for(world: &World, cluster: &ClusterConfig, members: usize) -> PlanResult {
     let parameters = BTreeMap::from([("members".to_owned(), json!(members)), ("take_backup".to_owned(), json!(false))]);
     planned(world, cluster, "converge", &parameters)
 }

@@ -20,7 +20,7 @@ fn diverged(size: usize, hosts: &[&str]) -> (World, ClusterConfig) {
 
 type Setting = (World, ClusterConfig);
 
-fn prepared((world, cluster): &Setting, runbook: &str, parameters: Value) -> Prepared {
+fn prepared((world, cluster): &Setting, runbook: &str, parameters: Value) -> PlanResult {
     planned(world, cluster, runbook, &serde_json::from_value(parameters).unwrap())
 }
 

@@ -10,7 +10,7 @@ pub(super) fn trial(world: &World, steps: &str) -> Plan {
     let text = format!("title: Trial\nsteps:\n{steps}\n");
     let (_, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let document =
-        etcdops::engine::runbook::parse::parse(etcdops::base::yaml::SourceFile::new("trial", &text)).unwrap();
+        etcdops::engine::runbook::parse::parse_runbook(etcdops::base::yaml::SourceFile::new("trial", &text)).unwrap();
     let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7);
     let request = Request {
         name: "trial",
@@ -23,15 +23,20 @@ pub(super) fn trial(world: &World, steps: &str) -> Plan {
         remembered: &Remembered::default(),
         accept: &[],
     };
-    *world.drive(prepare(&request, world)).unwrap().unwrap()
+    *world.drive(prepare_plan(&request, world)).unwrap().unwrap()
 }
 
 /// Such a plan, begun; its journal may press Ctrl-C.
-fn ended(world: &World, transport: &dyn Transport, steps: &str, press: fn(&EventKind) -> u8) -> (Ending, Vec<Event>) {
+fn ended(
+    world: &World,
+    transport: &dyn Transport,
+    steps: &str,
+    press: fn(&EventKind) -> u8,
+) -> (RunResult, Vec<Event>) {
     let plan = trial(world, steps);
     let (interrupt, kept) = (Interrupt::default(), KeptJournal::until(usize::MAX));
     let carried_out = async {
-        let confirmation = obtain(&plan, &State::default(), &Nobody, true).await.unwrap();
+        let confirmation = confirm_plan(&plan, &State::default(), &Nobody, true).await.unwrap();
         let means = RunContext {
             transport,
             journal: Box::new(Pressing(&interrupt, press, kept.clone())),
@@ -39,7 +44,7 @@ fn ended(world: &World, transport: &dyn Transport, steps: &str, press: fn(&Event
             interrupt: &interrupt,
             operator: operator(),
         };
-        begin(&confirmation, means).await
+        begin_run(&confirmation, means).await
     };
     let ending = world.drive(carried_out).expect("nothing waits for ever");
     let events = kept.events.lock().unwrap();

@@ -58,7 +58,7 @@ fn health((world, cluster): &Setting) -> Health {
     world.drive(examine(cluster, world, request)).unwrap().health
 }
 
-fn plan((world, cluster): &Setting, runbook: &str, parameters: Value, accept: &[&str]) -> Prepared {
+fn plan((world, cluster): &Setting, runbook: &str, parameters: Value, accept: &[&str]) -> PlanResult {
     let accept: Vec<String> = accept.iter().map(|name| (*name).to_owned()).collect();
     accepting(world, cluster, (runbook, &serde_json::from_value(parameters).unwrap()), &accept)
 }
@@ -71,7 +71,7 @@ fn refusal(setting: &Setting, runbook: &str, parameters: Value) -> Refusal {
 }
 
 #[track_caller]
-fn run(world: &World, plan: Prepared) {
+fn run(world: &World, plan: PlanResult) {
     let plan = plan.unwrap_or_else(|reason| panic!("{reason:#?}"));
     let ending = carried_out(world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");

@@ -134,7 +134,7 @@ fn a_mistyped_host_is_refused_with_the_nearest_name() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let parameters = BTreeMap::from([("hosts".to_owned(), json!("etdc-1"))]);
     let refusals = planned(&world, &cluster, "restart", &parameters).unwrap_err();
-    assert!(refusals[0].usage);
+    assert!(refusals[0].is_usage_error);
     assert!(refusals[0].reason.contains("did you mean `etcd-1`"), "{refusals:?}");
 }
 
@@ -193,7 +193,7 @@ fn what_cannot_be_recorded_is_not_done() {
         let journal = Full { kept: 0, most, started: Arc::clone(&started) };
         let interrupt = Interrupt::default();
         let run = async {
-            let confirmation = obtain(&plan, &State::default(), &Nobody, true).await.unwrap();
+            let confirmation = confirm_plan(&plan, &State::default(), &Nobody, true).await.unwrap();
             let means = RunContext {
                 transport: &counted,
                 journal: Box::new(journal),
@@ -201,7 +201,7 @@ fn what_cannot_be_recorded_is_not_done() {
                 interrupt: &interrupt,
                 operator: operator(),
             };
-            begin(&confirmation, means).await
+            begin_run(&confirmation, means).await
         };
         let ending = counted.world.drive(run).unwrap();
         let started = *started.lock().unwrap();

@@ -52,7 +52,7 @@ impl Renderer for Then {
 
 /// One run, and what it came to.
 pub(super) struct Told {
-    pub(super) ending: Ending,
+    pub(super) ending: RunResult,
     pub(super) seconds: i64,
     /// Why the last call failed, and what to do.
     pub(super) failed: Option<(String, Option<String>)>,
@@ -63,7 +63,7 @@ pub(super) fn told(world: &World, plan: &Plan, at: At, hand: fn(&World)) -> Told
     let interrupt = Interrupt::default();
     let before = world.now();
     let run = async {
-        let confirmation = obtain(plan, &State::default(), &Nobody, true).await.unwrap();
+        let confirmation = confirm_plan(plan, &State::default(), &Nobody, true).await.unwrap();
         let then = Then { kept: kept.clone(), world: world.clone(), at, hand, happened: Arc::default() };
         let means = RunContext {
             transport: world,
@@ -72,7 +72,7 @@ pub(super) fn told(world: &World, plan: &Plan, at: At, hand: fn(&World)) -> Told
             interrupt: &interrupt,
             operator: operator(),
         };
-        begin(&confirmation, means).await
+        begin_run(&confirmation, means).await
     };
     let ending = world.drive(run).unwrap();
     let failed = kept.events.lock().unwrap().iter().rev().find_map(|record| match &record.kind {

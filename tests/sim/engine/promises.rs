@@ -40,8 +40,11 @@ fn warnings(kept: &KeptJournal) -> Vec<String> {
 fn assert_breaks(world: &World, plan: &Plan, kept: &KeptJournal, promise: Promise) {
     let ending = carried_out(world, plan, kept).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Failed, "{ending:?}");
-    let state = State::of(plan, kept.events.lock().unwrap().iter().map(|record| &**record));
-    assert!(!state.broken.is_empty() && state.broken.iter().all(|one| one.promise == promise), "{ending:?}");
+    let state = State::from_events(plan, kept.events.lock().unwrap().iter().map(|record| &**record));
+    assert!(
+        !state.broken_promises.is_empty() && state.broken_promises.iter().all(|one| one.promise == promise),
+        "{ending:?}"
+    );
 }
 
 #[track_caller]
@@ -151,7 +154,7 @@ fn a_restore_that_starts_the_old_data_fails_at_once() {
         let began = world.time();
         let ending = carried_out(&world, &plan, &kept).unwrap();
         assert_eq!(ending.outcome, RunOutcome::Failed, "{ending:?}");
-        assert!(ending.what.contains("promised the recovered data"), "{ending:?}");
+        assert!(ending.headline.contains("promised the recovered data"), "{ending:?}");
         assert!(world.time() < began + Duration::from_secs(30));
     }
 }
@@ -277,7 +280,7 @@ fn a_revision_that_cannot_be_read_before_the_start_is_reported_as_not_verified()
         if let EventKind::Baseline { before } = &mut event.kind {
             before.on_disk = None;
         }
-        *record = Record::of(event).unwrap();
+        *record = Record::from_event(event).unwrap();
     }
     assert_finishes(&world, &plan, &kept);
     assert!(warnings(&kept)[0].starts_with("Not verified: no data loss"), "{:?}", warnings(&kept));

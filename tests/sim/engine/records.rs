@@ -29,12 +29,12 @@ fn counts(kind: &EventKind) -> bool {
 #[test]
 fn a_journal_that_lacks_or_repeats_a_record_is_refused_where_that_shows() {
     let (plan, events) = whole();
-    State::replayed(&plan, &events).unwrap();
+    State::try_from_events(&plan, &events).unwrap();
     for place in 0..events.len() - 1 {
         let told = &events[place].kind;
         let mut less = events.clone();
         less.remove(place);
-        let (number, reason) = match State::replayed(&plan, &less) {
+        let (number, reason) = match State::try_from_events(&plan, &less) {
             Err(refused) => refused,
             Ok(_) if !counts(told) => continue,
             Ok(_) => panic!("without {told:?}"),
@@ -42,7 +42,7 @@ fn a_journal_that_lacks_or_repeats_a_record_is_refused_where_that_shows() {
         assert!(number > events[place].seq && !reason.is_empty(), "{number}: {reason}");
         let mut twice = events.clone();
         twice.insert(place, events[place].clone());
-        let refused = State::replayed(&plan, &twice);
+        let refused = State::try_from_events(&plan, &twice);
         assert_eq!(refused.err().map(|(number, _)| number), Some(events[place].seq), "{told:?} twice");
     }
 }
@@ -78,15 +78,15 @@ proptest! {
         static WHOLE: std::sync::OnceLock<(Plan, Vec<Event>)> = std::sync::OnceLock::new();
         let (plan, events) = WHOLE.get_or_init(whole);
         let mut state = State::default();
-        state.add(plan, &events[0]);
+        state.apply(plan, &events[0]);
         let mut consented = false;
         for drawn in drawn {
             let kind = kind(plan, drawn);
-            if state.allows(plan, &kind).is_err() {
+            if state.validate_event(plan, &kind).is_err() {
                 continue;
             }
             let event = Event { seq: state.last_seq + 1, at: events[0].at, kind };
-            state.add(plan, &event);
+            state.apply(plan, &event);
             consented |= matches!(event.kind, EventKind::Confirmed { .. });
             let done: Vec<bool> = plan.steps.iter().map(|step| state.is_done(&step.path)).collect();
             let first_open = done.iter().position(|done| !done).unwrap_or(done.len());

@@ -4,7 +4,7 @@ use super::*;
 use etcdops::cluster::member::Id;
 use etcdops::cluster::runs::summary::Effect;
 use etcdops::engine::plan::types::PlannedStep;
-use etcdops::engine::run::{left, summary};
+use etcdops::engine::run::{left_behind, summary};
 use etcdops::op::host::Restore;
 use etcdops::op::{HostResponse, Reply};
 
@@ -52,8 +52,8 @@ fn a_restore_explains_a_loss_only_once_every_host_has_the_new_data() {
     let swap = plan.steps.iter().find(|step| step.path.ends_with("/swap")).unwrap();
     let mut state = State::default();
     for event in kept.events.lock().unwrap().iter() {
-        state.add(&plan, event);
-        let effects = summary::of(&plan, &state).changes.effects;
+        state.apply(&plan, event);
+        let effects = summary::summarize_run(&plan, &state).changes.effects;
         assert_eq!(effects.contains(&Effect::ReplacesData), state.is_done(&swap.path), "{:?}", event.kind);
     }
     assert!(state.is_done(&swap.path));
@@ -374,9 +374,9 @@ fn a_recovery_expects_silence_until_it_replaces_the_cluster() {
                 |kind: &EventKind| matches!(kind, EventKind::StepEnded { step: path, .. } if path.ends_with(step));
             let kept = killed_behind(&lost.fork(), &plan, ends);
             let events = kept.events.lock().unwrap();
-            let state = State::of(&plan, events.iter().map(|record| &**record));
-            assert_eq!(left::expects_silence(&plan, &state), silent, "{runbook} after {step}");
-            assert!(!left::unfinished(&plan, &state).is_empty(), "{runbook} after {step}");
+            let state = State::from_events(&plan, events.iter().map(|record| &**record));
+            assert_eq!(left_behind::expects_cluster_down(&plan, &state), silent, "{runbook} after {step}");
+            assert!(!left_behind::list_blockers(&plan, &state).is_empty(), "{runbook} after {step}");
         }
     }
 }

@@ -26,7 +26,7 @@ fn adding() -> BTreeMap<String, Value> {
 }
 
 /// Refused, with each of these words somewhere, and nothing has changed.
-fn refused(world: &World, prepared: Prepared, words: &[&str]) -> Vec<Refusal> {
+fn refused(world: &World, prepared: PlanResult, words: &[&str]) -> Vec<Refusal> {
     let refusals = prepared.expect_err("a refusal");
     let all: Vec<String> =
         refusals.iter().map(|one| format!("{} {}", one.reason, one.hint.as_deref().unwrap_or_default())).collect();

@@ -1,7 +1,7 @@
 //! A stop that costs the quorum although the plan promised no outage is reverted.
 
 use etcdops::engine::event::CallEnd;
-use etcdops::engine::run::left;
+use etcdops::engine::run::left_behind;
 
 use super::*;
 use crate::world::{Mishap, When};
@@ -36,7 +36,7 @@ fn doomed(runbook: &str, parameters: Value) -> (World, Box<Plan>) {
 }
 
 fn state(plan: &Plan, kept: &KeptJournal) -> State {
-    State::of(plan, kept.events.lock().unwrap().iter().map(|record| &**record))
+    State::from_events(plan, kept.events.lock().unwrap().iter().map(|record| &**record))
 }
 
 fn position(kept: &KeptJournal, wanted: impl Fn(&EventKind) -> bool) -> usize {
@@ -64,7 +64,7 @@ fn the_member_is_started_again_and_the_run_fails_without_holding_anything() {
         assert!(ending.text().contains("Quorum is restored"), "{ending:?}");
         assert_eq!(ending.hints[0], "find the cause: etcdops health");
         assert_as_before(&world);
-        assert_eq!(left::unfinished(&plan, &state(&plan, &kept)), Vec::<String>::new());
+        assert_eq!(left_behind::list_blockers(&plan, &state(&plan, &kept)), Vec::<String>::new());
 
         world.heal_all();
         world.pass(Duration::from_secs(30));

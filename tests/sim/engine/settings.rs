@@ -17,7 +17,7 @@ fn configured_with(version: &str, lines: &str) -> (World, ClusterConfig) {
 }
 
 /// A word without `=` is a setting to remove.
-fn plan(world: &World, cluster: &ClusterConfig, words: &str) -> Prepared {
+fn plan(world: &World, cluster: &ClusterConfig, words: &str) -> PlanResult {
     let (set, unset): (Vec<&str>, Vec<&str>) = words.split(' ').partition(|word| word.contains('='));
     let parameters = [("set", json!(set)), ("unset", json!(unset)), ("start_timeout", json!("20s"))];
     let parameters = parameters.map(|(name, value)| (name.to_owned(), value)).into();
@@ -169,7 +169,7 @@ fn append(world: &World, host: &str, lines: &str) {
     world.write_file(host, ENV_FILE, &(world.read_file(host, ENV_FILE).unwrap_or_default() + lines));
 }
 
-fn assert_inherits(world: &World, plan: Prepared, hosts: [&str; 2]) {
+fn assert_inherits(world: &World, plan: PlanResult, hosts: [&str; 2]) {
     is_done(&told(world, &plan.unwrap_or_else(|reason| panic!("{reason:#?}")), At::Begins("none"), |_| {}));
     let names = ["quota-backend-bytes", "auto-compaction-mode", "auto-compaction-retention", "max-txn-ops"];
     for host in hosts {

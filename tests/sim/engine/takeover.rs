@@ -1,14 +1,14 @@
 //! A run is adopted while its first process still lives.
 
 use super::*;
-use etcdops::engine::run::begin::go_on;
-use etcdops::engine::run::confirmation::{QuestionKind, questions};
+use etcdops::engine::run::begin::continue_in_process;
+use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 
 /// One life of a run under this process number.
-fn live(world: &World, plan: &Plan, kept: &KeptJournal, (pid, same): (u32, bool)) -> Option<Ending> {
+fn live(world: &World, plan: &Plan, kept: &KeptJournal, (pid, same): (u32, bool)) -> Option<RunResult> {
     let interrupt = Interrupt::default();
     let run = async {
-        let confirmation = obtain(plan, &State::default(), &Nobody, true).await.unwrap();
+        let confirmation = confirm_plan(plan, &State::default(), &Nobody, true).await.unwrap();
         let means = RunContext {
             transport: world,
             journal: Box::new(kept.clone()),
@@ -18,9 +18,9 @@ fn live(world: &World, plan: &Plan, kept: &KeptJournal, (pid, same): (u32, bool)
         };
         let events = kept.events.lock().unwrap().clone();
         match (events.is_empty(), same) {
-            (true, _) => begin(&confirmation, means).await,
-            (false, true) => go_on(&confirmation, &events, means).await,
-            (false, false) => resume(&confirmation, &events, None, means).await,
+            (true, _) => begin_run(&confirmation, means).await,
+            (false, true) => continue_in_process(&confirmation, &events, means).await,
+            (false, false) => resume_run(&confirmation, &events, None, means).await,
         }
     };
     let driven = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| world.drive(run)));
@@ -101,8 +101,8 @@ fn what_an_adopted_record_hides_is_asked_all_the_same() {
     copy.summary.downtime = Some("none".to_owned());
     copy.summary.phases.iter_mut().for_each(|phase| phase.title = "Have a look".to_owned());
     assert!(honest.steps.iter().any(|step| step.outage.is_some()));
-    assert_eq!(copy.redescribed(), honest.redescribed());
-    let asked = questions(&copy.redescribed().unwrap(), &State::default());
+    assert_eq!(copy.regenerate_descriptions(), honest.regenerate_descriptions());
+    let asked = list_questions(&copy.regenerate_descriptions().unwrap(), &State::default());
     let typed = QuestionKind::TypedPlan(cluster.name.clone());
     assert!(asked.iter().any(|question| question.kind == typed), "{asked:#?}");
 }

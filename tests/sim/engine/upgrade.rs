@@ -25,7 +25,7 @@ fn parameters(to: &str, source: &str) -> BTreeMap<String, Value> {
     parameters.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-fn run(world: &World, plan: &Plan) -> Ending {
+fn run(world: &World, plan: &Plan) -> RunResult {
     carried_out(world, plan, &KeptJournal::until(usize::MAX)).unwrap()
 }
 

@@ -85,7 +85,7 @@ fn a_backup_that_was_just_made_from_a_stopped_member_loses_nothing() {
     let asked = Asked { parameters: json!({"copy_of": "etcd-1"}), ..Asked::default() };
     let lost = || {
         let plan = asked.planned(&world, &cluster);
-        plan.data_loss(&plan.open_steps(|_| false))
+        plan.data_loss(&plan.pending_steps(|_| false))
     };
     assert_ne!(lost(), DataLoss::None, "the cluster still takes writes");
     for host in ["etcd-1", "etcd-2", "etcd-3"] {

@@ -2,7 +2,7 @@
 
 use etcdops::cluster::member::Id;
 use etcdops::cluster::observed::Remembered;
-use etcdops::engine::run::confirmation::{QuestionKind, questions};
+use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 use etcdops::engine::run::state::State;
 use serde_json::json;
 
@@ -48,7 +48,7 @@ fn old_data_leaves_full_disks_before_anything_is_restored_and_the_plan_says_so()
     let delete = &plan.steps[place("frozen/clients/moved_off/delete")];
     let hosts: Vec<_> = delete.calls.iter().filter_map(|call| call.host.as_deref()).collect();
     assert_eq!(hosts, ["etcd-1", "etcd-3"], "the one that keeps it keeps its own beside");
-    let asks = questions(&plan, &State::default());
+    let asks = list_questions(&plan, &State::default());
     assert!(matches!(asks.as_slice(), [only] if matches!(only.kind, QuestionKind::TypedPlan(_))), "{asks:?}");
 
     world.give_disk("etcd-2", "/srv", 1 << 20);

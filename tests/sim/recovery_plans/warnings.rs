@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::world::{BINARY_DIR, World};
 use etcdops::cluster::observed::{Authentication, Remembered};
-use etcdops::engine::run::confirmation::{QuestionKind, questions};
+use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 use etcdops::engine::run::state::State;
 use serde_json::json;
 
@@ -56,7 +56,7 @@ fn fencing_all_members_needs_the_cluster_name_even_if_none_responds() {
     }
     let parameters = json!({"hosts": "etcd-1,etcd-2,etcd-3"});
     let plan = Asked { runbook: "fence-members", parameters, ..Asked::default() }.planned(&world, &cluster);
-    let [question] = questions(&plan, &State::default()).try_into().unwrap();
+    let [question] = list_questions(&plan, &State::default()).try_into().unwrap();
     assert_eq!(question.kind, QuestionKind::TypedPlan(cluster.name.clone()));
 }
 

@@ -9,7 +9,7 @@ use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::observed::Remembered;
 use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::prepare::prepare;
+use etcdops::engine::run::prepare::prepare_plan;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::etcd_files::BackupList;
 use etcdops::observe::record::LastKnown;
@@ -76,7 +76,7 @@ impl Case<'_> {
             accept: &choice.accept,
         };
         let world = self.world.fork();
-        world.drive(prepare(&request, &world)).unwrap().map(|plan| *plan)
+        world.drive(prepare_plan(&request, &world)).unwrap().map(|plan| *plan)
     }
 
     /// Compares each option of the menu with its plan. Returns the options that were planned.
@@ -101,7 +101,7 @@ impl Case<'_> {
             let context = format!("{}\n{choice:#?}\n{refusals:#?}", self.name);
             // The menu does not offer a start that would do nothing, but the guard allows it.
             let does_nothing = choice.method.name() == "start" && from.is_empty() && plan.is_ok();
-            let guard_refuses = refusals.iter().any(|refusal| refusal.at.ends_with(&format!("requires {guard}")));
+            let guard_refuses = refusals.iter().any(|refusal| refusal.location.ends_with(&format!("requires {guard}")));
             if choice.method.name() == "from-backup" && choice.refused.is_some() {
                 assert!(plan.is_err(), "{context}");
             } else if !does_nothing {

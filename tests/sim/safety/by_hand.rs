@@ -17,7 +17,7 @@ use super::scenarios::{self, Clusters};
 
 /// The lines for one call.
 fn lines(plan: &Plan, step: &PlannedStep, call: &PlannedCall) -> Vec<String> {
-    let action = registry::action(&call.action).unwrap();
+    let action = registry::build_action(&call.action).unwrap();
     let context = StepContext {
         cluster: &plan.cluster,
         host: call.host.as_deref().and_then(|name| plan.cluster.host(name)),

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use crate::world::{Ending as End, Mishap, When, World};
 use etcdops::engine::event::RunOutcome;
-use etcdops::engine::run::confirmation::{QuestionKind, questions};
-use etcdops::engine::run::driver::Ending;
+use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
+use etcdops::engine::run::driver::RunResult;
 use etcdops::engine::run::state::State;
 
 use self::left::Left;
@@ -113,7 +113,7 @@ impl Sweep<'_> {
 
     /// Each question answered with no, or not at all: nothing has happened.
     pub(super) fn refusals_at_questions(&self) {
-        let questions = questions(self.plan, &State::default()).len();
+        let questions = list_questions(self.plan, &State::default()).len();
         for number in 0..questions {
             self.tally.case();
             let world = self.scenario.world.fork();
@@ -175,7 +175,7 @@ impl Sweep<'_> {
     }
 
     /// The fault is fixed; then the run is resumed, or repeated if it has changed nothing.
-    fn when_healed(&self, world: &World, record: &Record, ending: Option<&Ending>, (what, rebooted): (&str, bool)) {
+    fn when_healed(&self, world: &World, record: &Record, ending: Option<&RunResult>, (what, rebooted): (&str, bool)) {
         let left = Left::on_silent_hosts(world, &self.plan.run, ending);
         world.heal_all();
         world.pass(Duration::from_secs(30));
@@ -309,7 +309,7 @@ impl Sweep<'_> {
         }
     }
 
-    fn judge_return(&self, world: &World, record: &Record, ending: Option<Ending>, what: &str) {
+    fn judge_return(&self, world: &World, record: &Record, ending: Option<RunResult>, what: &str) {
         self.tally.case();
         let mut wrong = world.check_end(End::Unfinished, self.scenario.kept);
         let ending = ending.expect("nobody kills it");
@@ -322,7 +322,7 @@ impl Sweep<'_> {
         };
         *self.tally.returned.lock().unwrap().entry(how).or_default() += 1;
         if world.dead_served() {
-            let questions = questions(self.plan, &State::default());
+            let questions = list_questions(self.plan, &State::default());
             let is_typed = questions.iter().any(|question| matches!(question.kind, QuestionKind::TypedPlan(_)));
             let text = short::render(self.plan, &View::new(1000, Paint::PLAIN), true);
             let is_told =
@@ -330,13 +330,14 @@ impl Sweep<'_> {
             if dead.is_empty() || !is_typed || !dead.iter().all(is_told) {
                 wrong.push("two clusters take writes, and nobody was told".to_owned());
             }
-            let warned =
-                |checked: &etcdops::engine::plan::types::Checked| checked.saw.contains("they form a second cluster");
+            let warned = |checked: &etcdops::engine::plan::types::CheckedCondition| {
+                checked.saw.contains("they form a second cluster")
+            };
             if !self.plan.requires.iter().any(warned) {
                 wrong.push("the dead have served, and the plan did not say that they could".to_owned());
             }
         }
-        if is_done(Some(&ending)) || ending.is_withdrawn {
+        if is_done(Some(&ending)) || ending.is_auto_abandoned {
             if world.leader().is_none() {
                 wrong.push("done, and nobody serves".to_owned());
             }

@@ -7,7 +7,7 @@ use crate::world::Ending as End;
 use etcdops::base::duration::Span;
 use etcdops::engine::event::EventKind;
 use etcdops::engine::plan::types::{Plan, PlannedCall};
-use etcdops::engine::run::confirmation::{Question, QuestionKind, questions};
+use etcdops::engine::run::confirmation::{Question, QuestionKind, list_questions};
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 
@@ -51,10 +51,10 @@ fn starts_again_after(call: &PlannedCall) -> Option<Duration> {
 pub(super) fn start_too_early(plan: &Plan) -> Vec<String> {
     let mut found = Vec::new();
     for hold in plan.holds() {
-        let inside = plan.steps[hold.take + 1..hold.give].iter();
+        let inside = plan.steps[hold.acquire + 1..hold.release].iter();
         let inside = inside.filter(|step| step.calls.iter().all(|call| call.action.name != "backup.copy"));
         let longest: Duration = inside.filter_map(|step| step.timeout).map(|span| span.0).sum();
-        let take = &plan.steps[hold.take];
+        let take = &plan.steps[hold.acquire];
         if take.calls.iter().filter_map(starts_again_after).any(|after| after <= longest) {
             found.push(format!("{}: the host may start etcd before the steps inside have ended", take.path));
         }
@@ -76,7 +76,7 @@ fn offline() -> Vec<Scenario> {
 fn a_cold_copy_that_costs_the_quorum_is_agreed_to_by_name() {
     for scenario in offline() {
         let plan = scenario.job().plan(&scenario.world, 1).unwrap();
-        let questions = questions(&plan, &State::default());
+        let questions = list_questions(&plan, &State::default());
         let typed = |question: &Question| matches!(question.kind, QuestionKind::TypedPlan(_));
         let costs_quorum = scenario.label == "while another one is down" || scenario.size == 1;
         assert_eq!(questions.iter().any(typed), costs_quorum, "{scenario}");

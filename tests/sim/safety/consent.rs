@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use etcdops::cluster::version::Version;
-use etcdops::engine::run::confirmation::{QuestionKind, questions};
+use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 use etcdops::engine::run::state::State;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};
@@ -19,7 +19,7 @@ fn asked(size: usize, prepare: impl FnOnce(&World), runbook: &str, parameters: V
     let (world, cluster) = World::of(VERSION, size).spare(1).build();
     prepare(&world);
     let plan = plan(&world, &cluster, runbook, parameters).unwrap();
-    let [question] = questions(&plan, &State::default()).try_into().unwrap();
+    let [question] = list_questions(&plan, &State::default()).try_into().unwrap();
     (short::render(&plan, &View::new(200, Paint::PLAIN), true), question.kind)
 }
 

@@ -19,12 +19,12 @@ use etcdops::engine::event::{CallEnd, Event, EventKind, Operator, Renderer, RunO
 use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::{Plan, PlannedCall};
 use etcdops::engine::registry;
-use etcdops::engine::run::begin::{RunContext, begin, go_on, resume};
-use etcdops::engine::run::confirmation::{Ask, Confirmation, OperatorAnswer, Question, obtain};
-use etcdops::engine::run::driver::Ending;
+use etcdops::engine::run::begin::{RunContext, begin_run, continue_in_process, resume_run};
+use etcdops::engine::run::confirmation::{Confirmation, OperatorAnswer, Prompter, Question, confirm_plan};
+use etcdops::engine::run::driver::RunResult;
 use etcdops::engine::run::interrupt::Interrupt;
 use etcdops::engine::run::journal::{self, Journal, JournalError};
-use etcdops::engine::run::prepare::prepare;
+use etcdops::engine::run::prepare::prepare_plan;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::types::Runbook;
 use serde_json::Value;
@@ -38,7 +38,7 @@ pub type Includes<'a> = &'a dyn Fn(&str) -> Result<Runbook, String>;
 /// Says yes so often, then no.
 struct Unwilling(AtomicUsize);
 
-impl Ask for Unwilling {
+impl Prompter for Unwilling {
     fn ask<'a>(&'a self, _: &'a Question) -> Pin<Box<dyn Future<Output = OperatorAnswer> + Send + 'a>> {
         let patient = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
         Box::pin(async move { if patient { OperatorAnswer::Yes } else { OperatorAnswer::No } })
@@ -111,7 +111,7 @@ impl Record {
     /// The record, from a host's copy.
     pub fn parsed(copy: &[u8]) -> Self {
         let events = journal::parse(std::path::Path::new("copy"), copy).unwrap();
-        let records = events.into_iter().map(|event| journal::Record::of(event).unwrap());
+        let records = events.into_iter().map(|event| journal::Record::from_event(event).unwrap());
         Self { events: Arc::new(Mutex::new(records.collect())) }
     }
 
@@ -200,7 +200,8 @@ impl Record {
 /// The steps before which the plan's model differs from the true state.
 fn lies(world: &World, plan: &Plan, path: &str) -> Vec<String> {
     // No guard waits for the model before such an action, so the plan claims nothing about the members there.
-    let is_unguarded = |call: &PlannedCall| registry::action(&call.action).is_ok_and(|it| it.ignores_cluster_state());
+    let is_unguarded =
+        |call: &PlannedCall| registry::build_action(&call.action).is_ok_and(|it| it.ignores_cluster_state());
     let step = plan.steps.iter().find(|step| step.path == path && !step.calls.iter().any(is_unguarded));
     let Some(model) = step.and_then(|step| step.model_before.as_ref()) else {
         return Vec::new();
@@ -281,7 +282,7 @@ impl Job<'_> {
             remembered: &Remembered::default(),
             accept: &[],
         };
-        let prepared = world.drive(prepare(&request, world)).expect("nobody kills the planning");
+        let prepared = world.drive(prepare_plan(&request, world)).expect("nobody kills the planning");
         prepared.map(|plan| *plan)
     }
 }
@@ -298,7 +299,7 @@ const NEW: RunAttempt<'_> = RunAttempt { same: false, witness: None };
 /// `--yes`, once for all lives of a plan.
 pub fn agreed(plan: &Plan) -> Confirmation<'_> {
     let (new, nobody) = (State::default(), Unwilling(AtomicUsize::new(0)));
-    let mut asked = pin!(obtain(plan, &new, &nobody, true));
+    let mut asked = pin!(confirm_plan(plan, &new, &nobody, true));
     match asked.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(Ok(confirmation)) => confirmation,
         other => panic!("--yes asks nobody: {other:?}"),
@@ -306,7 +307,7 @@ pub fn agreed(plan: &Plan) -> Confirmation<'_> {
 }
 
 /// Runs the plan, or resumes it if the record shows a start. `None`: killed on the way.
-pub fn live(world: &World, confirmation: &Confirmation<'_>, record: &Record, fate: Fate<'_>) -> Option<Ending> {
+pub fn live(world: &World, confirmation: &Confirmation<'_>, record: &Record, fate: Fate<'_>) -> Option<RunResult> {
     drive(world, confirmation, record, fate, NEW)
 }
 
@@ -316,7 +317,7 @@ pub fn live_truly(
     world: &World,
     confirmation: &Confirmation<'_>,
     record: &Record,
-) -> (Option<Ending>, Vec<String>, Vec<Moment>) {
+) -> (Option<RunResult>, Vec<String>, Vec<Moment>) {
     let state = Mutex::default();
     let witness = Witness { world, plan: confirmation.plan(), seen: &state };
     let attempt = RunAttempt { witness: Some(witness), ..NEW };
@@ -341,7 +342,7 @@ pub fn before(
 }
 
 /// Goes on with the life of [`before`].
-pub fn live_on(world: &World, confirmation: &Confirmation<'_>, record: &Record, fate: Fate<'_>) -> Option<Ending> {
+pub fn live_on(world: &World, confirmation: &Confirmation<'_>, record: &Record, fate: Fate<'_>) -> Option<RunResult> {
     drive(world, confirmation, record, fate, RunAttempt { same: true, ..NEW })
 }
 
@@ -351,7 +352,7 @@ fn drive(
     record: &Record,
     fate: Fate<'_>,
     attempt: RunAttempt<'_>,
-) -> Option<Ending> {
+) -> Option<RunResult> {
     let records = record.events().clone();
     // Each life is a process of its own.
     let begun = |event: &&journal::Record| matches!(event.kind, EventKind::Created { .. } | EventKind::Resumed { .. });
@@ -371,14 +372,14 @@ fn drive(
         },
     };
     let ending = if records.is_empty() {
-        world.drive(begin(confirmation, means))
+        world.drive(begin_run(confirmation, means))
     } else if attempt.same {
-        world.drive(go_on(confirmation, &records, means))
+        world.drive(continue_in_process(confirmation, &records, means))
     } else {
-        world.drive(resume(confirmation, &records, None, means))
+        world.drive(resume_run(confirmation, &records, None, means))
     };
     // It can read its own output again.
-    let read = State::replayed(confirmation.plan(), record.events().iter().map(|record| &**record));
+    let read = State::try_from_events(confirmation.plan(), record.events().iter().map(|record| &**record));
     if let Err((number, reason)) = read {
         panic!("record {number}: {reason}\n{}", record.tail());
     }
@@ -386,16 +387,16 @@ fn drive(
 }
 
 /// The operator says yes to as many questions, then no. The ending, if it was begun all the same.
-pub fn declined(world: &World, plan: &Plan, record: &Record, after: usize) -> Option<Ending> {
+pub fn declined(world: &World, plan: &Plan, record: &Record, after: usize) -> Option<RunResult> {
     let operator = Unwilling(AtomicUsize::new(after));
-    let confirmation = world.drive(obtain(plan, &State::default(), &operator, false))?.ok()?;
+    let confirmation = world.drive(confirm_plan(plan, &State::default(), &operator, false))?.ok()?;
     live(world, &confirmation, record, Fate::Peace)
 }
 
-pub fn is_done(ending: Option<&Ending>) -> bool {
+pub fn is_done(ending: Option<&RunResult>) -> bool {
     ending.is_some_and(|ending| ending.outcome == RunOutcome::Done)
 }
 
-pub fn is_withdrawn(ending: Option<&Ending>) -> bool {
-    ending.is_some_and(|ending| ending.is_withdrawn)
+pub fn is_withdrawn(ending: Option<&RunResult>) -> bool {
+    ending.is_some_and(|ending| ending.is_auto_abandoned)
 }

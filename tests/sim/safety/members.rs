@@ -9,7 +9,7 @@ use etcdops::cluster::version::Version;
 use etcdops::engine::event::EventKind;
 use etcdops::engine::plan::request::Refusal;
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::driver::Ending;
+use etcdops::engine::run::driver::RunResult;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use serde_json::{Value, json};
 
@@ -40,7 +40,7 @@ pub(super) fn plan(
     job.plan(world, 1)
 }
 
-fn carried_out(world: &World, plan: &Plan) -> (Option<Ending>, String) {
+fn carried_out(world: &World, plan: &Plan) -> (Option<RunResult>, String) {
     let record = Record::default();
     let ending = live(world, &agreed(plan), &record, Fate::Peace);
     (ending, record.text())
@@ -89,7 +89,7 @@ fn a_word_for_two_members_is_refused_with_the_ids_to_type() {
         let [refusal] = refusals.as_slice() else {
             panic!("{refusals:?}");
         };
-        assert!(!refusal.usage, "{refusal:?}");
+        assert!(!refusal.is_usage_error, "{refusal:?}");
         assert!(refusal.reason.contains("may mean"), "{refusal:?}");
         for host in ["etcd-1", "etcd-3"] {
             let id = world.member_id(host).unwrap().to_string();

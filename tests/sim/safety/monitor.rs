@@ -26,8 +26,8 @@ const LONGEST_TIMER: Duration = Duration::from_mins(70);
 
 /// The warnings that the scenario did not start with, and that the operator did not ask for.
 pub fn find_undeserved_warnings(scenario: &Scenario, after: &World, plan: &Plan, record: &Record) -> Vec<String> {
-    let state = State::replayed(plan, record.events().iter().map(|record| &**record)).unwrap();
-    let departed = summary::of(plan, &state).changes.departed;
+    let state = State::try_from_events(plan, record.events().iter().map(|record| &**record)).unwrap();
+    let departed = summary::summarize_run(plan, &state).changes.departed;
     let after = after.fork();
     after.pass(LONGEST_TIMER);
     let mut found = collect_warnings(scenario, &after, &departed);

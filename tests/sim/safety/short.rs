@@ -43,7 +43,8 @@ fn the_short_plan_has_every_loss_and_fits_on_a_screen() {
         let lacks = declared.filter(|loss| !words.contains(&joined(loss)));
         wrong.extend(lacks.map(|loss| format!("{scenario}: `{loss}` is not in\n{text}")));
         // A plan from a file has no phases, and shows what each step loses instead.
-        let from_file = joined(&short::render(&plan.redescribed().unwrap(), &View::new(80, Paint::PLAIN), true));
+        let from_file =
+            joined(&short::render(&plan.regenerate_descriptions().unwrap(), &View::new(80, Paint::PLAIN), true));
         let lacks = lost(&plan).into_iter().filter(|loss| !from_file.contains(&joined(loss)));
         wrong.extend(lacks.map(|loss| format!("{scenario}: `{loss}` is not in\n{from_file}")));
         if text.lines().count() > MAX_LINES || text.lines().any(|line| line.chars().count() > 80) {

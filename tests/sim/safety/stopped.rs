@@ -11,8 +11,8 @@ use etcdops::cluster::version::Version;
 use etcdops::engine::event::{CallEnd, EventKind};
 use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::Plan;
-use etcdops::engine::run::confirmation::{QuestionKind, questions};
-use etcdops::engine::run::prepare::prepare;
+use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
+use etcdops::engine::run::prepare::prepare_plan;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::ui::paint::Paint;
@@ -123,7 +123,7 @@ fn accepting(
         remembered: &Remembered::default(),
         accept: &[guard.to_owned()],
     };
-    world.drive(prepare(&request, world)).unwrap()
+    world.drive(prepare_plan(&request, world)).unwrap()
 }
 
 #[test]
@@ -138,7 +138,7 @@ fn a_whole_cluster_is_stopped_by_those_who_type_its_name() {
 
         let plan = accepting(&world, &cluster, "stop", hosts, "quorum").unwrap();
         assert_eq!(plan.accepted, ["quorum"]);
-        let asked = questions(&plan, &State::default());
+        let asked = list_questions(&plan, &State::default());
         assert_eq!(asked[0].kind, QuestionKind::TypedPlan("sim".to_owned()));
         let text = short::render(&plan, &View::new(200, Paint::PLAIN), true);
         assert!(text.contains("○○○ 0 of 3 afterwards"), "{text}");

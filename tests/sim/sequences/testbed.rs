@@ -174,7 +174,7 @@ impl Testbed for Simulation {
     /// The records name this test's process, which lives on. They get another start time instead.
     fn kill(&mut self, process: Process) {
         RUNTIME.block_on(async { drop(process) });
-        let alive = format!("\"pid_started\":{}", etcdops::engine::run::operator::here().pid_started);
+        let alive = format!("\"pid_started\":{}", etcdops::engine::run::operator::current_operator().pid_started);
         let rewrite = |text: &str| text.replace(&alive, "\"pid_started\":0");
         self.world.orphan_runs(rewrite);
         for run in fs::read_dir(self.home.join(".local/state/etcdops/runs")).unwrap() {

@@ -3,8 +3,8 @@
 use futures_util::future::join_all;
 
 use crate::engine::plan::types::PlannedCall;
-use crate::engine::run::left;
-use crate::engine::run::store::Stored;
+use crate::engine::run::left_behind;
+use crate::engine::run::store::StoredRun;
 use crate::op::host::stop_control_plane::IDLE_MINUTES;
 use crate::op::{self, NoProgress};
 use crate::procedures::recovery::steps::control_plane_start::{CALL_TIMEOUT, KIND};
@@ -18,8 +18,8 @@ pub(super) fn is_start(call: &PlannedCall) -> bool {
 }
 
 /// Starts the pods on all hosts. A failure is only a warning, because the host also starts them by itself.
-pub(super) async fn start(context: &Context, stored: &Stored, transport: &dyn Transport) {
-    let owed = left::owed(&stored.plan, &stored.state).into_iter().flat_map(|step| &step.calls);
+pub(super) async fn start(context: &Context, stored: &StoredRun, transport: &dyn Transport) {
+    let owed = left_behind::find_release_steps(&stored.plan, &stored.state).into_iter().flat_map(|step| &step.calls);
     let starts = owed.filter(|call| is_start(call)).filter_map(|call| call.host.as_deref()).map(async |host| {
         let call = on_host(host, op::StartControlPlane { fresh: false }, CALL_TIMEOUT);
         (host, transport.perform(&call, &NoProgress).await)

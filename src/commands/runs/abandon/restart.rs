@@ -7,8 +7,8 @@ use crate::base::quote::{join, quote};
 use crate::connect::RealTransport;
 use crate::engine::event::CallEnd;
 use crate::engine::plan::types::PlannedStep;
-use crate::engine::run::left;
-use crate::engine::run::store::Stored;
+use crate::engine::run::left_behind;
+use crate::engine::run::store::StoredRun;
 use crate::host::service::ServiceState;
 use crate::observe;
 use crate::op::Query;
@@ -44,9 +44,9 @@ impl Restart {
 pub(super) struct Restarts(Vec<(String, Restart)>);
 
 impl Restarts {
-    pub(super) async fn find(stored: &Stored, transport: &RealTransport) -> Self {
+    pub(super) async fn find(stored: &StoredRun, transport: &RealTransport) -> Self {
         let (plan, state) = (&stored.plan, &stored.state);
-        let owed = left::owed(plan, state).into_iter().flat_map(PlannedStep::with_calls);
+        let owed = left_behind::find_release_steps(plan, state).into_iter().flat_map(PlannedStep::with_calls);
         let starts =
             owed.filter(|(_, call)| call.action.name == "service.start" && call.action.with["unfence"] != true);
         let decisions = starts.map(async |(step, call)| {

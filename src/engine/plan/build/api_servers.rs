@@ -14,7 +14,7 @@ impl Builder<'_> {
         let now = self.observed.model();
         let mut interrupted = self.hosts_with(|call| call.takes_member_down);
         interrupted.retain(|host| {
-            let api = ApiServer::find_on_host(self.request.cluster, host, self.known);
+            let api = ApiServer::find_on_host(self.request.cluster, host, self.observations);
             let serves = now.has_quorum() && now.on_host(host).is_some_and(|member| member.up);
             serves && !stopped.contains(host) && api.is_some_and(|api| api.uses_only_local_member())
         });

@@ -12,9 +12,9 @@ impl Builder<'_> {
     pub(super) fn name_backup(&self, mut named: Invocation, host: Option<&str>, earlier: &[PlannedCall]) -> Invocation {
         let Some(default) = naming::default_purpose(&named, host) else { return named };
         let calls = self.steps.iter().flat_map(|step| &step.calls).chain(earlier);
-        let rivals = calls.filter(|call| naming::share_names(&call.action.name, &named.name));
-        let used: Vec<&str> = rivals.filter_map(|call| purpose(&call.action)).collect();
-        let unique = naming::unique_purpose(purpose(&named).unwrap_or_default(), &default, &used);
+        let same_namespace = calls.filter(|call| naming::share_names(&call.action.name, &named.name));
+        let used: Vec<&str> = same_namespace.filter_map(|call| read_purpose(&call.action)).collect();
+        let unique = naming::unique_purpose(read_purpose(&named).unwrap_or_default(), &default, &used);
         if let Value::Object(with) = &mut named.with {
             with.insert("purpose".to_owned(), json!(unique));
         }
@@ -22,6 +22,6 @@ impl Builder<'_> {
     }
 }
 
-fn purpose(action: &Invocation) -> Option<&str> {
+fn read_purpose(action: &Invocation) -> Option<&str> {
     action.with.get("purpose")?.as_str()
 }

@@ -3,11 +3,11 @@
 use serde_json::{Value, json};
 
 use crate::engine::plan::bind::Scope;
-use crate::engine::plan::quorum::{self, Impossible, Simulated};
+use crate::engine::plan::quorum::{self, Simulation, SimulationError};
 use crate::engine::plan::scope;
-use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
-use crate::engine::registry::{action, asks_steps_host, condition, name_steps_host};
-use crate::engine::runbook::types::{Allow, Keyed, Step};
+use crate::engine::plan::types::{CheckedCondition, PlannedCall, PlannedStep};
+use crate::engine::registry::{build_action, build_condition, fill_host_parameter, missing_host_parameter};
+use crate::engine::runbook::types::{Allow, SingleKeyMap, Step};
 use crate::step::checks::quorum::UNREACHABLE_HINT;
 use crate::step::{Action, Invocation, Risk};
 
@@ -19,32 +19,32 @@ use crate::engine::plan::request::Refusal;
 const QUORUM: &str = "quorum";
 
 impl Builder<'_> {
-    pub(super) fn action(
+    pub(super) fn plan_action(
         &mut self,
-        keyed: &Keyed,
+        keyed: &SingleKeyMap,
         step: &Step,
         path: &str,
         hosts: &[String],
         scope: &Scope,
     ) -> Result<(), String> {
         if !runs_on_hosts(keyed) {
-            let here = self.on_only_host(scope, hosts);
-            let named = self.named(keyed, &here)?;
-            return self.planned(step, path, vec![(None, named)], &here);
+            let host_scope = self.single_host_scope(scope, hosts);
+            let named = self.eval_entry(keyed, &host_scope)?;
+            return self.plan_calls(step, path, vec![(None, named)], &host_scope);
         }
         if hosts.is_empty() {
             return Err("this action needs `hosts:`".to_owned());
         }
         let mut calls = Vec::new();
         for host in hosts {
-            let here = self.on_host(scope, host);
-            calls.push((Some(host.clone()), self.named(keyed, &here)?));
+            let host_scope = self.host_scope(scope, host);
+            calls.push((Some(host.clone()), self.eval_entry(keyed, &host_scope)?));
         }
-        self.planned(step, path, calls, scope)
+        self.plan_calls(step, path, calls, scope)
     }
 
     /// Adds a step with these calls to the plan, unless all of their hosts are declared dead.
-    pub(super) fn planned(
+    pub(super) fn plan_calls(
         &mut self,
         step: &Step,
         path: &str,
@@ -53,7 +53,7 @@ impl Builder<'_> {
     ) -> Result<(), String> {
         let mut planned = PlannedStep {
             path: path.to_owned(),
-            title: step.title.as_ref().map(|title| scope.text(title)).transpose()?,
+            title: step.title.as_ref().map(|title| scope.eval_text(title)).transpose()?,
             risk: step.risk.unwrap_or(Risk::ReadOnly),
             calls: Vec::new(),
             at_once: step.at_once,
@@ -62,22 +62,22 @@ impl Builder<'_> {
             hold: None,
             allow: step.allow.clone(),
             outage: None,
-            if_stuck: self.stuck.clone(),
+            if_stuck: self.if_stuck.clone(),
             model_before: None,
             model_after: None,
         };
         let mut actions: Vec<(Box<dyn Action>, Option<String>)> = Vec::new();
         for (host, named) in calls {
-            if !self.takes_part(host.as_deref(), path) {
+            if !self.check_host_available(host.as_deref(), path) {
                 continue;
             }
-            let named = self.name_deletions(action(&named)?.as_ref(), named, path);
+            let named = self.name_deletions(build_action(&named)?.as_ref(), named, path);
             let named = self.name_backup(named, host.as_deref(), &planned.calls);
-            let action = action(&named)?;
+            let action = build_action(&named)?;
             let is_idle = action.skip_reason(&self.context(host.as_deref(), path)).is_some();
             planned.risk = planned.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
-            let call = self.call(step, path, host.as_deref(), named, (action.as_ref(), scope))?;
-            self.guards(path, host.as_deref(), &call.guard)?;
+            let call = self.plan_call(step, path, host.as_deref(), named, (action.as_ref(), scope))?;
+            self.check_guards(path, host.as_deref(), &call.guard)?;
             self.check_majority(action.as_ref(), host.as_deref(), path);
             planned.calls.push(call);
             actions.push((action, host));
@@ -87,7 +87,7 @@ impl Builder<'_> {
         }
         self.check_support(&planned);
         self.check_data_dirs(&planned);
-        self.check_changeable(&planned);
+        self.check_overrides_and_fences(&planned);
         self.check_units(&planned);
         self.check_starts(&planned);
         self.check_removed(&planned);
@@ -101,7 +101,7 @@ impl Builder<'_> {
         Ok(())
     }
 
-    fn call(
+    fn plan_call(
         &self,
         step: &Step,
         path: &str,
@@ -109,29 +109,29 @@ impl Builder<'_> {
         named: Invocation,
         (action, scope): (&dyn Action, &Scope),
     ) -> Result<PlannedCall, String> {
-        let here = host.map_or_else(|| scope.clone(), |host| self.on_host(scope, host));
-        let bind = |list: &[Keyed]| -> Result<Vec<Invocation>, String> {
+        let host_scope = host.map_or_else(|| scope.clone(), |host| self.host_scope(scope, host));
+        let bind = |list: &[SingleKeyMap]| -> Result<Vec<Invocation>, String> {
             list.iter()
                 .map(|keyed| {
-                    let mut named = self.named(keyed, &here)?;
+                    let mut named = self.eval_entry(keyed, &host_scope)?;
                     // A cluster-wide call has no host, so the condition needs an explicit one.
-                    match (host, asks_steps_host(&named.name, &named.with), here.host()) {
-                        (None, Some(_), Some(only)) => name_steps_host(&mut named, only),
+                    match (host, missing_host_parameter(&named.name, &named.with), host_scope.host()) {
+                        (None, Some(_), Some(only)) => fill_host_parameter(&mut named, only),
                         (None, Some(parameter), None) => {
                             return Err(format!("`{}` needs a single host, so set `{parameter}: …`", named.name));
                         }
                         _ => {}
                     }
-                    condition(&named).map(|_| named)
+                    build_condition(&named).map(|_| named)
                 })
                 .collect()
         };
         let context = self.context(host, path);
         Ok(PlannedCall {
             host: host.map(str::to_owned),
-            describe: self.in_names(&action.describe(&context)),
+            describe: self.replace_member_ids(&action.describe(&context)),
             takes_member_down: action.takes_member_down(),
-            loses: action.describe_loss(&context).map(|loses| self.in_names(&loses)),
+            loses: action.describe_loss(&context).map(|loses| self.replace_member_ids(&loses)),
             guard: bind(&step.guard)?,
             done_when: bind(&step.done_when)?,
             expect: bind(&step.expect)?,
@@ -140,7 +140,7 @@ impl Builder<'_> {
     }
 
     /// Adds a refusal if the host is unreachable. Returns false, and adds a note, only if the host is declared dead.
-    fn takes_part(&mut self, host: Option<&str>, path: &str) -> bool {
+    fn check_host_available(&mut self, host: Option<&str>, path: &str) -> bool {
         let Some(host) = host else { return true };
         if self.request.is_dead(host) {
             self.note_dead(host);
@@ -149,7 +149,7 @@ impl Builder<'_> {
         if let Some(Err(error)) = self.service(host) {
             let reason = format!("failed to access {host}: {}", error.message);
             let hint = Some(match host {
-                _ if self.responds(host) => "test the connection: etcdops config check".to_owned(),
+                _ if self.is_alive(host) => "test the connection: etcdops config check".to_owned(),
                 // The command targets this host, so `--dead` would not help.
                 _ if self.request.parameter_values().any(|name| name == host) && self.model.on_host(host).is_some() => {
                     format!(
@@ -179,7 +179,7 @@ impl Builder<'_> {
         }
         if planned.calls.iter().any(|call| call.action.name == "leader.move") {
             let from = planned.calls.first().and_then(|call| call.action.with.get("away_from"));
-            self.moved_from = from.and_then(Value::as_str).map(str::to_owned);
+            self.leader_moved_from = from.and_then(Value::as_str).map(str::to_owned);
         }
         self.check_unknown_voters(planned);
         let calls: Vec<_> = actions
@@ -191,15 +191,15 @@ impl Builder<'_> {
         let accepts = may_be_accepted && self.request.accept.iter().any(|name| name == QUORUM);
         let mut allow = planned.allow.clone();
         allow.extend(accepts.then_some(Allow::QuorumLoss));
-        let (reason, loses_quorum) = match quorum::simulate(&self.model, &calls, planned.at_once, &allow) {
-            Ok(simulated) => return self.simulated(planned, simulated, allow),
+        let (reason, loses_quorum) = match quorum::simulate_step(&self.model, &calls, planned.at_once, &allow) {
+            Ok(simulated) => return self.apply_simulation(planned, simulated, allow),
             // This only follows from an earlier refusal, which is reported.
-            Err(_) if self.impossible => return Ok(()),
-            Err(Impossible::Effect(reason)) => (reason, false),
-            Err(Impossible::Outage(reason)) => (reason, true),
+            Err(_) if self.is_model_invalid => return Ok(()),
+            Err(SimulationError::Effect(reason)) => (reason, false),
+            Err(SimulationError::Outage(reason)) => (reason, true),
         };
         let accept = (loses_quorum && may_be_accepted).then(|| QUORUM.to_owned());
-        self.impossible = true;
+        self.is_model_invalid = true;
         let one_is_down = self.observed.model().tolerates().is_none_or(|count| count == 0);
         let hint =
             (!reason.contains("etcdops ") && (one_is_down || accept.is_none())).then(|| "etcdops health".to_owned());
@@ -210,7 +210,12 @@ impl Builder<'_> {
     }
 
     /// Stores the simulation result in the step, and advances the model.
-    fn simulated(&mut self, planned: &mut PlannedStep, simulated: Simulated, allow: Vec<Allow>) -> Result<(), String> {
+    fn apply_simulation(
+        &mut self,
+        planned: &mut PlannedStep,
+        simulated: Simulation,
+        allow: Vec<Allow>,
+    ) -> Result<(), String> {
         if simulated.outage.is_some() && allow != planned.allow && self.model.voter_count() > 1 {
             planned.allow = allow;
             self.accepted.insert(QUORUM.to_owned());
@@ -226,26 +231,28 @@ impl Builder<'_> {
     /// Refuses a stop whose effect on quorum cannot be predicted. That is the case if the member list is unknown, if
     /// this machine reaches too few voters of a serving cluster, or if it is unclear which member runs on the host.
     fn check_unknown_voters(&mut self, planned: &PlannedStep) {
-        if planned.allow.contains(&Allow::QuorumLoss) || self.impossible {
+        if planned.allow.contains(&Allow::QuorumLoss) || self.is_model_invalid {
             return;
         }
         let no_list = self.model.members.is_empty();
-        let homeless = self.model.voters().filter(|member| member.up && member.host.is_none());
-        let homeless: Vec<String> = homeless.map(scope::member_label).collect();
-        let out_of_sight = self.model.is_out_of_sight();
-        if !no_list && !out_of_sight && (homeless.is_empty() || !self.model.has_quorum()) {
+        let without_host = self.model.voters().filter(|member| member.up && member.host.is_none());
+        let without_host: Vec<String> = without_host.map(scope::member_label).collect();
+        let has_unreachable_quorum = self.model.is_out_of_sight();
+        if !no_list && !has_unreachable_quorum && (without_host.is_empty() || !self.model.has_quorum()) {
             return;
         }
         // This includes hosts whose member an earlier step of the plan removes.
-        let carries_member = |host: &&str| {
+        let has_member = |host: &&str| {
             let mut members = self.observed.members.iter().filter(|state| state.member.is_some());
             members.any(|state| state.host.as_deref() == Some(*host))
         };
         let runs = |host: &&str| matches!(self.service(host), Some(Ok(service)) if service.is_active());
         let votes = |host: &&str| self.model.on_host(host).is_some_and(|member| !member.learner);
-        let going = planned.calls.iter().filter(|call| call.takes_member_down);
-        let mut going = going.filter_map(|call| call.host.as_deref());
-        let Some(host) = going.find(|host| runs(host) && (!carries_member(host) || out_of_sight && votes(host))) else {
+        let stopping = planned.calls.iter().filter(|call| call.takes_member_down);
+        let mut stopping = stopping.filter_map(|call| call.host.as_deref());
+        let Some(host) =
+            stopping.find(|host| runs(host) && (!has_member(host) || has_unreachable_quorum && votes(host)))
+        else {
             return;
         };
         let condition = Invocation { name: QUORUM.to_owned(), with: json!({ "survives": "stop", "of": host }) };
@@ -254,7 +261,7 @@ impl Builder<'_> {
         }
         let (saw, hint) = if no_list {
             ("no member returned the member list".to_owned(), UNREACHABLE_HINT)
-        } else if out_of_sight {
+        } else if has_unreachable_quorum {
             let saw = format!(
                 "only {} of {} voters are reachable from this machine",
                 self.model.healthy_voters(),
@@ -263,36 +270,36 @@ impl Builder<'_> {
             (saw, UNREACHABLE_HINT)
         } else {
             (
-                format!("it could be any of the members without a known host: {}", homeless.join(", ")),
+                format!("it could be any of the members without a known host: {}", without_host.join(", ")),
                 "set `client_url` for each host in the inventory, as listed by: etcdops members",
             )
         };
-        let found = Checked {
+        let found = CheckedCondition {
             text: format!("quorum survives the stop of {host}"),
             saw: format!("etcd runs on {host}, and {saw}"),
             accepted: false,
             condition,
         };
-        self.unmet(&planned.path, found, Some(hint.to_owned()), true);
-        self.impossible = !self.accepted.contains(QUORUM);
+        self.report_unmet(&planned.path, found, Some(hint.to_owned()), true);
+        self.is_model_invalid = !self.accepted.contains(QUORUM);
     }
 
     /// Refuses to stop or restart a voter without a `leader.move` before it.
     fn check_leader_moved(&self, planned: &PlannedStep, outage: bool) -> Result<(), String> {
-        let going: Vec<&str> = planned
+        let stopping: Vec<&str> = planned
             .calls
             .iter()
             .filter(|call| call.takes_member_down)
             .filter_map(|call| call.host.as_deref())
             .collect();
-        let [host] = going.as_slice() else { return Ok(()) };
+        let [host] = stopping.as_slice() else { return Ok(()) };
         let Some(member) = self.model.on_host(host).filter(|member| !member.learner && member.up) else {
             return Ok(());
         };
         if outage || !self.model.has_quorum() {
             return Ok(());
         }
-        let moved = self.moved_from.as_deref();
+        let moved = self.leader_moved_from.as_deref();
         if moved.and_then(|name| self.model.find_at(name).ok()?) == Some(member) {
             return Ok(());
         }

@@ -8,10 +8,10 @@ use crate::host::service::{ServiceState, override_target};
 use crate::host::settings::overriding::{attempt, draft};
 use crate::step::actions::service_override::ServiceOverride;
 
-const FORCE: &str = "force-new-cluster";
+const FORCE_NEW_CLUSTER: &str = "force-new-cluster";
 
 impl Builder<'_> {
-    pub(super) fn check_changeable(&mut self, planned: &PlannedStep) {
+    pub(super) fn check_overrides_and_fences(&mut self, planned: &PlannedStep) {
         for call in &planned.calls {
             let Some(host) = call.host.as_deref() else { continue };
             if !matches!(call.action.name.as_str(), "service.override" | "service.stop") {
@@ -23,7 +23,7 @@ impl Builder<'_> {
                 continue;
             };
             let Some((reason, hint)) =
-                self.failing_override(call, host, service).or_else(|| failing_fence(call, host, service))
+                self.find_override_error(call, host, service).or_else(|| find_fence_error(call, host, service))
             else {
                 continue;
             };
@@ -31,13 +31,13 @@ impl Builder<'_> {
             if self.refusals.iter().all(|refusal| refusal.reason != reason) {
                 let mut refusal = Refusal { hint, ..Refusal::at(&planned.path, reason) };
                 // Another recovery method is needed, so advice for the later steps would mislead.
-                refusal.detail.causes_others = !call.action.with["settings"][FORCE].is_null();
+                refusal.detail.causes_others = !call.action.with["settings"][FORCE_NEW_CLUSTER].is_null();
                 self.refusals.push(refusal);
             }
         }
     }
 
-    fn failing_override(
+    fn find_override_error(
         &self,
         call: &PlannedCall,
         host: &str,
@@ -46,18 +46,18 @@ impl Builder<'_> {
         let wanted: ServiceOverride = serde_json::from_value(call.action.with.clone()).ok()?;
         let to = override_target(self.request.cluster.host(host)?, &wanted.name);
         let refused = draft(&service.config, to, &wanted.settings).err().filter(|_| !wanted.off)?;
-        if wanted.settings.contains_key(FORCE) {
+        if wanted.settings.contains_key(FORCE_NEW_CLUSTER) {
             let reason = attempt(&service.config, to, &wanted.settings).err()?;
             // Do not suggest setting the flag manually, because every start would then remove the other members.
             let hint =
                 format!("restore all members from the data on {host}: etcdops recover --from-copy {}", quote(host));
-            return Some((format!("cannot start etcd with {FORCE}: {reason}"), Some(hint)));
+            return Some((format!("cannot start etcd with {FORCE_NEW_CLUSTER}: {reason}"), Some(hint)));
         }
         Some((refused, service.config.how_to_apply(host)))
     }
 }
 
-fn failing_fence(call: &PlannedCall, host: &str, service: &ServiceState) -> Option<(String, Option<String>)> {
+fn find_fence_error(call: &PlannedCall, host: &str, service: &ServiceState) -> Option<(String, Option<String>)> {
     let container = service.config.container.as_ref()?.standalone().filter(|container| container.has_fixed_policy)?;
     (call.action.with["fence"] == true || call.action.with["disable"] == true).then(|| {
         let reason = format!(

@@ -10,8 +10,8 @@ use crate::step::condition::Unmet;
 use crate::step::{Action, Invocation, Risk};
 
 use crate::engine::plan::guarded::not_checked_text;
-use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
-use crate::engine::registry::condition;
+use crate::engine::plan::types::{CheckedCondition, PlannedCall, PlannedStep};
+use crate::engine::registry::build_condition;
 use crate::findings::Check;
 use crate::host::service::{self, ServiceState};
 use crate::host::settings::next_start::uses_certificates;
@@ -19,7 +19,7 @@ use crate::op;
 use crate::step::checks::next_start::{NEXT_START, affects_next_start};
 
 use super::Builder;
-use super::conditions::not_checked;
+use super::conditions::format_not_checked;
 use crate::engine::plan::request::Refusal;
 
 impl Builder<'_> {
@@ -98,7 +98,7 @@ impl Builder<'_> {
             let is_named = self.request.parameter_values().any(|word| word == host);
             let has_unit = kind != Some(ServiceKind::Process);
             if is_named && has_unit && !self.is_prepared(host) && !self.inaccessible.contains_key(host) {
-                self.check(&planned.path, "service", json!({ "on": host, "exists": true }));
+                self.check_implicit_condition(&planned.path, "service", json!({ "on": host, "exists": true }));
             }
         }
     }
@@ -114,10 +114,10 @@ impl Builder<'_> {
             };
             if uses_certificates(&service.config) {
                 // With an expired certificate etcd starts, but cannot join its peers.
-                self.check(&planned.path, "certificates", json!({ "of": [host] }));
+                self.check_implicit_condition(&planned.path, "certificates", json!({ "of": [host] }));
             }
             let prepared = self.is_prepared(host);
-            self.check(&planned.path, NEXT_START, json!({ "on": [host], "prepared": prepared }));
+            self.check_implicit_condition(&planned.path, NEXT_START, json!({ "on": [host], "prepared": prepared }));
             // Some setups, such as a wrapper script, never reveal all settings, and must still be able to start.
             if let Some(doubt) = service.config.doubt_about_start().filter(|_| !prepared) {
                 self.warn_once(not_checked_text(
@@ -132,7 +132,7 @@ impl Builder<'_> {
     pub(super) fn check_majority(&mut self, action: &dyn Action, host: Option<&str>, path: &str) {
         let context = self.context(host, path);
         let Some(Err(risk)) =
-            self.known.try_evaluate(|observations| action.check_majority(&context, &self.model, observations))
+            self.observations.try_evaluate(|observations| action.check_majority(&context, &self.model, observations))
         else {
             return;
         };
@@ -148,26 +148,26 @@ impl Builder<'_> {
     }
 
     /// Refuses the plan if this condition does not hold or cannot be evaluated, although no runbook names it.
-    fn check(&mut self, path: &str, name: &str, with: Value) {
+    fn check_implicit_condition(&mut self, path: &str, name: &str, with: Value) {
         let named = Invocation { name: name.to_owned(), with };
-        let Ok(condition) = condition(&named) else {
+        let Ok(condition) = build_condition(&named) else {
             return;
         };
         let context = self.context(None, path);
-        let (saw, hint) = match self.known.try_evaluate(|observations| condition.evaluate(&context, observations, None))
-        {
-            None | Some(Ok(_)) => return,
-            Some(Err(Unmet::Failed { detail: saw, hint })) => (saw, hint),
-            Some(Err(Unmet::Unknown(reason))) => {
-                (not_checked(&reason), Some("test the connection: etcdops config check".to_owned()))
-            }
-        };
-        let may_accept = condition.can_override(&context, self.known);
-        let found = Checked { text: condition.describe(&context), condition: named, saw, accepted: false };
+        let (saw, hint) =
+            match self.observations.try_evaluate(|observations| condition.evaluate(&context, observations, None)) {
+                None | Some(Ok(_)) => return,
+                Some(Err(Unmet::Failed { detail, hint })) => (detail, hint),
+                Some(Err(Unmet::Unknown(reason))) => {
+                    (format_not_checked(&reason), Some("test the connection: etcdops config check".to_owned()))
+                }
+            };
+        let may_accept = condition.can_override(&context, self.observations);
+        let found = CheckedCondition { text: condition.describe(&context), condition: named, saw, accepted: false };
         let is_refused = self.refusals.iter().any(|refusal| refusal.reason.contains(&found.saw));
         let is_accepted = self.requires.iter().any(|check| check.accepted && check.saw.contains(&found.saw));
         if !is_refused && !is_accepted {
-            self.unmet(path, found, hint, may_accept);
+            self.report_unmet(path, found, hint, may_accept);
         }
     }
 
@@ -188,7 +188,7 @@ impl Builder<'_> {
             let has_data = service.is_some_and(|service| service.data_dir_exists && !service.data_dir_empty);
             let reason = if service.is_some_and(|service| service.fenced) {
                 format!("{host} is not a member of the cluster, and etcd is fenced there")
-            } else if has_data && self.is_of_removed_member(host, cluster_id) {
+            } else if has_data && self.has_data_of_removed_member(host, cluster_id) {
                 format!("the member on {host} was removed from the cluster, so etcd would exit at once")
             } else {
                 continue;
@@ -200,8 +200,8 @@ impl Builder<'_> {
         }
     }
 
-    fn is_of_removed_member(&self, host: &str, cluster: Id) -> bool {
-        let data_dir = self.known.query_host(host, op::ReadDataDir).ok();
+    fn has_data_of_removed_member(&self, host: &str, cluster: Id) -> bool {
+        let data_dir = self.observations.query_host(host, op::ReadDataDir).ok();
         let is_removed = |member: Id| self.observed.by_id(member).is_none();
         data_dir.is_some_and(|data_dir| data_dir.cluster == Some(cluster) && data_dir.member.is_some_and(is_removed))
     }

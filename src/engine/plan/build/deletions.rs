@@ -11,7 +11,7 @@ impl Builder<'_> {
     /// Returns the action unchanged unless it deletes backups.
     pub(super) fn name_deletions(&mut self, action: &dyn Action, named: Invocation, path: &str) -> Invocation {
         let context = self.context(None, path);
-        let Some(deletions) = action.resolve_deletions(&context, &self.upcoming_backups(), self.known) else {
+        let Some(deletions) = action.resolve_deletions(&context, &self.upcoming_backups(), self.observations) else {
             return named;
         };
         for note in &deletions.notes {

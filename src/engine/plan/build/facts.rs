@@ -8,7 +8,7 @@ use crate::base::quote::quote;
 use crate::cluster::observed::{MemberState, Standing, Symptom};
 use crate::engine::registry;
 use crate::engine::runbook::embedded::is_part;
-use crate::engine::runbook::types::{Fact, Keyed, Unreachable};
+use crate::engine::runbook::types::{Fact, SingleKeyMap, Unreachable};
 use crate::step::NotDone;
 use crate::step::actions::service_inspect;
 
@@ -17,19 +17,19 @@ use super::Builder;
 use crate::engine::plan::request::Refusal;
 
 impl Builder<'_> {
-    pub(super) fn facts(&mut self, facts: &BTreeMap<String, Fact>, scope: &Scope) -> Option<Map<String, Value>> {
+    pub(super) fn eval_facts(&mut self, facts: &BTreeMap<String, Fact>, scope: &Scope) -> Option<Map<String, Value>> {
         let mut found = Map::new();
         for (name, fact) in facts {
             let place = format!("facts.{name}");
             self.required_services.extend(required_services(fact, scope));
-            match self.fact(fact, scope) {
+            match self.eval_fact(fact, scope) {
                 Ok(Some(value)) => {
                     found.insert(name.clone(), value);
                 }
                 // A query is missing. Continue, so that the queries of all facts are requested in one round.
                 Ok(None) => {}
                 Err(reason) => {
-                    let hint = self.other_host(fact, scope);
+                    let hint = self.suggest_other_host(fact, scope);
                     self.refusals.push(Refusal { hint, ..Refusal::at(&place, reason) });
                     return None;
                 }
@@ -40,36 +40,36 @@ impl Builder<'_> {
     }
 
     /// If a host of the fact is unreachable, explains how to run the command without it or with another host.
-    fn other_host(&self, fact: &Fact, scope: &Scope) -> Option<String> {
-        let hosts = bind::names(scope.value(fact.hosts.as_ref()?).ok()?).ok()?;
-        let mute = hosts.iter().filter(|host| matches!(self.service(host), Some(Err(_))));
-        let mute: Vec<&str> = mute.map(String::as_str).collect();
-        let first = *mute.first()?;
-        let chosen = &self.request.runbook.parameters;
+    fn suggest_other_host(&self, fact: &Fact, scope: &Scope) -> Option<String> {
+        let hosts = bind::parse_names(scope.eval_value(fact.hosts.as_ref()?).ok()?).ok()?;
+        let unreachable = hosts.iter().filter(|host| matches!(self.service(host), Some(Err(_))));
+        let unreachable: Vec<&str> = unreachable.map(String::as_str).collect();
+        let first = *unreachable.first()?;
+        let parameters = &self.request.runbook.parameters;
         if self.supports_dead_hosts() {
-            return Some(self.without(&mute));
+            return Some(self.suggest_dead_flags(&unreachable));
         }
         let check = "test the connection: etcdops config check";
-        let others: Vec<&str> = hosts.iter().map(String::as_str).filter(|host| !mute.contains(host)).collect();
-        if chosen.contains_key("hosts") && !others.is_empty() {
+        let others: Vec<&str> = hosts.iter().map(String::as_str).filter(|host| !unreachable.contains(host)).collect();
+        if parameters.contains_key("hosts") && !others.is_empty() {
             return Some(format!(
                 "{check}\nto skip {}, name only the other hosts: {}",
-                mute.join(", "),
+                unreachable.join(", "),
                 others.join(" ")
             ));
         }
-        if self.responds(first) {
+        if self.is_alive(first) {
             return Some(check.to_owned());
         }
         // A new or replacement member can use any spare host without losing data.
-        let flag = match chosen.get("host") {
-            Some(host) if chosen.contains_key("member") && host.default.is_some() => "--host ",
+        let flag = match parameters.get("host") {
+            Some(host) if parameters.contains_key("member") && host.default.is_some() => "--host ",
             Some(host) if host.suggest.is_some() => "",
             _ => return Some(check.to_owned()),
         };
-        let carries = |name: &str| self.model.on_host(name).is_some();
+        let has_member = |name: &str| self.model.on_host(name).is_some();
         let spare = self.request.cluster.hosts.iter().map(|host| host.name.as_str());
-        let spare: Vec<&str> = spare.filter(|name| *name != first && !carries(name)).collect();
+        let spare: Vec<&str> = spare.filter(|name| *name != first && !has_member(name)).collect();
         let other = if spare.is_empty() {
             format!("{flag}HOST (the inventory has no spare host)")
         } else {
@@ -80,15 +80,15 @@ impl Builder<'_> {
 
     /// Whether the runbook supports `--dead`, and verifies that those hosts are unreachable.
     pub(super) fn supports_dead_hosts(&self) -> bool {
-        let checks = |keyed: &Keyed| keyed.contains_key("dead") || keyed.contains_key("newest");
+        let checks = |keyed: &SingleKeyMap| keyed.contains_key("dead") || keyed.contains_key("newest");
         let requires = &self.request.runbook.requires;
-        let mut parts = requires.iter().flat_map(Keyed::keys).filter(|name| is_part(name));
+        let mut parts = requires.iter().flat_map(SingleKeyMap::keys).filter(|name| is_part(name));
         requires.iter().any(checks)
             || parts.any(|name| (self.request.includes)(name).is_ok_and(|part| part.requires.iter().any(checks)))
     }
 
     /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds, or it refuses the connection.
-    pub(super) fn responds(&self, host: &str) -> bool {
+    pub(super) fn is_alive(&self, host: &str) -> bool {
         let is_up = |state: &MemberState| {
             state.standing != Standing::Unreachable || state.symptom() == Some(Symptom::ConnectionRefused)
         };
@@ -97,36 +97,36 @@ impl Builder<'_> {
     }
 
     /// Explains how to continue without the unreachable hosts.
-    pub(super) fn without(&self, mute: &[&str]) -> String {
-        let mute: Vec<&str> = mute.iter().copied().filter(|host| !self.responds(host)).collect();
-        if mute.is_empty() {
+    pub(super) fn suggest_dead_flags(&self, unreachable: &[&str]) -> String {
+        let unreachable: Vec<&str> = unreachable.iter().copied().filter(|host| !self.is_alive(host)).collect();
+        if unreachable.is_empty() {
             return "test the connection: etcdops config check".to_owned();
         }
-        let flags: Vec<String> = mute.iter().map(|host| format!("--dead {}", quote(host))).collect();
-        let elsewhere = self.request.runbook.parameters.contains_key("members");
-        let first = mute.first().filter(|_| elsewhere).map(|host| quote(host));
+        let flags: Vec<String> = unreachable.iter().map(|host| format!("--dead {}", quote(host))).collect();
+        let supports_host_map = self.request.runbook.parameters.contains_key("members");
+        let first = unreachable.first().filter(|_| supports_host_map).map(|host| quote(host));
         let other = first.map(|host| format!("\nto use another host in its place, also add: --host-map {host}=NEW"));
         let other = other.unwrap_or_default();
         format!(
             "test the connection: etcdops config check\nif {} gone for good, add: {}{other}",
-            if mute.len() == 1 { "the host is" } else { "the hosts are" },
+            if unreachable.len() == 1 { "the host is" } else { "the hosts are" },
             flags.join(" ")
         )
     }
 
     /// Returns the output of the fact's action, or `None` if a query is missing. With `hosts`, the field `all` lists
     /// each host's output. If there is only one, its fields are also available at the top level.
-    fn fact(&self, fact: &Fact, scope: &Scope) -> Result<Option<Value>, String> {
+    fn eval_fact(&self, fact: &Fact, scope: &Scope) -> Result<Option<Value>, String> {
         let Some(hosts) = &fact.hosts else {
-            return self.fact_on(fact, scope, None);
+            return self.eval_fact_on(fact, scope, None);
         };
-        let hosts = bind::names(scope.value(hosts)?)?;
+        let hosts = bind::parse_names(scope.eval_value(hosts)?)?;
         let mut all = Vec::new();
         let mut skipped = 0;
         for host in &hosts {
             if fact.unreachable == Unreachable::Skip && self.is_unreachable(host) {
                 skipped += 1;
-            } else if let Some(Value::Object(mut output)) = self.fact_on(fact, scope, Some(host))? {
+            } else if let Some(Value::Object(mut output)) = self.eval_fact_on(fact, scope, Some(host))? {
                 output.insert("host".to_owned(), Value::from(host.as_str()));
                 all.push(Value::Object(output));
             }
@@ -142,11 +142,11 @@ impl Builder<'_> {
         Ok(Some(Value::Object(found)))
     }
 
-    fn fact_on(&self, fact: &Fact, scope: &Scope, host: Option<&str>) -> Result<Option<Value>, String> {
-        let named = self.named(&fact.action, scope)?;
-        let action = registry::action(&named)?;
+    fn eval_fact_on(&self, fact: &Fact, scope: &Scope, host: Option<&str>) -> Result<Option<Value>, String> {
+        let named = self.eval_entry(&fact.action, scope)?;
+        let action = registry::build_action(&named)?;
         let context = self.context(host, "facts");
-        match self.known.try_evaluate(|observations| action.probe(&context, None, observations)).transpose() {
+        match self.observations.try_evaluate(|observations| action.probe(&context, None, observations)).transpose() {
             Ok(value) => Ok(value),
             Err(NotDone::NotYet(reason) | NotDone::Conflict(reason) | NotDone::Unknown(reason)) => Err(reason),
         }
@@ -157,5 +157,5 @@ impl Builder<'_> {
 fn required_services(fact: &Fact, scope: &Scope) -> Vec<String> {
     let is_required = fact.action.get(service_inspect::KIND.name).is_some_and(|with| with["required"] == true);
     let hosts = fact.hosts.as_ref().filter(|_| is_required);
-    hosts.and_then(|hosts| bind::names(scope.value(hosts).ok()?).ok()).unwrap_or_default()
+    hosts.and_then(|hosts| bind::parse_names(scope.eval_value(hosts).ok()?).ok()).unwrap_or_default()
 }

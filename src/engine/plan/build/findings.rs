@@ -6,9 +6,9 @@ use serde_json::json;
 
 use super::Builder;
 use crate::cluster::model::Model;
-use crate::engine::plan::guarded::{Concern, Guarded};
+use crate::engine::plan::guarded::{Concern, GuardedCall};
 use crate::engine::plan::request::Refusal;
-use crate::engine::plan::types::Checked;
+use crate::engine::plan::types::CheckedCondition;
 use crate::findings::{Change, Effect, Override, Report};
 use crate::op::Query;
 use crate::step::Invocation;
@@ -16,10 +16,10 @@ use crate::step::Invocation;
 impl<'a> Builder<'a> {
     pub(super) fn check_findings(&mut self) {
         // Skip the examination if the plan is refused regardless of `--accept`. Its model may also be wrong.
-        if self.impossible || self.refusals.iter().any(|refusal| refusal.accept.is_none()) {
+        if self.is_model_invalid || self.refusals.iter().any(|refusal| refusal.accept.is_none()) {
             return;
         }
-        let Some((report, mut concerns)) = self.concerns() else { return };
+        let Some((report, mut concerns)) = self.collect_concerns() else { return };
         if report.problems().any(|problem| matches!(problem.code.effect(), Effect::DisputesData(_))) {
             let calls = self.steps.iter_mut().flat_map(|step| &mut step.calls);
             for call in calls.filter(|call| call.action.name == "backup.take") {
@@ -32,13 +32,13 @@ impl<'a> Builder<'a> {
             matches!(name, Override::NextStart | Override::Certificates)
                 && (refused || self.accepted.contains(name.name()))
         };
-        concerns.retain(|(_, concern)| !concern.forbids.is_some_and(is_reported));
+        concerns.retain(|(_, concern)| !concern.required_override.is_some_and(is_reported));
         // A finding that forbids one change is not repeated as a warning for another.
-        concerns.sort_by_key(|(_, concern)| concern.forbids.is_none());
+        concerns.sort_by_key(|(_, concern)| concern.required_override.is_none());
         let mut shown = BTreeSet::new();
         for (path, concern) in concerns {
             if shown.insert(concern.text.clone()) {
-                self.report(&path, concern);
+                self.report_concern(&path, concern);
             }
         }
         // A member that runs on deleted files also fails the `bootstrap` check. Keep only the finding, which has the
@@ -50,8 +50,8 @@ impl<'a> Builder<'a> {
 
     /// The report, and the concerns of all guarded calls with the paths of their steps. `None`: no call is guarded, or
     /// the cluster has not been examined yet.
-    fn concerns(&self) -> Option<(&'a Report, Vec<(String, Concern)>)> {
-        let guarded = Guarded::all(&self.steps).filter_map(|guarded| {
+    fn collect_concerns(&self) -> Option<(&'a Report, Vec<(String, Concern)>)> {
+        let guarded = GuardedCall::all(&self.steps).filter_map(|guarded| {
             let model = guarded.step.model_before.as_ref().filter(|model| self.has_target(&guarded, model))?;
             Some((guarded, model, guarded.hosts(model)?))
         });
@@ -61,7 +61,7 @@ impl<'a> Builder<'a> {
         }
         let hosts: BTreeSet<&String> = guarded.iter().flat_map(|(_, _, hosts)| hosts).collect();
         let hosts = hosts.into_iter().filter(|host| !self.request.is_dead(host)).cloned().collect();
-        let report: &'a Report = self.known.read(&Query::Health { hosts }).ok()?;
+        let report: &'a Report = self.observations.read(&Query::Health { hosts }).ok()?;
         let now = self.observed.model();
         let concerns = guarded.iter().flat_map(|(guarded, model, _)| {
             let concerns = guarded.concerns(report, &guarded.expected_links(report, &now, model), model);
@@ -71,7 +71,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Whether the change could harm a running member. This avoids the slow examination of a cluster that is down.
-    fn has_target(&self, guarded: &Guarded<'_>, model: &Model) -> bool {
+    fn has_target(&self, guarded: &GuardedCall<'_>, model: &Model) -> bool {
         let Some(host) = guarded.call.host.as_deref().filter(|_| guarded.change == Change::Stop) else {
             return self.observed.member_list_known;
         };
@@ -86,15 +86,20 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn report(&mut self, path: &str, concern: Concern) {
-        let Concern { text, hint, forbids } = concern;
-        let Some(guard) = forbids else {
+    fn report_concern(&mut self, path: &str, concern: Concern) {
+        let Concern { text, hint, required_override } = concern;
+        let Some(guard) = required_override else {
             return self.warn_once(text);
         };
         let name = guard.name().to_owned();
         if self.request.accept.contains(&name) {
             let condition = Invocation { name: name.clone(), with: json!({}) };
-            self.requires.push(Checked { condition, text: guard.requirement().to_owned(), saw: text, accepted: true });
+            self.requires.push(CheckedCondition {
+                condition,
+                text: guard.requirement().to_owned(),
+                saw: text,
+                accepted: true,
+            });
             self.accepted.insert(name);
             return;
         }

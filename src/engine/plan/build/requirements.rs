@@ -10,10 +10,10 @@ use crate::step::Risk;
 impl Builder<'_> {
     /// Returns refusals that replace all others, because the inspection of such a host is not reliable.
     pub(super) fn check_requirements(&mut self) -> Vec<Refusal> {
-        if self.refusals.iter().any(|refusal| refusal.usage) {
+        if self.refusals.iter().any(|refusal| refusal.is_usage_error) {
             return Vec::new();
         }
-        let (known, cluster) = (self.known, self.request.cluster);
+        let (known, cluster) = (self.observations, self.request.cluster);
         let found = cluster.hosts.iter().flat_map(|host| {
             let service = known.peek::<ServiceState>(&Query::service(&host.name));
             service.into_iter().flat_map(|service| &service.unmet_requirements).map(|unmet| (host.name.as_str(), unmet))

@@ -7,8 +7,8 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::observed::{MemberState, Standing, Symptom};
 use crate::engine::plan::guarded::not_checked_text;
 use crate::engine::plan::request::Refusal;
-use crate::engine::plan::types::{Checked, PlannedCall, PlannedStep};
-use crate::engine::registry::action;
+use crate::engine::plan::types::{CheckedCondition, PlannedCall, PlannedStep};
+use crate::engine::registry::build_action;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE, login_hint};
 use crate::op::{self, CallError, DataDirState, EtcdResponse, Fault, Query};
 use crate::procedures::recovery::checks::content;
@@ -25,18 +25,18 @@ enum Access<'a> {
 
 impl<'a> Builder<'a> {
     pub(super) fn check_root_role(&mut self) {
-        if self.refusals.iter().any(|refusal| refusal.usage) {
+        if self.refusals.iter().any(|refusal| refusal.is_usage_error) {
             return;
         }
         let restores = |step: &PlannedStep| step.calls.iter().any(|call| call.action.name == etcd_swap::KIND.name);
         let (before, after) = self.steps.split_at(self.steps.iter().position(restores).unwrap_or(self.steps.len()));
-        let (purpose, is_restored) = match calls(before).find_map(|call| self.root_purpose(call)) {
+        let (purpose, is_restored) = match flatten_calls(before).find_map(|call| self.root_purpose(call)) {
             Some(purpose) => (purpose, false),
             None if self.restores_users(after) => ("verify the restored data".to_owned(), true),
             None => return,
         };
         let needed = format!("The root role is required to {purpose}.");
-        let reason = match self.access(is_restored) {
+        let reason = match self.check_access(is_restored) {
             Access::Granted => return,
             // The backup may have the password that the running cluster rejects.
             Access::Denied(error) if is_restored && error.symptom == Some(Symptom::LoginRejected) => "the login failed",
@@ -52,7 +52,7 @@ impl<'a> Builder<'a> {
 
     /// What the call needs the root role for, if anything.
     fn root_purpose(&self, call: &PlannedCall) -> Option<String> {
-        if action(&call.action).is_ok_and(|action| action.needs_root_role(self.observed)) {
+        if build_action(&call.action).is_ok_and(|action| action.needs_root_role(self.observed)) {
             return Some(call.describe.clone());
         }
         hash_checks(call).next().map(|_| "compare the members' hashes".to_owned())
@@ -60,17 +60,17 @@ impl<'a> Builder<'a> {
 
     /// Whether these steps verify a backup that has authentication enabled.
     fn restores_users(&self, steps: &[PlannedStep]) -> bool {
-        let mut names = calls(steps).flat_map(hash_checks).filter_map(|check| check.with["backup"].as_str());
-        names.any(|name| matches!(self.known.backup(name), Ok(Some(backup)) if backup.manifest.content.auth))
+        let mut names = flatten_calls(steps).flat_map(hash_checks).filter_map(|check| check.with["backup"].as_str());
+        names.any(|name| matches!(self.observations.backup(name), Ok(Some(backup)) if backup.manifest.content.auth))
     }
 
     /// `restores_users` is true if the plan restores a backup that has authentication enabled.
-    fn access(&self, restores_users: bool) -> Access<'a> {
+    fn check_access(&self, restores_users: bool) -> Access<'a> {
         let (cluster, observed) = (self.request.cluster, self.observed);
         let has_password = cluster.auth.user.is_some();
         let reads_anonymously = !has_password && cluster.tls.cert.is_none() && observed.read_revision.is_some();
         // Without quorum, only the data directories that a recovery has read show whether authentication is enabled.
-        let data_dir = |host: &str| self.known.peek::<DataDirState>(&Query::on_host(host, op::ReadDataDir));
+        let data_dir = |host: &str| self.observations.peek::<DataDirState>(&Query::on_host(host, op::ReadDataDir));
         let on_disk = cluster.hosts.iter().filter_map(|host| Some(data_dir(&host.name)?.auth_enabled)).max();
         if reads_anonymously || !observed.quorum_verified && on_disk == Some(false) {
             return if restores_users { Access::Unknown("the users come from the backup") } else { Access::Granted };
@@ -88,7 +88,7 @@ impl<'a> Builder<'a> {
         else {
             return unknown(if has_password { "a login needs quorum" } else { "no member responds" });
         };
-        match self.known.read::<EtcdResponse>(&Query::RootRole { endpoint: member.endpoint.clone() }) {
+        match self.observations.read::<EtcdResponse>(&Query::RootRole { endpoint: member.endpoint.clone() }) {
             Ok(_) => Access::Granted,
             Err(error) if error.fault == Fault::Auth && error.symptom != Some(Symptom::SshDenied) => {
                 Access::Denied(error)
@@ -111,7 +111,7 @@ impl<'a> Builder<'a> {
         let accept = is_restored.then(|| ROOT_ROLE.to_owned());
         if let Some(name) = accept.clone().filter(|name| self.request.accept.contains(name)) {
             let condition = Invocation { name: name.clone(), with: json!({}) };
-            self.requires.push(Checked { condition, text: HAS_ROOT_ROLE.to_owned(), saw, accepted: true });
+            self.requires.push(CheckedCondition { condition, text: HAS_ROOT_ROLE.to_owned(), saw, accepted: true });
             self.accepted.insert(name);
             return;
         }
@@ -128,7 +128,7 @@ impl<'a> Builder<'a> {
     }
 }
 
-fn calls(steps: &[PlannedStep]) -> impl Iterator<Item = &PlannedCall> {
+fn flatten_calls(steps: &[PlannedStep]) -> impl Iterator<Item = &PlannedCall> {
     steps.iter().flat_map(|step| &step.calls)
 }
 

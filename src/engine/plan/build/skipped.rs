@@ -1,8 +1,8 @@
 //! The notes about hosts and steps that are left out of a plan.
 
 use super::Builder;
-use crate::engine::plan::types::{DECLARED_DEAD, NO_HOST};
-use crate::engine::runbook::types::{Keyed, Step};
+use crate::engine::plan::types::{DECLARED_DEAD_SUFFIX, NO_HOST_SUFFIX};
+use crate::engine::runbook::types::{SingleKeyMap, Step};
 
 impl Builder<'_> {
     /// Notes that an unreachable host is left out of a step, and of the steps inside it.
@@ -13,7 +13,7 @@ impl Builder<'_> {
         let fenced = format!("{host} is unreachable and will not be fenced.");
         let skipped = format!("{host} is unreachable and will be skipped.");
         // One note for each host is enough, and a missing fence matters most.
-        if fences(step) {
+        if fences_etcd(step) {
             self.notes.retain(|note| *note != skipped);
             self.note_once(&fenced);
         } else if !self.notes.contains(&fenced) {
@@ -22,19 +22,20 @@ impl Builder<'_> {
     }
 
     pub(super) fn note_dead(&mut self, host: &str) {
-        self.note_once(&format!("{host} {DECLARED_DEAD}"));
+        self.note_once(&format!("{host} {DECLARED_DEAD_SUFFIX}"));
     }
 
     /// Notes a step whose list of hosts is empty. The note names its action, if it has one.
     pub(super) fn note_without_hosts(&mut self, step: &Step) {
-        if let Some(action) = step.action.iter().flat_map(Keyed::keys).next().filter(|_| !step.is_declaration()) {
-            self.note_once(&format!("a `{action}` step {NO_HOST}"));
+        if let Some(action) = step.action.iter().flat_map(SingleKeyMap::keys).next().filter(|_| !step.is_declaration())
+        {
+            self.note_once(&format!("a `{action}` step {NO_HOST_SUFFIX}"));
         }
     }
 }
 
 /// Whether the step, or a step inside it, fences etcd.
-fn fences(step: &Step) -> bool {
+fn fences_etcd(step: &Step) -> bool {
     let mut stops = step.action.iter().chain(&step.hold).filter_map(|keyed| keyed.get("service.stop"));
-    stops.any(|with| with["fence"] == true) || step.steps.iter().any(fences)
+    stops.any(|with| with["fence"] == true) || step.steps.iter().any(fences_etcd)
 }

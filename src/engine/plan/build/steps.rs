@@ -6,8 +6,8 @@ use crate::base::humanize::format_thousands;
 use crate::engine::plan::bind::{self, Scope};
 use crate::engine::plan::types::HoldRole;
 use crate::engine::registry;
-use crate::engine::runbook::scope::plain;
-use crate::engine::runbook::types::{Allow, Keyed, MAX_STEPS, Runbook, Step, Unreachable};
+use crate::engine::runbook::scope::collapse_entities;
+use crate::engine::runbook::types::{Allow, MAX_STEPS, Runbook, SingleKeyMap, Step, Unreachable};
 use crate::step::{Action, Invocation};
 
 use super::Builder;
@@ -17,7 +17,7 @@ use crate::engine::plan::request::Refusal;
 const MAX_DEPTH: usize = 32;
 
 impl<'a> Builder<'a> {
-    pub(super) fn walk(&mut self, steps: &[Step], parent: &str, hosts: &[String], scope: &mut Scope<'a>) {
+    pub(super) fn plan_steps(&mut self, steps: &[Step], parent: &str, hosts: &[String], scope: &mut Scope<'a>) {
         for step in steps {
             let path = if parent.is_empty() { step.id.clone() } else { format!("{parent}/{}", step.id) };
             if path.matches('/').count() > MAX_DEPTH {
@@ -25,28 +25,34 @@ impl<'a> Builder<'a> {
                 return;
             }
             // The limit is reported once.
-            if self.expanded > MAX_STEPS {
+            if self.expanded_steps > MAX_STEPS {
                 return;
             }
-            let around = self.stuck.clone();
-            if let Err(reason) = self.step(step, &path, hosts, scope) {
+            let outer = self.if_stuck.clone();
+            if let Err(reason) = self.plan_step(step, &path, hosts, scope) {
                 self.refusals.push(Refusal::in_runbook(&path, reason));
             }
-            self.stuck = around;
+            self.if_stuck = outer;
         }
     }
 
-    fn step(&mut self, step: &Step, path: &str, inherited: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
-        self.expanded += 1;
-        if self.expanded > MAX_STEPS {
+    fn plan_step(
+        &mut self,
+        step: &Step,
+        path: &str,
+        inherited: &[String],
+        scope: &mut Scope<'a>,
+    ) -> Result<(), String> {
+        self.expanded_steps += 1;
+        if self.expanded_steps > MAX_STEPS {
             return Err(format!("the runbook expands to more than {} steps", format_thousands(MAX_STEPS as u64)));
         }
-        scope.follow(self.expression_cache());
+        scope.update_cache(self.expression_cache());
         if let Some(list) = &step.for_each {
             let each = |builder: &mut Self, scope: &mut Scope<'a>| {
                 let outer = builder.outer_loop.clone();
                 builder.outer_loop.get_or_insert_with(|| path.to_owned());
-                let planned = builder.each(list, step, path, inherited, scope);
+                let planned = builder.plan_loop(list, step, path, inherited, scope);
                 builder.outer_loop = outer;
                 planned
             };
@@ -57,20 +63,20 @@ impl<'a> Builder<'a> {
             };
         }
         if let Some(text) = &step.if_stuck {
-            self.stuck = Some(scope.text(text)?);
+            self.if_stuck = Some(scope.eval_text(text)?);
         }
         let hosts = match &step.hosts {
-            Some(hosts) => self.known_hosts(&bind::names(scope.value(hosts)?)?)?,
+            Some(hosts) => self.resolve_hosts(&bind::parse_names(scope.eval_value(hosts)?)?)?,
             None => inherited.to_vec(),
         };
         if let Some(when) = &step.when
-            && !self.holds_now(when, &hosts, scope)?
+            && !self.eval_when(when, &hosts, scope)?
         {
             return Ok(());
         }
         let hosts = match step.unreachable {
             Unreachable::Refuse => hosts,
-            Unreachable::Skip => self.answering(hosts, step),
+            Unreachable::Skip => self.filter_reachable(hosts, step),
         };
         if hosts.is_empty() && step.hosts.is_some() {
             if step.unreachable == Unreachable::Refuse {
@@ -78,58 +84,77 @@ impl<'a> Builder<'a> {
             }
             return Ok(());
         }
-        self.in_phase(step, &hosts, scope, |builder, scope| builder.body(step, path, &hosts, scope))
+        self.in_phase(step, &hosts, scope, |builder, scope| builder.plan_with_holds(step, path, &hosts, scope))
     }
 
     /// Plans a step once for each item of a list.
-    fn each(&mut self, list: &str, step: &Step, path: &str, hosts: &[String], scope: &Scope<'a>) -> Result<(), String> {
-        let Value::Array(items) = scope.decide(list)? else {
+    fn plan_loop(
+        &mut self,
+        list: &str,
+        step: &Step,
+        path: &str,
+        hosts: &[String],
+        scope: &Scope<'a>,
+    ) -> Result<(), String> {
+        let Value::Array(items) = scope.eval_expression(list)? else {
             return Err(format!("`{list}` is not a list"));
         };
         let name = step.item.as_deref().unwrap_or("item");
         let phase = step.phase.clone().filter(|_| step.marks_each_item());
         let once = Step { for_each: None, phase, ..step.clone() };
         for item in items {
-            let key = match plain(item.clone()) {
+            let key = match collapse_entities(item.clone()) {
                 Value::String(key) => key,
                 other => other.to_string(),
             };
             let mut inner = scope.clone();
             inner.set(name, item.into());
-            self.step(&once, &format!("{path}[{key}]"), hosts, &mut inner)?;
-            if self.expanded > MAX_STEPS {
+            self.plan_step(&once, &format!("{path}[{key}]"), hosts, &mut inner)?;
+            if self.expanded_steps > MAX_STEPS {
                 break;
             }
         }
         Ok(())
     }
 
-    fn body(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
-        let inside = |builder: &mut Self, scope: &mut Scope<'a>| builder.with_also(step, path, hosts, scope);
+    fn plan_with_holds(
+        &mut self,
+        step: &Step,
+        path: &str,
+        hosts: &[String],
+        scope: &mut Scope<'a>,
+    ) -> Result<(), String> {
+        let inside = |builder: &mut Self, scope: &mut Scope<'a>| builder.plan_with_also_hold(step, path, hosts, scope);
         match &step.hold {
-            Some(hold) => self.holding((hold, step.allow.as_slice()), path, hosts, scope, inside),
+            Some(hold) => self.plan_hold((hold, step.allow.as_slice()), path, hosts, scope, inside),
             None => inside(self, scope),
         }
     }
 
     /// Plans the work of a step inside its `also` hold. The paths of inner steps do not depend on that hold.
-    fn with_also(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
-        let inside = |builder: &mut Self, scope: &mut Scope<'a>| builder.work(step, path, hosts, scope);
+    fn plan_with_also_hold(
+        &mut self,
+        step: &Step,
+        path: &str,
+        hosts: &[String],
+        scope: &mut Scope<'a>,
+    ) -> Result<(), String> {
+        let inside = |builder: &mut Self, scope: &mut Scope<'a>| builder.plan_body(step, path, hosts, scope);
         let Some(also) = &step.also else { return inside(self, scope) };
-        let held = self.known_hosts(&bind::names(scope.value(&also.hosts)?)?)?;
+        let held = self.resolve_hosts(&bind::parse_names(scope.eval_value(&also.hosts)?)?)?;
         if held.is_empty() {
             return inside(self, scope);
         }
-        self.holding((&also.hold, &[][..]), &format!("{path}/also"), &held, scope, inside)
+        self.plan_hold((&also.hold, &[][..]), &format!("{path}/also"), &held, scope, inside)
     }
 
     /// Plans the include, action or group of a step.
-    fn work(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
+    fn plan_body(&mut self, step: &Step, path: &str, hosts: &[String], scope: &mut Scope<'a>) -> Result<(), String> {
         if let Some(name) = &step.include {
-            return self.include(name, step, path, hosts, scope);
+            return self.plan_include(name, step, path, hosts, scope);
         }
         let Some(action) = &step.action else {
-            self.walk(&step.steps, path, hosts, scope);
+            self.plan_steps(&step.steps, path, hosts, scope);
             return Ok(());
         };
         if step.is_declaration() {
@@ -138,7 +163,7 @@ impl<'a> Builder<'a> {
         // An action on the whole cluster has one output, even in a group with hosts.
         let outputs = if runs_on_hosts(action) { hosts.to_vec() } else { Vec::new() };
         scope.earlier.add(&step.id, path, outputs);
-        self.action(action, step, path, hosts, scope)
+        self.plan_action(action, step, path, hosts, scope)
     }
 
     pub(super) fn note_once(&mut self, note: &str) {
@@ -148,66 +173,66 @@ impl<'a> Builder<'a> {
     }
 
     /// Returns the reachable hosts, and adds a note for each skipped one.
-    fn answering(&mut self, hosts: Vec<String>, step: &Step) -> Vec<String> {
-        let (mute, answering): (Vec<String>, Vec<String>) =
+    fn filter_reachable(&mut self, hosts: Vec<String>, step: &Step) -> Vec<String> {
+        let (unreachable, reachable): (Vec<String>, Vec<String>) =
             hosts.into_iter().partition(|host| self.is_unreachable(host));
-        for host in mute.iter().filter(|_| !step.is_declaration()) {
+        for host in unreachable.iter().filter(|_| !step.is_declaration()) {
             self.note_unreachable(host, step);
         }
-        answering
+        reachable
     }
 
     /// The expression can read `host` only if the step has exactly one host.
-    fn holds_now(&self, when: &str, hosts: &[String], scope: &Scope) -> Result<bool, String> {
-        let value = self.on_only_host(scope, hosts).decide(when)?;
+    fn eval_when(&self, when: &str, hosts: &[String], scope: &Scope) -> Result<bool, String> {
+        let value = self.single_host_scope(scope, hosts).eval_expression(when)?;
         value.as_bool().ok_or_else(|| format!("`{when}` is neither true nor false"))
     }
 
     /// Plans `inside` between the steps that acquire and release this hold.
-    fn holding(
+    fn plan_hold(
         &mut self,
-        (hold, allow): (&Keyed, &[Allow]),
+        (hold, allow): (&SingleKeyMap, &[Allow]),
         path: &str,
         hosts: &[String],
         scope: &mut Scope<'a>,
         inside: impl FnOnce(&mut Self, &mut Scope<'a>) -> Result<(), String>,
     ) -> Result<(), String> {
         let take = Step { id: "hold".to_owned(), allow: allow.to_vec(), ..Step::default() };
-        let places = self.places_to_hold(hold, path, hosts, scope)?;
-        let taken_at = self.steps.len();
-        if !places.is_empty() {
-            let takers: Vec<String> = places.into_iter().flatten().collect();
+        let targets = self.select_hold_targets(hold, path, hosts, scope)?;
+        let acquire_index = self.steps.len();
+        if !targets.is_empty() {
+            let takers: Vec<String> = targets.into_iter().flatten().collect();
             let hosts = if takers.is_empty() { hosts } else { &takers };
-            self.action(hold, &take, &format!("{path}/hold"), hosts, scope)?;
+            self.plan_action(hold, &take, &format!("{path}/hold"), hosts, scope)?;
         }
-        let Some(taken) = self.steps.get_mut(taken_at) else {
+        let Some(taken) = self.steps.get_mut(acquire_index) else {
             // Nothing is held, but the steps inside are still needed.
             return inside(self, scope);
         };
         let mut releases = Vec::new();
         for call in &taken.calls {
-            let action = registry::action(&call.action)?;
-            let (give_back, named) =
+            let action = registry::build_action(&call.action)?;
+            let (release_when, named) =
                 action.release_action().ok_or_else(|| format!("`{}` cannot be held", call.action.name))?;
-            releases.push((call.host.clone(), give_back, named));
+            releases.push((call.host.clone(), release_when, named));
         }
-        let Some((_, give_back, _)) = releases.first() else {
+        let Some((_, release_when, _)) = releases.first() else {
             return Ok(());
         };
-        let give_back = *give_back;
-        taken.hold = Some(HoldRole::Take { hold: path.to_owned(), give_back });
-        let given: Vec<(Option<String>, Invocation)> =
+        let release_when = *release_when;
+        taken.hold = Some(HoldRole::Acquire { hold: path.to_owned(), release_when });
+        let release_calls: Vec<(Option<String>, Invocation)> =
             releases.into_iter().map(|(host, _, named)| (host, named)).collect();
-        let around = self.held.len();
-        self.held.extend(given.iter().cloned());
+        let outer = self.pending_releases.len();
+        self.pending_releases.extend(release_calls.iter().cloned());
         let planned = inside(self, scope);
-        self.held.truncate(around);
+        self.pending_releases.truncate(outer);
         planned?;
-        let given_at = self.steps.len();
-        scope.follow(self.expression_cache());
-        self.planned(&Step::default(), &format!("{path}/give-back"), given, scope)?;
-        if let Some(step) = self.steps.get_mut(given_at) {
-            step.hold = Some(HoldRole::Give { hold: path.to_owned(), give_back });
+        let release_index = self.steps.len();
+        scope.update_cache(self.expression_cache());
+        self.plan_calls(&Step::default(), &format!("{path}/give-back"), release_calls, scope)?;
+        if let Some(step) = self.steps.get_mut(release_index) {
+            step.hold = Some(HoldRole::Release { hold: path.to_owned(), release_when });
         }
         Ok(())
     }
@@ -219,29 +244,32 @@ impl<'a> Builder<'a> {
     ///
     /// A hold that would change nothing on any target is dropped. Other no-op steps stay in the plan, because their
     /// output may be used.
-    fn places_to_hold(
+    fn select_hold_targets(
         &mut self,
-        hold: &Keyed,
+        hold: &SingleKeyMap,
         path: &str,
         hosts: &[String],
         scope: &Scope<'_>,
     ) -> Result<Vec<Option<String>>, String> {
-        let mut places: Vec<Option<String>> = vec![None];
+        let mut targets: Vec<Option<String>> = vec![None];
         if runs_on_hosts(hold) {
-            places = hosts.iter().cloned().map(Some).collect();
+            targets = hosts.iter().cloned().map(Some).collect();
         }
         let (mut free, mut idle) = (Vec::new(), Vec::new());
-        for place in places {
-            let here = self.on_only_host(scope, place.as_slice());
-            let action = registry::action(&self.named(hold, &here)?)?;
-            if action.release_action().is_some_and(|(_, named)| self.held.contains(&(place.clone(), named))) {
+        for target in targets {
+            let here = self.single_host_scope(scope, target.as_slice());
+            let action = registry::build_action(&self.eval_entry(hold, &here)?)?;
+            if action
+                .release_action()
+                .is_some_and(|(_, named)| self.pending_releases.contains(&(target.clone(), named)))
+            {
                 continue;
             }
-            match place.as_deref().and_then(|host| self.held_before(action.as_ref(), host)) {
+            match target.as_deref().and_then(|host| self.describe_existing_hold(action.as_ref(), host)) {
                 Some(note) => self.note_once(&note),
                 None => {
-                    idle.extend(action.skip_reason(&self.context(place.as_deref(), path)));
-                    free.push(place);
+                    idle.extend(action.skip_reason(&self.context(target.as_deref(), path)));
+                    free.push(target);
                 }
             }
         }
@@ -255,7 +283,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Returns a note if the host was already in the held state before this plan.
-    fn held_before(&self, hold: &dyn Action, host: &str) -> Option<String> {
+    fn describe_existing_hold(&self, hold: &dyn Action, host: &str) -> Option<String> {
         let mut earlier = self.steps.iter().flat_map(|step| &step.calls);
         if earlier.any(|call| call.host.as_deref() == Some(host) && call.action.name.starts_with("service.")) {
             return None;
@@ -264,7 +292,7 @@ impl<'a> Builder<'a> {
         Some(format!("{host}: {what}"))
     }
 
-    fn include(
+    fn plan_include(
         &mut self,
         name: &str,
         step: &Step,
@@ -272,59 +300,61 @@ impl<'a> Builder<'a> {
         hosts: &[String],
         scope: &Scope<'_>,
     ) -> Result<(), String> {
-        let outer = self.on_only_host(scope, hosts);
-        self.inside(name, &step.with, &outer, |builder, runbook, inner| {
-            builder.requires(path, &runbook.requires, inner);
-            builder.walk(&runbook.steps, path, &[], inner);
+        let outer = self.single_host_scope(scope, hosts);
+        self.with_included(name, &step.with, &outer, |builder, runbook, inner| {
+            builder.check_requires(path, &runbook.requires, inner);
+            builder.plan_steps(&runbook.steps, path, &[], inner);
         })
     }
 
     /// Calls `work` with an included runbook and its scope. Skips the call if a parameter or fact is refused or still
     /// needs a query.
-    pub(super) fn inside<'w>(
+    pub(super) fn with_included<'w>(
         &mut self,
         name: &str,
         with: impl IntoIterator<Item = (&'w String, &'w Value)>,
         outer: &Scope<'_>,
         work: impl FnOnce(&mut Self, &Runbook, &mut Scope<'a>),
     ) -> Result<(), String> {
-        if self.including.iter().any(|known| known == name) {
-            return Err(format!("includes form a cycle: {} → {name}", self.including.join(" → ")));
+        if self.include_stack.iter().any(|known| known == name) {
+            return Err(format!("includes form a cycle: {} → {name}", self.include_stack.join(" → ")));
         }
         let runbook = (self.request.includes)(name)?;
         let mut given = std::collections::BTreeMap::new();
         for (parameter, value) in with {
-            given.insert(parameter.clone(), outer.value(value)?);
+            given.insert(parameter.clone(), outer.eval_value(value)?);
         }
-        self.including.push(name.to_owned());
-        if let Some(mut inner) = self.enter(&runbook, &given) {
+        self.include_stack.push(name.to_owned());
+        if let Some(mut inner) = self.create_scope(&runbook, &given) {
             work(self, &runbook, &mut inner);
         }
-        self.including.pop();
+        self.include_stack.pop();
         Ok(())
     }
 
     /// The scope of one host, see [`Scope::on_host`].
-    pub(super) fn on_host<'s>(&self, scope: &Scope<'s>, name: &str) -> Scope<'s> {
+    pub(super) fn host_scope<'s>(&self, scope: &Scope<'s>, name: &str) -> Scope<'s> {
         scope.on_host(name, self.request.cluster.host(name))
     }
 
     /// Narrows the scope to the host if there is exactly one.
-    pub(super) fn on_only_host<'s>(&self, scope: &Scope<'s>, hosts: &[String]) -> Scope<'s> {
+    pub(super) fn single_host_scope<'s>(&self, scope: &Scope<'s>, hosts: &[String]) -> Scope<'s> {
         match hosts {
-            [only] => self.on_host(scope, only),
+            [only] => self.host_scope(scope, only),
             _ => scope.clone(),
         }
     }
 
-    fn known_hosts(&self, names: &[String]) -> Result<Vec<String>, String> {
+    fn resolve_hosts(&self, names: &[String]) -> Result<Vec<String>, String> {
         let mut hosts = Vec::new();
         for name in names {
             let host = match self.request.cluster.host(name) {
                 Some(host) => Some(&host.name),
-                None => {
-                    self.model.find(name).map_err(|twice| twice.to_string())?.and_then(|member| member.host.as_ref())
-                }
+                None => self
+                    .model
+                    .find(name)
+                    .map_err(|ambiguity| ambiguity.to_string())?
+                    .and_then(|member| member.host.as_ref()),
             };
             let host = host.ok_or_else(|| format!("`{name}` is not a host in the inventory"))?;
             if !hosts.contains(host) {
@@ -336,7 +366,7 @@ impl<'a> Builder<'a> {
 }
 
 /// Whether the action runs once per host rather than once for the cluster.
-pub(super) fn runs_on_hosts(keyed: &Keyed) -> bool {
+pub(super) fn runs_on_hosts(keyed: &SingleKeyMap) -> bool {
     let name = keyed.keys().next();
     name.and_then(|name| registry::action_kind(name)).is_some_and(|kind| kind.on_hosts)
 }

@@ -4,9 +4,9 @@ use serde_json::Value;
 
 use super::Builder;
 use crate::engine::plan::bind::Scope;
-use crate::engine::plan::phases::Marker;
+use crate::engine::plan::phases::PhaseStart;
 use crate::engine::plan::summary::NextStep;
-use crate::engine::runbook::types::{Keyed, Step};
+use crate::engine::runbook::types::{SingleKeyMap, Step};
 use crate::step::actions::declarations::Declaration;
 
 impl<'a> Builder<'a> {
@@ -22,7 +22,7 @@ impl<'a> Builder<'a> {
             return work(self, scope);
         };
         // Render the texts before the step changes the model. Errors are ignored if the step turns out to be empty.
-        let here = self.on_only_host(scope, hosts);
+        let here = self.single_host_scope(scope, hosts);
         let [title, running, done] = marker.texts().map(|text| self.phase_text(text, &here));
         let start = self.steps.len();
         self.in_marked_step = true;
@@ -31,25 +31,25 @@ impl<'a> Builder<'a> {
         planned?;
         if self.steps.len() > start {
             let texts = [title?, running?, done?];
-            self.markers.push(Marker { texts, start, id: step.id.clone(), in_loop: self.outer_loop.clone() });
+            self.markers.push(PhaseStart { texts, start, id: step.id.clone(), in_loop: self.outer_loop.clone() });
         }
         Ok(())
     }
 
     fn phase_text(&self, template: &str, scope: &Scope<'_>) -> Result<String, String> {
-        let is_null = scope.value(&Value::from(template))?.is_null();
-        let text = self.tidy(&scope.text(template)?).filter(|_| !is_null);
+        let is_null = scope.eval_value(&Value::from(template))?.is_null();
+        let text = self.normalize_text(&scope.eval_text(template)?).filter(|_| !is_null);
         text.ok_or_else(|| format!("the phase title `{template}` is empty"))
     }
 
     /// Adds a `plan.*` action to the summary, once for each of the hosts.
-    pub(super) fn declare(&mut self, action: &Keyed, hosts: &[String], scope: &Scope<'_>) -> Result<(), String> {
-        let mut scopes: Vec<Scope<'_>> = hosts.iter().map(|host| self.on_host(scope, host)).collect();
+    pub(super) fn declare(&mut self, action: &SingleKeyMap, hosts: &[String], scope: &Scope<'_>) -> Result<(), String> {
+        let mut scopes: Vec<Scope<'_>> = hosts.iter().map(|host| self.host_scope(scope, host)).collect();
         if scopes.is_empty() {
             scopes.push(scope.clone());
         }
         for here in &scopes {
-            let declaration = Declaration::parse(&self.named(action, here)?)?;
+            let declaration = Declaration::parse(&self.eval_entry(action, here)?)?;
             self.add_to_summary(declaration);
         }
         Ok(())
@@ -59,26 +59,27 @@ impl<'a> Builder<'a> {
         match declaration {
             Declaration::Warn(warn) => {
                 for text in warn.text.into_vec() {
-                    let text = self.tidy(&text).filter(|text| !self.summary.warnings.contains(text));
+                    let text = self.normalize_text(&text).filter(|text| !self.summary.warnings.contains(text));
                     self.summary.warnings.extend(text);
                 }
             }
             Declaration::Diff(diff) => self.summary.diff.extend(diff.lines),
             Declaration::Impact(impact) => {
-                let (downtime, data_loss) = (self.tidy(&impact.downtime), self.tidy(&impact.data_loss));
-                append(&mut self.summary.downtime, downtime);
-                append(&mut self.summary.data_loss, data_loss);
+                let (downtime, data_loss) =
+                    (self.normalize_text(&impact.downtime), self.normalize_text(&impact.data_loss));
+                append_clause(&mut self.summary.downtime, downtime);
+                append_clause(&mut self.summary.data_loss, data_loss);
                 self.summary.enforce |= impact.enforce;
             }
             Declaration::Result(result) => {
-                if let Some(text) = self.tidy(&result.text).filter(|_| self.including.len() == 1) {
+                if let Some(text) = self.normalize_text(&result.text).filter(|_| self.include_stack.len() == 1) {
                     self.summary.result = Some(text);
                 }
             }
             Declaration::NextStep(next) => {
                 // Member IDs in a command stay as they are.
                 let command = Some(next.command.trim().to_owned()).filter(|command| !command.is_empty());
-                let next = self.tidy(&next.text).map(|text| NextStep { text, command });
+                let next = self.normalize_text(&next.text).map(|text| NextStep { text, command });
                 let next = next.filter(|next| !self.summary.next_steps.contains(next));
                 self.summary.next_steps.extend(next);
             }
@@ -86,14 +87,14 @@ impl<'a> Builder<'a> {
     }
 
     /// Collapses whitespace and replaces member IDs with names. Returns `None` for an empty text.
-    fn tidy(&self, text: &str) -> Option<String> {
+    fn normalize_text(&self, text: &str) -> Option<String> {
         let words: Vec<&str> = text.split_whitespace().collect();
-        (!words.is_empty()).then(|| self.in_names(&words.join(" ")))
+        (!words.is_empty()).then(|| self.replace_member_ids(&words.join(" ")))
     }
 }
 
 /// Adds a clause to a row of the summary, unless the row has it already.
-fn append(row: &mut Option<String>, clause: Option<String>) {
+fn append_clause(row: &mut Option<String>, clause: Option<String>) {
     match (row.as_mut(), clause) {
         (Some(text), Some(clause)) if !text.contains(&clause) => *text = format!("{text}; {clause}"),
         (None, clause) => *row = clause,

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::Builder;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::engine::plan::request::Refusal;
-use crate::engine::plan::targets::{Target, Touch};
+use crate::engine::plan::targets::{ChangeLevel, Target};
 use crate::engine::runbook::embedded::is_built_in;
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER};
 use crate::host::service::ServiceState;
@@ -17,24 +17,25 @@ use crate::step::Risk;
 
 impl Builder<'_> {
     /// Returns the refusals for hosts of other clusters. `inventory` must not include the URLs that planning adds.
-    pub(super) fn check_targets(&mut self, written: &ClusterConfig) -> Vec<Refusal> {
+    pub(super) fn check_targets(&mut self, inventory: &ClusterConfig) -> Vec<Refusal> {
         let touched = self.touched_hosts();
         let known = self.observed.or_remembered(self.request.remembered);
-        let footprint = Footprint { cluster: written, known: &known };
+        let footprint = Footprint { cluster: inventory, known: &known };
         let (mut refusals, mut unreadable) = (Vec::new(), Vec::new());
-        for host in &written.hosts {
-            let Some(service) = self.known.peek::<ServiceState>(&Query::service(&host.name)) else { continue };
+        for host in &inventory.hosts {
+            let Some(service) = self.observations.peek::<ServiceState>(&Query::service(&host.name)) else { continue };
             let touch = touched.get(&host.name);
             // The data of another cluster would also falsify the facts of a recovery.
-            let is_read = self.known.has(&Query::on_host(&host.name, op::ReadDataDir)) && footprint.has_host(host);
+            let is_read =
+                self.observations.has(&Query::on_host(&host.name, op::ReadDataDir)) && footprint.has_host(host);
             if touch.is_some() {
-                self.targets.0.insert(host.name.clone(), Target::of(service));
+                self.targets.0.insert(host.name.clone(), Target::from_service(service));
             }
             match service.ids {
                 Some(ids) if !footprint.has_id(ids.cluster) && (touch.is_some() || is_read) => {
                     refusals.extend(self.check_cluster(footprint, host));
                 }
-                None if touch >= Some(&Touch::Data) && service.data_size.is_some_and(|size| size > 0) => {
+                None if touch >= Some(&ChangeLevel::Data) && service.data_size.is_some_and(|size| size > 0) => {
                     unreadable.push(&host.name);
                 }
                 _ => {}
@@ -45,28 +46,28 @@ impl Builder<'_> {
             self.summary.warnings.push(format!("The WAL on {hosts} is unreadable, so its cluster ID is not verified."));
         }
         if self.refusals.is_empty() {
-            self.loss = self.limit_loss(&touched);
+            self.loss = self.compute_loss_limit(&touched);
         }
         refusals
     }
 
-    fn touched_hosts(&self) -> BTreeMap<String, Touch> {
+    fn touched_hosts(&self) -> BTreeMap<String, ChangeLevel> {
         let mut touched = BTreeMap::new();
         for call in self.steps.iter().filter(|step| step.risk > Risk::ReadOnly).flat_map(|step| &step.calls) {
             if let Some(host) = &call.host
                 && let Some(Ok(service)) = self.service(host)
             {
-                let highest = touched.entry(host.clone()).or_insert(Touch::Nothing);
-                *highest = Target::of(service).touch(call).max(*highest);
+                let highest = touched.entry(host.clone()).or_insert(ChangeLevel::Nothing);
+                *highest = Target::from_service(service).change_level(call).max(*highest);
             }
         }
-        touched.retain(|_, touch| *touch > Touch::Nothing);
+        touched.retain(|_, touch| *touch > ChangeLevel::Nothing);
         touched
     }
 
     fn check_cluster(&mut self, footprint: Footprint<'_>, host: &Host) -> Option<Refusal> {
         let data_dir =
-            read_data_dir(self.known, &host.name).ok().filter(|data_dir| footprint.excludes(host, data_dir))?;
+            read_data_dir(self.observations, &host.name).ok().filter(|data_dir| footprint.excludes(host, data_dir))?;
         let (name, cluster) = (&host.name, &footprint.cluster.name);
         let found = format!(
             "the etcd on {name} belongs to cluster {} ({}), not to {cluster}",
@@ -87,15 +88,15 @@ impl Builder<'_> {
 
     /// A plan that replaces the cluster's history discards the data on all hosts that it touches. Other plans discard
     /// only the data directories that they change, and only if the member is not part of the serving cluster.
-    fn limit_loss(&self, touched: &BTreeMap<String, Touch>) -> LossLimit {
-        let ends_history = touched.values().any(|touch| *touch == Touch::History);
-        let is_given_up = |host: &str, touch: Touch| {
+    fn compute_loss_limit(&self, touched: &BTreeMap<String, ChangeLevel>) -> LossLimit {
+        let ends_history = touched.values().any(|touch| *touch == ChangeLevel::History);
+        let is_discarded = |host: &str, touch: ChangeLevel| {
             let has_data = self.targets.0.get(host).is_some_and(|target| target.ids.is_some());
-            ends_history || touch == Touch::Data && has_data && !is_in_serving_cluster(host, self.observed)
+            ends_history || touch == ChangeLevel::Data && has_data && !is_in_serving_cluster(host, self.observed)
         };
-        let hosts = touched.iter().filter(|(host, touch)| is_given_up(host, **touch));
+        let hosts = touched.iter().filter(|(host, touch)| is_discarded(host, **touch));
         let data_dirs: Vec<(&str, Option<&DataDirState>)> =
-            hosts.map(|(host, _)| (host.as_str(), read_data_dir(self.known, host).ok())).collect();
+            hosts.map(|(host, _)| (host.as_str(), read_data_dir(self.observations, host).ok())).collect();
         // In a full recovery, etcdops has chosen the data, and not the operator.
         let name = self.request.name;
         let is_deliberate = !is_built_in(name) || self.summary.data_loss.is_some() && name != "recover-full";

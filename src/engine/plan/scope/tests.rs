@@ -3,7 +3,7 @@ use crate::cluster::host::{Become, ClusterConfig, Host, Shell};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{Observed, Remembered};
 use crate::engine::runbook::scope::ROOTS;
-use crate::engine::runbook::scope::tests::differences;
+use crate::engine::runbook::scope::tests::find_type_mismatches;
 
 #[test]
 fn member_hosts_exclude_spares_when_no_member_responds() {
@@ -64,6 +64,7 @@ fn every_value_has_the_fields_and_types_of_the_table() {
     };
     let cache = ExpressionCache::new(sources, model);
     let value = |name: &str| cache.root_value(name).unwrap();
-    let found: Vec<String> = ROOTS.iter().flat_map(|root| differences(&value(root.name), root.of, root.name)).collect();
+    let found: Vec<String> =
+        ROOTS.iter().flat_map(|root| find_type_mismatches(&value(root.name), root.ty, root.name)).collect();
     assert_eq!(found, Vec::<String>::new());
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use serde_json::json;
 
-use super::{Driver, Ending, Halt};
+use super::{Driver, Halt, RunResult};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::engine::event::{CallEnd, RunOutcome};
-use crate::engine::plan::targets::Touch;
+use crate::engine::plan::targets::ChangeLevel;
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
-use crate::engine::run::executor::{find_start_hazard, give_back};
-use crate::engine::run::left;
+use crate::engine::run::executor::{find_start_hazard, release_hold};
+use crate::engine::run::left_behind;
 use crate::engine::run::lock::LockLost;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
@@ -25,7 +25,7 @@ const READ_TIMEOUT: Span = Span::seconds(60);
 
 /// Writes that would be lost in addition to the confirmed loss.
 #[derive(Debug, Default)]
-pub struct Excess {
+pub struct ExcessLoss {
     reasons: Vec<String>,
     /// The hosts whose member has served since the plan was made.
     served: Vec<String>,
@@ -33,17 +33,21 @@ pub struct Excess {
 
 impl Driver<'_, '_> {
     /// Returns an error message if the call's host has a different etcd than during planning.
-    pub(in crate::engine::run) fn wrong_target(
+    pub(in crate::engine::run) fn find_target_mismatch(
         &self,
         (step, call): StepCall<'_>,
         observations: &Observations,
     ) -> Option<String> {
-        let (host, target) = (call.host.as_deref()?, self.plan.targets.of_call(call)?);
+        let (host, target) = (call.host.as_deref()?, self.plan.targets.for_call(call)?);
         let is_own_data = self.has_begun(|other| {
             let creates_data = target.ids.is_none() && (other.starts_member() || other.action.name == "etcd.configure");
-            other.host == call.host && (creates_data || target.touch(other) >= Touch::Data)
+            other.host == call.host && (creates_data || target.change_level(other) >= ChangeLevel::Data)
         });
-        if step.risk == Risk::ReadOnly || step.gives_back() || target.touch(call) == Touch::Nothing || is_own_data {
+        if step.risk == Risk::ReadOnly
+            || step.releases_hold()
+            || target.change_level(call) == ChangeLevel::Nothing
+            || is_own_data
+        {
             return None;
         }
         let found = match observations.service(host) {
@@ -67,13 +71,13 @@ impl Driver<'_, '_> {
     /// be made.
     pub(super) async fn check_loss(&self, step: &PlannedStep) -> Result<Option<CallEnd>, Halt> {
         let plan = self.plan;
-        let changes_data = |call: &PlannedCall| plan.targets.touch(call) >= Touch::Data;
+        let changes_data = |call: &PlannedCall| plan.targets.change_level(call) >= ChangeLevel::Data;
         let is_final = step.calls.iter().any(changes_data);
-        if step.gives_back() || !is_final && !step.calls.iter().any(|call| call.takes_member_down) {
+        if step.releases_hold() || !is_final && !step.calls.iter().any(|call| call.takes_member_down) {
             return Ok(None);
         }
-        let ends_history =
-            left::replaces_cluster(plan) || plan.calls().any(|(_, call)| plan.targets.touch(call) == Touch::History);
+        let ends_history = left_behind::replaces_cluster(plan)
+            || plan.calls().any(|(_, call)| plan.targets.change_level(call) == ChangeLevel::History);
         let is_reversible = ends_history && !self.has_begun(|call| changes_data(call) || call.starts_member());
         let is_due = |host: &String| {
             let is_here = |call: &PlannedCall| call.host.as_ref() == Some(host);
@@ -85,17 +89,17 @@ impl Driver<'_, '_> {
             plan.loss.0.iter().filter(|(host, mark)| mark.up_to != UpTo::Stop && is_due(host)).collect();
         let until = self.deadline(READ_TIMEOUT);
         loop {
-            let ((excess, unread), _) =
+            let ((excess, read_error), _) =
                 self.observe(|observations| self.compare_disks(&marks, is_reversible && !is_final, observations)).await;
             if !excess.reasons.is_empty() {
                 if is_reversible {
-                    return Err(Halt::Exceeded(excess));
+                    return Err(Halt::LossExceeded(excess));
                 }
                 let hint = format!("keep these writes: etcdops runs abandon {}, then: etcdops recover", plan.run);
                 return Ok(Some(CallEnd::Failed { why: excess.reasons.join(" "), hint: Some(hint) }));
             }
             // A stop can be reverted, and the disks are read again after it.
-            let Some(reason) = unread.filter(|_| is_final) else { return Ok(None) };
+            let Some(reason) = read_error.filter(|_| is_final) else { return Ok(None) };
             if self.transport.now() >= until {
                 return Ok(Some(CallEnd::Failed { why: reason, hint: Some("etcdops config check".to_owned()) }));
             }
@@ -109,8 +113,8 @@ impl Driver<'_, '_> {
         marks: &[(&String, &DataMark)],
         is_before_stop: bool,
         observations: &Observations,
-    ) -> (Excess, Option<String>) {
-        let (mut excess, mut unread) = (Excess::default(), None);
+    ) -> (ExcessLoss, Option<String>) {
+        let (mut excess, mut read_error) = (ExcessLoss::default(), None);
         let model = &self.plan.baseline.model;
         let was_down = !model.has_quorum()
             && !model.has_unobserved_quorum
@@ -128,12 +132,12 @@ impl Driver<'_, '_> {
                     excess.served.extend((mark.intact && now.last_entry > mark.last_entry).then(|| host.clone()));
                 }
                 Err(error) if mark.cluster.is_some() || !error.is_removable_obstacle() => {
-                    unread = Some(format!("cannot check {host} for writes since the plan was made: {error}"));
+                    read_error = Some(format!("cannot check {host} for writes since the plan was made: {error}"));
                 }
                 Err(_) => {}
             }
         }
-        (excess, unread)
+        (excess, read_error)
     }
 
     fn has_begun(&self, is_wanted: impl Fn(&PlannedCall) -> bool) -> bool {
@@ -146,15 +150,16 @@ impl Driver<'_, '_> {
     }
 
     /// Ends a run that would lose more than was confirmed. No data has changed, so the members serve as before.
-    pub(super) async fn withdraw(&self, excess: Excess) -> Ending {
-        if let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.lost().await {
-            return self.taken(&reason);
+    pub(super) async fn roll_back_and_abandon(&self, excess: ExcessLoss) -> RunResult {
+        if let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.check_lock().await {
+            return self.report_takeover(&reason);
         }
         let state = self.recorder.state();
-        let owed = left::owed(self.plan, &state).into_iter().flat_map(PlannedStep::with_calls);
-        let (overrides, holds): (Vec<_>, Vec<_>) = owed.partition(|(_, call)| call.action.name == "service.override");
-        let mut failures = self.release(overrides).await;
-        let fenced = left::all(self.plan, &state).into_iter().filter(|left| !left.is_hold);
+        let releases = left_behind::find_release_steps(self.plan, &state).into_iter().flat_map(PlannedStep::with_calls);
+        let (overrides, holds): (Vec<_>, Vec<_>) =
+            releases.partition(|(_, call)| call.action.name == "service.override");
+        let mut failures = self.release_holds(overrides).await;
+        let fenced = left_behind::find_leftovers(self.plan, &state).into_iter().filter(|left| !left.is_hold);
         let starts = fenced.map(async |left| {
             let host = left.call.host.clone().unwrap_or_default();
             let before = state.call(&left.step.path, Some(&host)).and_then(|stop| stop.before.as_ref());
@@ -162,7 +167,7 @@ impl Driver<'_, '_> {
             (has_run && self.start_again((left.step, left.call), &host).await, host)
         });
         let starts = join_all(starts).await;
-        failures.extend(self.release(holds).await);
+        failures.extend(self.release_holds(holds).await);
 
         let hosts = |started: bool| {
             let hosts: Vec<&String> =
@@ -170,7 +175,7 @@ impl Driver<'_, '_> {
             (!hosts.is_empty()).then(|| and_list(&hosts))
         };
         let outcome = if state.changes_began { RunOutcome::Stopped } else { RunOutcome::Refused };
-        Ending { is_withdrawn: true, ..Ending::new(outcome, EXCEEDED) }
+        RunResult { is_auto_abandoned: true, ..RunResult::new(outcome, EXCEEDED) }
             .causes(excess.reasons)
             .causes(["No data was replaced, and the run is abandoned."])
             .causes(hosts(true).map(|hosts| format!("Started etcd again on {hosts}.")))
@@ -180,11 +185,11 @@ impl Driver<'_, '_> {
     }
 
     /// Returns a message for each hold that could not be released.
-    async fn release(&self, holds: Vec<StepCall<'_>>) -> Vec<String> {
+    async fn release_holds(&self, holds: Vec<StepCall<'_>>) -> Vec<String> {
         let mut failures = Vec::new();
         for (step, call) in holds {
-            if !give_back(self, step, call).await {
-                failures.push(format!("Cleanup failed: {}", left::on_host(call)));
+            if !release_hold(self, step, call).await {
+                failures.push(format!("Cleanup failed: {}", left_behind::describe_with_host(call)));
             }
         }
         failures
@@ -193,6 +198,6 @@ impl Driver<'_, '_> {
     async fn start_again(&self, (step, fence): StepCall<'_>, host: &str) -> bool {
         let action = Invocation { name: "service.start".to_owned(), with: json!({ "unfence": true }) };
         self.observe(|observations| find_start_hazard(host, observations)).await.0.is_none()
-            && give_back(self, step, &PlannedCall { action, ..fence.clone() }).await
+            && release_hold(self, step, &PlannedCall { action, ..fence.clone() }).await
     }
 }

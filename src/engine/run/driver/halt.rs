@@ -1,42 +1,42 @@
 //! Why a run stops, and how it ended.
 
 use super::Driver;
-use super::gate::Excess;
+use super::gate::ExcessLoss;
 use crate::base::id::RunId;
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
-use crate::engine::plan::promises::{Promise, Shortfall};
+use crate::engine::plan::promises::{Promise, UnmetPromise};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::engine::run::executor;
 use crate::engine::run::journal::JournalError;
 use crate::engine::run::lock::LockLost;
-use crate::engine::run::next::owed_give_backs;
+use crate::engine::run::next::list_due_releases;
 use crate::engine::run::state::CallState;
 
 /// Why a run stops in the middle of a step.
 #[derive(Debug)]
 pub enum Halt {
     /// The first Ctrl-C: this call was not started.
-    Stop,
+    Interrupted,
     /// The second Ctrl-C, in the middle of a call.
-    Now,
+    Aborted,
     /// The journal cannot be written: nothing more may be changed.
     Journal(JournalError),
     /// Another process has resumed or abandoned this run. This process must not even release its holds.
-    Taken(String),
+    TakenOver(String),
     /// The run would lose more than was confirmed, and has replaced no data yet.
-    Exceeded(Excess),
+    LossExceeded(ExcessLoss),
     /// The plan is inconsistent with its actions, which is a bug in etcdops.
     Bug(String),
 }
 
 impl Halt {
     /// If several calls of a step halt, the reason with the highest priority is reported.
-    pub(super) fn weight(&self) -> u8 {
+    pub(super) fn priority(&self) -> u8 {
         match self {
-            Self::Stop | Self::Exceeded(_) => 0,
-            Self::Now => 1,
+            Self::Interrupted | Self::LossExceeded(_) => 0,
+            Self::Aborted => 1,
             Self::Journal(_) => 2,
-            Self::Taken(_) => 3,
+            Self::TakenOver(_) => 3,
             Self::Bug(_) => 4,
         }
     }
@@ -50,10 +50,10 @@ impl From<JournalError> for Halt {
 
 /// The outcome of a run, and its description.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ending {
+pub struct RunResult {
     pub outcome: RunOutcome,
     /// The headline, such as `failed to start etcd on etcd-2`.
-    pub what: String,
+    pub headline: String,
     /// The cause and the consequences, one line each.
     pub causes: Vec<String>,
     /// What to do next, one line each.
@@ -63,19 +63,19 @@ pub struct Ending {
     /// A promise was broken, so `causes` already describes the state of the cluster.
     pub broke_promise: bool,
     /// The run has abandoned itself, because it would have lost more than was confirmed.
-    pub is_withdrawn: bool,
+    pub is_auto_abandoned: bool,
 }
 
-impl Ending {
-    pub fn new(outcome: RunOutcome, what: impl Into<String>) -> Self {
+impl RunResult {
+    pub fn new(outcome: RunOutcome, headline: impl Into<String>) -> Self {
         Self {
             outcome,
-            what: what.into(),
+            headline: headline.into(),
             causes: Vec::new(),
             hints: Vec::new(),
             bug: false,
             broke_promise: false,
-            is_withdrawn: false,
+            is_auto_abandoned: false,
         }
     }
 
@@ -109,39 +109,39 @@ impl Ending {
 
     /// All lines, as the journal records them.
     pub fn text(&self) -> String {
-        let lines = std::iter::once(&self.what).chain(&self.causes).chain(&self.hints);
+        let lines = std::iter::once(&self.headline).chain(&self.causes).chain(&self.hints);
         lines.map(String::as_str).collect::<Vec<_>>().join("\n")
     }
 }
 
 impl Driver<'_, '_> {
     /// Ends a run that halted in the middle of a step. Holds are still released if only the journal has failed.
-    pub(super) async fn halted(&self, halt: Halt) -> Ending {
+    pub(super) async fn handle_halt(&self, halt: Halt) -> RunResult {
         let began = self.recorder.with_state(|state| state.changes_began);
         match halt {
-            Halt::Now => {
+            Halt::Aborted => {
                 let _kept = self.recorder.record(EventKind::Interrupted { how: "now".to_owned() });
                 match self.current_outcome() {
-                    RunOutcome::InDoubt => {
-                        self.in_doubt("interrupted in the middle of a step").causes(self.open_give_backs())
-                    }
-                    outcome => self.summary(outcome),
+                    RunOutcome::InDoubt => self
+                        .report_in_doubt("interrupted in the middle of a step")
+                        .causes(self.describe_pending_releases()),
+                    outcome => self.report_outcome(outcome),
                 }
             }
             Halt::Journal(error) => {
-                let cleanup = self.give_back_unrecorded().await;
+                let cleanup = self.release_without_journal().await;
                 if !began {
-                    return Ending::new(RunOutcome::Refused, error.to_string()).unchanged().causes(cleanup);
+                    return RunResult::new(RunOutcome::Refused, error.to_string()).unchanged().causes(cleanup);
                 }
-                let ending = Ending::new(RunOutcome::InDoubt, error.to_string());
+                let ending = RunResult::new(RunOutcome::InDoubt, error.to_string());
                 let ending = ending.causes(["The run stopped making changes."]).causes(cleanup);
                 ending.hints(self.resume_hints("make the journal writable, then run"))
             }
-            Halt::Exceeded(excess) => Box::pin(self.withdraw(excess)).await,
-            Halt::Taken(reason) => self.taken(&reason),
-            Halt::Stop => self.summary(RunOutcome::Stopped),
+            Halt::LossExceeded(excess) => Box::pin(self.roll_back_and_abandon(excess)).await,
+            Halt::TakenOver(reason) => self.report_takeover(&reason),
+            Halt::Interrupted => self.report_outcome(RunOutcome::Stopped),
             Halt::Bug(reason) => {
-                Ending { bug: true, ..Ending::new(RunOutcome::Failed, format!("internal error: {reason}")) }
+                RunResult { bug: true, ..RunResult::new(RunOutcome::Failed, format!("internal error: {reason}")) }
             }
         }
     }
@@ -149,7 +149,7 @@ impl Driver<'_, '_> {
     /// The outcome if the run ends now.
     fn current_outcome(&self) -> RunOutcome {
         self.recorder.with_state(|state| {
-            if state.calls.values().any(CallState::in_doubt) {
+            if state.calls.values().any(CallState::is_in_doubt) {
                 RunOutcome::InDoubt
             } else if state.changes_began {
                 RunOutcome::Stopped
@@ -159,61 +159,62 @@ impl Driver<'_, '_> {
         })
     }
 
-    pub(super) fn taken(&self, reason: &str) -> Ending {
+    pub(super) fn report_takeover(&self, reason: &str) -> RunResult {
         let outcome = self.current_outcome();
         let changes = match outcome {
             RunOutcome::Refused => "This process changed nothing.",
             _ => "This process stopped making changes.",
         };
-        Ending::new(outcome, reason).causes([changes]).hints([
+        RunResult::new(outcome, reason).causes([changes]).hints([
             "check the cluster: etcdops health".to_owned(),
             format!("only if no other process is running it: etcdops resume {} --from HOST", self.plan.run),
         ])
     }
 
     /// The temporary changes that were not reverted: etcd may be down because of them until the run is resumed.
-    fn open_give_backs(&self) -> Vec<String> {
+    fn describe_pending_releases(&self) -> Vec<String> {
         self.recorder.with_state(|state| {
-            let steps = owed_give_backs(self.plan, state).into_iter();
+            let steps = list_due_releases(self.plan, state).into_iter();
             let calls = steps.flat_map(|step| step.calls.iter().filter(|call| !state.is_call_done(&step.path, call)));
-            calls.map(|call| format!("Pending cleanup: {}", action(call))).collect()
+            calls.map(|call| format!("Pending cleanup: {}", describe_call(call))).collect()
         })
     }
 
     /// Tries to release the holds although the journal is not writable. Returns a status line for each.
-    async fn give_back_unrecorded(&self) -> Vec<String> {
-        if let Some(LockLost::Adopted(reason)) = self.lost().await {
+    async fn release_without_journal(&self) -> Vec<String> {
+        if let Some(LockLost::Adopted(reason)) = self.check_lock().await {
             return vec![format!("Cleanup was skipped: {reason}")];
         }
         let state = self.recorder.state();
         let mut lines = Vec::new();
-        for step in owed_give_backs(self.plan, &state) {
+        for step in list_due_releases(self.plan, &state) {
             for call in &step.calls {
-                let result = if executor::give_back(self, step, call).await { "done" } else { "FAILED" };
-                lines.push(format!("Cleanup {result}: {}", action(call)));
+                let result = if executor::release_hold(self, step, call).await { "done" } else { "FAILED" };
+                lines.push(format!("Cleanup {result}: {}", describe_call(call)));
             }
         }
         lines
     }
 
-    pub(super) fn summary(&self, outcome: RunOutcome) -> Ending {
+    pub(super) fn report_outcome(&self, outcome: RunOutcome) -> RunResult {
         match outcome {
-            RunOutcome::Done => Ending::new(outcome, format!("{}: done", self.plan.title)),
+            RunOutcome::Done => RunResult::new(outcome, format!("{}: done", self.plan.title)),
             RunOutcome::DoneUncleanly => self
-                .failure(outcome)
+                .report_failure(outcome)
                 .causes(["Only the cleanup failed. All other steps are done."])
                 .hints(self.resume_hints("retry the cleanup")),
-            RunOutcome::Failed => {
-                self.failure(outcome).hints(self.resume_hints("fix the cause, then run")).hints(self.if_stuck())
-            }
-            RunOutcome::InDoubt => self.in_doubt("the outcome of a step is unknown").hints(self.if_stuck()),
-            RunOutcome::Stopped => Ending::new(outcome, "the run was interrupted")
-                .causes(self.open_give_backs())
+            RunOutcome::Failed => self
+                .report_failure(outcome)
+                .hints(self.resume_hints("fix the cause, then run"))
+                .hints(self.stuck_hint()),
+            RunOutcome::InDoubt => self.report_in_doubt("the outcome of a step is unknown").hints(self.stuck_hint()),
+            RunOutcome::Stopped => RunResult::new(outcome, "the run was interrupted")
+                .causes(self.describe_pending_releases())
                 .hints(self.resume_hints("continue with")),
             RunOutcome::Refused if self.recorder.with_state(|state| state.stopping) => {
-                Ending::new(outcome, "the run was interrupted before its first change").unchanged()
+                RunResult::new(outcome, "the run was interrupted before its first change").unchanged()
             }
-            RunOutcome::Refused => self.failure(outcome).unchanged(),
+            RunOutcome::Refused => self.report_failure(outcome).unchanged(),
         }
     }
 
@@ -230,57 +231,67 @@ impl Driver<'_, '_> {
                 let (reason, hint) = match &found.end {
                     Some(CallEnd::Failed { why: reason, hint }) => (Some(reason), hint.as_ref()),
                     Some(CallEnd::InDoubt { why: reason }) => (Some(reason), None),
-                    None if found.in_doubt() => (None, None),
+                    None if found.is_in_doubt() => (None, None),
                     _ => return None,
                 };
-                let named = |text: &String| self.plan.in_names(text);
-                Some(FailedCall { call, reason: reason.map(named), hint: hint.map(named), in_doubt: found.in_doubt() })
+                let named = |text: &String| self.plan.replace_member_ids(text);
+                Some(FailedCall {
+                    call,
+                    reason: reason.map(named),
+                    hint: hint.map(named),
+                    in_doubt: found.is_in_doubt(),
+                })
             });
             failures.collect()
         })
     }
 
     /// Names the first failed call in the headline, and the others below it.
-    fn failure(&self, outcome: RunOutcome) -> Ending {
+    fn report_failure(&self, outcome: RunOutcome) -> RunResult {
         let failures = self.failed_calls();
-        let broken = self.recorder.with_state(|state| state.broken.clone());
+        let broken = self.recorder.with_state(|state| state.broken_promises.clone());
         if !broken.is_empty() {
             let flags = if broken.iter().any(|one| one.promise == Promise::Data) { " --deep" } else { "" };
-            return Ending { broke_promise: true, ..Ending::new(outcome, "the cluster is not as the plan promised") }
-                .causes(promised_and_found(&broken))
-                .causes(failures.iter().map(|failure| self.plan.in_names(&failure.line())))
-                .hints([format!("find the cause: etcdops health{flags}")]);
+            return RunResult {
+                broke_promise: true,
+                ..RunResult::new(outcome, "the cluster is not as the plan promised")
+            }
+            .causes(describe_broken_promises(&broken))
+            .causes(failures.iter().map(|failure| self.plan.replace_member_ids(&failure.line())))
+            .hints([format!("find the cause: etcdops health{flags}")]);
         }
         let Some((first, others)) = failures.split_first() else {
-            return Ending::new(outcome, "a step failed");
+            return RunResult::new(outcome, "a step failed");
         };
         // A step that only waits has no action to name, so its cause is the headline.
         let ending = match &first.reason {
             Some(reason) if first.call.action.name == "wait" && first.call.host.is_none() => {
-                Ending::new(outcome, reason)
+                RunResult::new(outcome, reason)
             }
-            reason => Ending::new(outcome, self.plan.in_names(&first.headline())).causes(reason.clone()),
+            reason => RunResult::new(outcome, self.plan.replace_member_ids(&first.headline())).causes(reason.clone()),
         };
-        let ending = ending.causes(promised_and_found(self.outage.take().as_slice()));
-        ending.causes(others.iter().map(|other| self.plan.in_names(&other.line()))).hints(own_hints(&failures))
+        let ending = ending.causes(describe_broken_promises(self.outage.take().as_slice()));
+        ending
+            .causes(others.iter().map(|other| self.plan.replace_member_ids(&other.line())))
+            .hints(collect_hints(&failures))
     }
 
-    fn in_doubt(&self, what: &str) -> Ending {
+    fn report_in_doubt(&self, headline: &str) -> RunResult {
         let failures = self.failed_calls();
-        Ending::new(RunOutcome::InDoubt, what)
-            .causes(failures.iter().map(|failure| self.plan.in_names(&failure.line())))
-            .hints(own_hints(&failures))
+        RunResult::new(RunOutcome::InDoubt, headline)
+            .causes(failures.iter().map(|failure| self.plan.replace_member_ids(&failure.line())))
+            .hints(collect_hints(&failures))
             .hints([format!("review the run: etcdops runs show {}", self.plan.run)])
             .hints(self.resume_hints("check the step and continue"))
     }
 
     /// The runbook's advice for the first failed step, unless another host is at fault.
-    fn if_stuck(&self) -> Option<String> {
+    fn stuck_hint(&self) -> Option<String> {
         let failed = |step: &&PlannedStep| {
             let end = self.recorder.with_state(|state| state.steps.get(&step.path).copied());
             end.is_some_and(|end| end != Outcome::Done)
         };
-        self.plan.steps.iter().find(failed).filter(|step| !self.failed_hosts.are_outside(step))?.if_stuck.clone()
+        self.plan.steps.iter().find(failed).filter(|step| !self.failed_hosts.are_unrelated_to(step))?.if_stuck.clone()
     }
 }
 
@@ -295,10 +306,10 @@ struct FailedCall<'p> {
 impl FailedCall<'_> {
     fn headline(&self) -> String {
         match (&self.call.host, self.call.action.name.as_str()) {
-            _ if self.in_doubt => format!("tried to {}, outcome unknown", action(self.call)),
+            _ if self.in_doubt => format!("tried to {}, outcome unknown", describe_call(self.call)),
             (Some(host), "wait") => format!("a check failed on {host}"),
             (None, "wait") => "a check failed".to_owned(),
-            _ => format!("failed to {}", action(self.call)),
+            _ => format!("failed to {}", describe_call(self.call)),
         }
     }
 
@@ -308,7 +319,7 @@ impl FailedCall<'_> {
 }
 
 /// Each promise once, followed by its evidence.
-fn promised_and_found(broken: &[Shortfall]) -> Vec<String> {
+fn describe_broken_promises(broken: &[UnmetPromise]) -> Vec<String> {
     let mut lines = Vec::new();
     for same in broken.chunk_by(|one, other| one.promised == other.promised) {
         lines.push(format!("Promised: {}.", same[0].promised));
@@ -318,7 +329,7 @@ fn promised_and_found(broken: &[Shortfall]) -> Vec<String> {
 }
 
 /// The hints of these calls, without duplicates.
-fn own_hints(failures: &[FailedCall<'_>]) -> Vec<String> {
+fn collect_hints(failures: &[FailedCall<'_>]) -> Vec<String> {
     let mut hints: Vec<String> = Vec::new();
     for hint in failures.iter().filter_map(|failure| failure.hint.as_ref()) {
         if !hints.contains(hint) {
@@ -329,6 +340,6 @@ fn own_hints(failures: &[FailedCall<'_>]) -> Vec<String> {
 }
 
 /// For example, `start etcd on etcd-2`.
-fn action(call: &PlannedCall) -> String {
+fn describe_call(call: &PlannedCall) -> String {
     call.host.as_ref().map_or_else(|| call.describe.clone(), |host| format!("{} on {host}", call.describe))
 }

@@ -6,7 +6,7 @@ use super::{Driver, Halt};
 use crate::engine::event::EventKind;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::executor;
-use crate::engine::run::state::{State, doubtful_holds, doubtful_services};
+use crate::engine::run::state::{State, find_holds_to_recheck, find_service_calls_to_recheck};
 use crate::observe::parallel::query_in_parallel;
 use crate::op::host::HostResponse;
 use crate::op::{Observation, Query};
@@ -14,23 +14,23 @@ use crate::step::NotDone;
 use crate::transport::Transport;
 
 /// The steps that turn a backup into a data directory.
-const PREPARING: [&str; 5] = ["file.put", "etcd.restore", "etcd.restore_for", "file.carry", "file.discard"];
+const RESTORE_ACTIONS: [&str; 5] = ["file.put", "etcd.restore", "etcd.restore_for", "file.carry", "file.discard"];
 
 /// The starts and stops of etcd that must be repeated, each with the observed state.
 ///
 /// A started etcd may have exited for a reason that is now fixed, such as a full disk. A stopped etcd may have been
 /// started by an operator or a reboot, and the next step must not change the data of a running member.
-pub async fn undone_services<'p>(
+pub async fn find_undone_service_calls<'p>(
     plan: &'p Plan,
     state: &State,
     transport: &dyn Transport,
 ) -> Vec<(&'p PlannedStep, &'p PlannedCall, String)> {
-    let doubtful = doubtful_services(plan, state);
+    let candidates = find_service_calls_to_recheck(plan, state);
     let queries: Vec<Query> =
-        doubtful.iter().filter_map(|(_, call)| call.host.as_deref().map(Query::service)).collect();
+        candidates.iter().filter_map(|(_, call)| call.host.as_deref().map(Query::service)).collect();
     let observations = query_in_parallel(&queries, &plan.cluster, transport, plan.cluster.call_timeout).await;
     let mut undone = Vec::new();
-    for ((step, call), observation) in doubtful.into_iter().zip(observations) {
+    for ((step, call), observation) in candidates.into_iter().zip(observations) {
         let Observation::Host(HostResponse::Service(service)) = observation else { continue };
         let saw = format!("its unit is {}", service.active);
         if call.starts_member() {
@@ -38,7 +38,7 @@ pub async fn undone_services<'p>(
         } else if service.is_active() {
             // The member may have become the leader again.
             let again = format!("etcd is running again on {}", call.host.as_deref().unwrap_or_default());
-            undone.extend(hand_over(plan, state, (step, call)).map(|(step, call)| (step, call, again)));
+            undone.extend(find_leader_move(plan, state, (step, call)).map(|(step, call)| (step, call, again)));
             undone.push((step, call, saw));
         }
     }
@@ -46,7 +46,7 @@ pub async fn undone_services<'p>(
 }
 
 /// The move of leadership away from this host's member, right before its stop.
-fn hand_over<'p>(plan: &'p Plan, state: &State, (stop, stopped): StepCall<'_>) -> Option<StepCall<'p>> {
+fn find_leader_move<'p>(plan: &'p Plan, state: &State, (stop, stopped): StepCall<'_>) -> Option<StepCall<'p>> {
     let earlier = plan.steps.iter().take_while(|earlier| earlier.path != stop.path);
     let moves = earlier.flat_map(PlannedStep::with_calls).filter(|(_, call)| call.action.name == "leader.move");
     let last = moves.last()?;
@@ -57,15 +57,22 @@ fn hand_over<'p>(plan: &'p Plan, state: &State, (stop, stopped): StepCall<'_>) -
 impl Driver<'_, '_> {
     /// Schedules holds to be reacquired if a reboot or an unrecorded release has undone them.
     pub(super) async fn recheck_holds(&self) -> Result<(), Halt> {
-        for hold in self.recorder.with_state(|state| doubtful_holds(self.plan, state)) {
-            let (take, give) = (&self.plan.steps[hold.take], &self.plan.steps[hold.give]);
-            let done = |taken: &&PlannedCall| self.recorder.with_state(|state| state.is_call_done(&take.path, taken));
-            let pairs = take.calls.iter().filter(done).filter_map(|taken| {
-                let given = give.calls.iter().find(|given| given.host == taken.host)?;
-                Some(async move { Some((taken, executor::hold_lost(self, (take, taken), (give, given)).await?)) })
+        for hold in self.recorder.with_state(|state| find_holds_to_recheck(self.plan, state)) {
+            let (acquire, release) = (&self.plan.steps[hold.acquire], &self.plan.steps[hold.release]);
+            let done = |acquire_call: &&PlannedCall| {
+                self.recorder.with_state(|state| state.is_call_done(&acquire.path, acquire_call))
+            };
+            let pairs = acquire.calls.iter().filter(done).filter_map(|acquire_call| {
+                let release_call = release.calls.iter().find(|release_call| release_call.host == acquire_call.host)?;
+                Some(async move {
+                    Some((
+                        acquire_call,
+                        executor::detect_lost_hold(self, (acquire, acquire_call), (release, release_call)).await?,
+                    ))
+                })
             });
-            for (taken, saw) in join_all(pairs).await.into_iter().flatten() {
-                self.done_again(take, taken, &saw)?;
+            for (acquire_call, saw) in join_all(pairs).await.into_iter().flatten() {
+                self.schedule_repeat(acquire, acquire_call, &saw)?;
             }
         }
         Ok(())
@@ -73,8 +80,8 @@ impl Driver<'_, '_> {
 
     /// Schedules the starts and stops that were undone to be repeated.
     pub(super) async fn recheck_services(&self) -> Result<(), Halt> {
-        for (step, call, saw) in undone_services(self.plan, &self.recorder.state(), self.transport).await {
-            self.done_again(step, call, &saw)?;
+        for (step, call, saw) in find_undone_service_calls(self.plan, &self.recorder.state(), self.transport).await {
+            self.schedule_repeat(step, call, &saw)?;
         }
         Ok(())
     }
@@ -97,20 +104,20 @@ impl Driver<'_, '_> {
             self.recorder
                 .with_state(|state| named.filter(|(step, call)| state.is_call_done(&step.path, call)).collect())
         };
-        let probes = prepared(&["etcd.restore"]).into_iter().map(|(step, call)| executor::probe(self, step, call));
+        let probes = prepared(&["etcd.restore"]).into_iter().map(|(step, call)| executor::probe_call(self, step, call));
         let gone = join_all(probes).await.into_iter().find_map(|probe| match probe {
             Some(Err(NotDone::NotYet(saw))) => Some(saw),
             _ => None,
         });
         if let Some(saw) = gone {
-            for (step, call) in prepared(&PREPARING) {
-                self.done_again(step, call, &saw)?;
+            for (step, call) in prepared(&RESTORE_ACTIONS) {
+                self.schedule_repeat(step, call, &saw)?;
             }
         }
         Ok(())
     }
 
-    fn done_again(&self, step: &PlannedStep, call: &PlannedCall, saw: &str) -> Result<(), Halt> {
+    fn schedule_repeat(&self, step: &PlannedStep, call: &PlannedCall, saw: &str) -> Result<(), Halt> {
         let place = call.host.as_deref().unwrap_or(&self.plan.cluster.name);
         let text = format!("Repeating a step that was undone on {place}: {} ({saw})", call.describe);
         Ok(self.recorder.record(EventKind::HoldLost { step: step.path.clone(), host: call.host.clone(), text })?)

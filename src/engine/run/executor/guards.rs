@@ -6,12 +6,12 @@ use futures_util::future::{Either, LocalBoxFuture, ready, select};
 use serde_json::json;
 
 use super::CallExecutor;
-use super::holding::{Conditions, Objection};
+use super::conditions::{CheckFailure, Conditions};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::engine::event::{CallEnd, EventKind};
-use crate::engine::plan::guarded::Guarded;
+use crate::engine::plan::guarded::GuardedCall;
 use crate::engine::plan::types::{HoldRole, PlannedCall};
 use crate::engine::registry::{action_kind, is_acceptable};
 use crate::engine::run::driver::{Driver, Halt};
@@ -32,29 +32,29 @@ const GUARD_TIMEOUT: Span = Span::seconds(15);
 const BOOTSTRAP: &str = "bootstrap";
 
 pub(super) struct Guards<'d> {
-    own: Conditions,
+    conditions: Conditions,
     /// The model that the cluster must match, and the hosts whose member this step may have taken down already.
     model: Option<(&'d Model, Vec<String>)>,
     /// The call that health findings can block, and the query for those findings.
-    health: Option<(Guarded<'d>, Query)>,
+    health: Option<(GuardedCall<'d>, Query)>,
 }
 
 /// Guards whose queries ran together with the probe's, so that the cluster is queried only once. The lock check may
 /// still be pending.
-pub(super) struct EarlyGuards<'d> {
+pub(super) struct PrefetchedGuards<'d> {
     guards: Guards<'d>,
     observations: Observations,
-    lost: LocalBoxFuture<'d, Option<LockLost>>,
+    lock_check: LocalBoxFuture<'d, Option<LockLost>>,
 }
 
 impl<'d> CallExecutor<'d, '_, '_> {
     /// Runs the probe. The first probe is nearly always followed by a call, so it also prefetches the guards' queries.
     pub(super) async fn probe_with_guards(
         &self,
-        so_far: &CallState,
-    ) -> Result<(Probe, Observations, Option<EarlyGuards<'d>>), Halt> {
-        let ask = |observations: &Observations| self.ask(so_far.before.as_ref(), observations);
-        let begins = so_far.attempts == 0 && self.last_call.is_none() && self.action.risk() > Risk::ReadOnly;
+        call_state: &CallState,
+    ) -> Result<(Probe, Observations, Option<PrefetchedGuards<'d>>), Halt> {
+        let ask = |observations: &Observations| self.probe_and_prefetch(call_state.before.as_ref(), observations);
+        let begins = call_state.attempts == 0 && self.last_call.is_none() && self.action.risk() > Risk::ReadOnly;
         if !begins {
             let (probe, observations) = self.driver.observe(ask).await;
             return Ok((probe, observations, None));
@@ -62,47 +62,52 @@ impl<'d> CallExecutor<'d, '_, '_> {
         let guards = self.collect_guards()?;
         let (probed, guarded) = (
             Observations::required_queries(ask),
-            Observations::required_queries(|observations| self.refusal(&guards, observations)),
+            Observations::required_queries(|observations| self.find_failed_guard(&guards, observations)),
         );
         let queries = [&probed[..], &guarded].concat();
         let driver: &'d Driver<'_, '_> = self.driver;
         // The lock is read only before the first change. After that, copying the journal to the hosts verifies it.
         let first = !driver.recorder.with_state(|state| state.changes_began);
         let lost: LocalBoxFuture<'d, Option<LockLost>> =
-            if first { Box::pin(driver.lost_before(&self.step.path)) } else { Box::pin(ready(None)) };
-        let (mut observations, lost) = match select(Box::pin(driver.see_or_recall(&queries)), lost).await {
+            if first { Box::pin(driver.check_lock_once(&self.step.path)) } else { Box::pin(ready(None)) };
+        let (mut observations, lock_check) = match select(Box::pin(driver.run_queries_cached(&queries)), lost).await {
             Either::Left((observations, lost)) => (observations, lost),
-            Either::Right((lost, seeing)) => (seeing.await, ready(lost).boxed_local()),
+            Either::Right((lost, pending)) => (pending.await, ready(lost).boxed_local()),
         };
-        let early = EarlyGuards {
+        let early = PrefetchedGuards {
             guards,
             observations: guarded.into_iter().zip(observations.split_off(probed.len())).collect(),
-            lost,
+            lock_check,
         };
-        let (probe, observations) = driver.complete(probed.into_iter().zip(observations).collect(), ask).await;
+        let (probe, observations) = driver.observe_missing(probed.into_iter().zip(observations).collect(), ask).await;
         Ok((probe, observations, Some(early)))
     }
 
     /// Returns the guard that still fails after [`GUARD_TIMEOUT`], if any.
-    pub(super) async fn guards(&mut self, mut early: Option<EarlyGuards<'d>>) -> Result<Option<Objection>, Halt> {
+    pub(super) async fn wait_for_guards(
+        &mut self,
+        mut early: Option<PrefetchedGuards<'d>>,
+    ) -> Result<Option<CheckFailure>, Halt> {
         let until = self.driver.deadline(GUARD_TIMEOUT);
         loop {
-            let ((refusal, _), lost) = if let Some(EarlyGuards { guards, observations, lost }) = early.take() {
+            let ((refusal, _), lost) = if let Some(PrefetchedGuards { guards, observations, lock_check }) = early.take()
+            {
                 tokio::join!(
-                    self.driver.complete(observations, |observations| self.refusal(&guards, observations)),
-                    lost
+                    self.driver
+                        .observe_missing(observations, |observations| self.find_failed_guard(&guards, observations)),
+                    lock_check
                 )
             } else {
                 let guards = self.collect_guards()?;
                 tokio::join!(
-                    self.driver.observe(|observations| self.refusal(&guards, observations)),
-                    self.driver.lost()
+                    self.driver.observe(|observations| self.find_failed_guard(&guards, observations)),
+                    self.driver.check_lock()
                 )
             };
             match lost {
                 None => {}
-                Some(LockLost::Other(reason)) => return Ok(Some(reason.into())),
-                Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) => return Err(Halt::Taken(reason)),
+                Some(LockLost::OtherRun(reason)) => return Ok(Some(reason.into())),
+                Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) => return Err(Halt::TakenOver(reason)),
             }
             let Some(refusal) = refusal else {
                 return Ok(None);
@@ -110,7 +115,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
             if self.driver.transport.now() >= until {
                 return Ok(Some(refusal));
             }
-            self.waiting(&format!("waiting for a safety check: {}", refusal.saw));
+            self.show_waiting(&format!("waiting for a safety check: {}", refusal.message));
             self.pause().await?;
         }
     }
@@ -121,30 +126,30 @@ impl<'d> CallExecutor<'d, '_, '_> {
             return Ok(None);
         }
         // A host has failed since the guards were checked. Check them again, because it may be a voter.
-        match self.guards(None).await {
-            Ok(refusal) => Ok(refusal.map(not_begun)),
-            Err(Halt::Taken(reason)) => {
+        match self.wait_for_guards(None).await {
+            Ok(refusal) => Ok(refusal.map(to_guard_failure)),
+            Err(Halt::TakenOver(reason)) => {
                 // The start is already recorded, so the call would be in doubt without an end record.
                 self.driver.recorder.record(EventKind::CallEnded {
                     step: self.step.path.clone(),
                     host: self.call.host.clone(),
-                    end: not_begun(reason.clone().into()),
+                    end: to_guard_failure(reason.clone().into()),
                 })?;
-                Err(Halt::Taken(reason))
+                Err(Halt::TakenOver(reason))
             }
             Err(halt) => Err(halt),
         }
     }
 
     /// Refuses to start an etcd whose data has disappeared, for example because the host rebooted without its disk.
-    pub(super) async fn check_data(&self, observations: &Observations) -> Result<Option<Objection>, Halt> {
+    pub(super) async fn check_data(&self, observations: &Observations) -> Result<Option<CheckFailure>, Halt> {
         let is_empty =
             self.service_to_start(observations).is_some_and(|service| missing_data_dir(service, false).is_some());
         if !is_empty || !self.had_data() {
             return Ok(None);
         }
-        let bootstrap = Invocation { name: BOOTSTRAP.to_owned(), with: json!({ "none_on": [self.place()] }) };
-        Ok(self.judge(&[bootstrap]).await?.err())
+        let bootstrap = Invocation { name: BOOTSTRAP.to_owned(), with: json!({ "none_on": [self.target_name()] }) };
+        Ok(self.check_conditions(&[bootstrap]).await?.err())
     }
 
     /// After a start the member list must be as planned: an unnoticed setting may have removed other members.
@@ -152,31 +157,31 @@ impl<'d> CallExecutor<'d, '_, '_> {
         let has_started = self.call.starts_member() && matches!(end, CallEnd::Done { already: false, .. });
         // Members do not respond until there is a quorum.
         let has_quorum = self.step.model_before.as_ref().is_some_and(Model::has_quorum);
-        let is_comparable = has_started && has_quorum && !self.always_gives_back();
+        let is_comparable = has_started && has_quorum && !self.is_unconditional_release();
         let expected = self.step.model_after.as_ref();
         let Some(model) = expected.filter(|model| is_comparable && !model.members.is_empty()) else {
             return Ok(end);
         };
         let until = self.driver.deadline(GUARD_TIMEOUT);
         loop {
-            let observations = self.driver.see_or_recall(&[Query::Cluster]).await;
+            let observations = self.driver.run_queries_cached(&[Query::Cluster]).await;
             let Some(Observation::Cluster(observed)) = observations.first() else {
                 return Ok(end);
             };
             // If the others have no quorum on their own, none of them may respond until this member serves.
-            let is_silent = !observed.member_list_known && guard::without(model, &[self.place()]).has_quorum();
+            let is_silent = !observed.member_list_known && guard::mark_down(model, &[self.target_name()]).has_quorum();
             let silence =
                 || is_silent.then(|| "the member list was not checked, because no member responds".to_owned());
-            let Some(reason) = guard::members_removed(model, observed).or_else(silence) else {
+            let Some(reason) = guard::describe_removed_members(model, observed).or_else(silence) else {
                 return Ok(end);
             };
             if self.driver.transport.now() >= until {
                 return Ok(CallEnd::Failed {
-                    why: format!("etcd on {} started, but {reason}", self.place()),
+                    why: format!("etcd on {} started, but {reason}", self.target_name()),
                     hint: Some("do not start another member until you know the cause: etcdops health".to_owned()),
                 });
             }
-            self.waiting(&reason);
+            self.show_waiting(&reason);
             self.pause().await?;
         }
     }
@@ -187,20 +192,25 @@ impl<'d> CallExecutor<'d, '_, '_> {
     }
 
     /// Refuses to start etcd with unsafe settings. They may have changed since planning.
-    pub(super) fn check_settings(&self, observations: &Observations) -> Option<Objection> {
+    pub(super) fn check_settings(&self, observations: &Observations) -> Option<CheckFailure> {
         let service = match observations.service(self.call.host.as_deref().filter(|_| self.call.starts_member())?) {
             Ok(service) => service,
-            Err(error) => return Some(format!("not checked: the configuration of {} ({error})", self.place()).into()),
+            Err(error) => {
+                return Some(format!("not checked: the configuration of {} ({error})", self.target_name()).into());
+            }
         };
         // This action sets `force-new-cluster` on purpose.
         let own = self.call.action.name == "etcd.force_new_cluster";
-        let around = next_start::known_cluster(observations.peek(&Query::Cluster), &self.place());
+        let around = next_start::known_cluster(observations.peek(&Query::Cluster), &self.target_name());
         let fault = next_start::find_start_blocker(service, &around, own)?;
         let accepted = self.driver.plan.accepted.iter().any(|name| name == NEXT_START);
         if accepted && fault.outcome != StartOutcome::Forces {
             return None;
         }
-        Some(Objection { saw: fault.to_string(), hint: Some(format!("on {}: {}", self.place(), fault.remedy)) })
+        Some(CheckFailure {
+            message: fault.to_string(),
+            hint: Some(format!("on {}: {}", self.target_name(), fault.remedy)),
+        })
     }
 
     /// Whether etcd had data: the plan has required it, or this run has stopped or started that etcd before.
@@ -208,41 +218,44 @@ impl<'d> CallExecutor<'d, '_, '_> {
         let plan = self.driver.plan;
         let required = plan.requires.iter().any(|check| check.condition.name == BOOTSTRAP);
         let accepted = plan.accepted.iter().any(|name| name == BOOTSTRAP);
-        !accepted && (required || self.step.gives_back() || self.so_far().earlier > 0)
+        !accepted && (required || self.step.releases_hold() || self.call_state().earlier_attempts > 0)
     }
 
-    fn refusal(&self, guards: &Guards<'_>, observations: &Observations) -> Option<Objection> {
-        let own = guards.own.judge(&self.context(), observations, None);
-        let begun = self.step.model_after.as_ref().filter(|_| self.so_far().attempts > 0);
-        let is_between =
-            |before: &Model, observed: &Observed| begun.is_some_and(|after| guard::is_between(before, after, observed));
+    fn find_failed_guard(&self, guards: &Guards<'_>, observations: &Observations) -> Option<CheckFailure> {
+        let own = guards.conditions.evaluate(&self.context(), observations, None);
+        let begun = self.step.model_after.as_ref().filter(|_| self.call_state().attempts > 0);
+        let is_between = |before: &Model, observed: &Observed| {
+            begun.is_some_and(|after| guard::is_removal_in_progress(before, after, observed))
+        };
         let differs = guards.model.as_ref().and_then(|(model, down)| match observations.cluster() {
             Ok(observed) if is_between(model, observed) => None,
-            Ok(observed) => guard::differs(model, observed, down).or_else(|| self.costs_quorum(model, observed)),
+            Ok(observed) => {
+                guard::find_mismatch(model, observed, down).or_else(|| self.check_quorum_loss(model, observed))
+            }
             Err(error) => Some(error.to_string()),
         });
         let health = guards.health.as_ref().filter(|(guarded, _)| !self.is_stopped_already(guarded, observations));
         // The health query is the most expensive, so it runs only once the other guards hold.
-        let finding = || health.and_then(|(guarded, query)| self.forbidden(guarded, query, observations));
-        let wrong = self.driver.wrong_target((self.step, self.call), observations).map(Objection::from);
-        differs.map(Objection::from).or(own.err()).or(wrong).or_else(finding)
+        let finding = || health.and_then(|(guarded, query)| self.find_blocking_concern(guarded, query, observations));
+        let wrong = self.driver.find_target_mismatch((self.step, self.call), observations).map(CheckFailure::from);
+        differs.map(CheckFailure::from).or(own.err()).or(wrong).or_else(finding)
     }
 
     /// Returns an error message if the call would cause an outage that the operator has not confirmed.
-    fn costs_quorum(&self, model: &Model, observed: &Observed) -> Option<String> {
+    fn check_quorum_loss(&self, model: &Model, observed: &Observed) -> Option<String> {
         let is_promised = self.call.takes_member_down && self.step.outage.is_none() && model.has_quorum();
-        guard::costs_quorum(observed, self.call.host.as_deref().filter(|_| is_promised)?)
+        guard::check_quorum_loss(observed, self.call.host.as_deref().filter(|_| is_promised)?)
     }
 
     fn collect_guards(&self) -> Result<Guards<'d>, Halt> {
-        let own = self.conditions(&self.own_guards()?)?;
-        Ok(Guards { own: Conditions(own), model: self.expected_model(), health: self.health_guard() })
+        let own = self.bind_conditions(&self.step_guards()?)?;
+        Ok(Guards { conditions: Conditions(own), model: self.expected_model(), health: self.health_guard() })
     }
 
     /// Requires that an etcd which the plan has stopped is still stopped, because a reboot may have started it.
-    fn needs_stopped(&self) -> Option<Invocation> {
+    fn stopped_service_guard(&self) -> Option<Invocation> {
         let host = self.call.host.as_ref()?;
-        let changes_service = self.call.starts_member() || self.call.takes_member_down || self.step.gives_back();
+        let changes_service = self.call.starts_member() || self.call.takes_member_down || self.step.releases_hold();
         let is_stopped = self.step.model_before.as_ref().is_some_and(|model| model.stopped.contains(host));
         // Not if a later step has already started etcd. That happens when a resume restores an override lost in a
         // reboot.
@@ -255,12 +268,12 @@ impl<'d> CallExecutor<'d, '_, '_> {
     }
 
     /// The step's guards without those that the operator accepted when the plan was made.
-    fn own_guards(&self) -> Result<Vec<Invocation>, Halt> {
+    fn step_guards(&self) -> Result<Vec<Invocation>, Halt> {
         let accepted = &self.driver.plan.accepted;
-        let mut kept: Vec<Invocation> = self.needs_stopped().into_iter().collect();
+        let mut kept: Vec<Invocation> = self.stopped_service_guard().into_iter().collect();
         for guard in &self.call.guard {
             let is_accepted = is_acceptable(&guard.name) && accepted.contains(&guard.name);
-            if !is_accepted || !self.condition(guard)?.can_override(&self.context(), &Observations::default()) {
+            if !is_accepted || !self.bind_condition(guard)?.can_override(&self.context(), &Observations::default()) {
                 kept.push(guard.clone());
             }
         }
@@ -269,19 +282,19 @@ impl<'d> CallExecutor<'d, '_, '_> {
 
     /// Whether the step releases a hold even after a failure. The model does not apply then, because it assumes
     /// success.
-    fn always_gives_back(&self) -> bool {
-        matches!(self.step.hold, Some(HoldRole::Give { give_back: ReleaseWhen::Always, .. }))
-            || self.step.gives_back() && self.driver.recorder.with_state(State::has_reverted_stop)
+    fn is_unconditional_release(&self) -> bool {
+        matches!(self.step.hold, Some(HoldRole::Release { release_when: ReleaseWhen::Always, .. }))
+            || self.step.releases_hold() && self.driver.recorder.with_state(State::has_reverted_stop)
     }
 
     /// The model that the cluster must match, and the hosts whose member may be down. Returns `None` if no model
     /// applies.
     fn expected_model(&self) -> Option<(&'d Model, Vec<String>)> {
-        if self.always_gives_back() || self.action.ignores_cluster_state() {
+        if self.is_unconditional_release() || self.action.ignores_cluster_state() {
             return None;
         }
         // When a hold is reacquired, the steps inside it may already have changed the cluster.
-        if self.so_far().earlier > 0 && !self.call.takes_member_down {
+        if self.call_state().earlier_attempts > 0 && !self.call.takes_member_down {
             return None;
         }
         let model = self.step.model_before.as_ref()?;
@@ -294,14 +307,14 @@ impl<'d> CallExecutor<'d, '_, '_> {
         }
         let down = self.driver.recorder.with_state(|state| {
             let was_called = |call: &&PlannedCall| {
-                let so_far = state.call(&self.step.path, call.host.as_deref());
-                call.takes_member_down && so_far.is_some_and(|so_far| so_far.last_attempt() > 0)
+                let call_state = state.call(&self.step.path, call.host.as_deref());
+                call.takes_member_down && call_state.is_some_and(|call_state| call_state.last_attempt() > 0)
             };
             let called = self.step.calls.iter().filter(was_called);
             called.filter_map(|call| call.host.clone()).collect::<Vec<String>>()
         });
         // Once a confirmed outage has begun, there is no quorum to compare.
-        if self.outage_agreed(model) && !guard::without(model, &down).has_quorum() {
+        if self.is_outage_confirmed(model) && !guard::mark_down(model, &down).has_quorum() {
             return None;
         }
         Some((model, down))
@@ -317,14 +330,14 @@ impl<'d> CallExecutor<'d, '_, '_> {
     }
 
     /// Returns `None` if the cluster matches the model, or if no model applies.
-    pub(super) async fn model_differs(&self) -> Option<String> {
-        let guards = Guards { own: Conditions::default(), model: Some(self.expected_model()?), health: None };
-        let (refusal, _) = self.driver.observe(|observations| self.refusal(&guards, observations)).await;
-        refusal.map(|refusal| refusal.saw)
+    pub(super) async fn find_model_mismatch(&self) -> Option<String> {
+        let guards = Guards { conditions: Conditions::default(), model: Some(self.expected_model()?), health: None };
+        let (refusal, _) = self.driver.observe(|observations| self.find_failed_guard(&guards, observations)).await;
+        refusal.map(|refusal| refusal.message)
     }
 
     /// Whether the operator confirmed an outage that starts in this step or continues from an earlier one.
-    fn outage_agreed(&self, model: &Model) -> bool {
+    fn is_outage_confirmed(&self, model: &Model) -> bool {
         let steps = self.driver.plan.steps.iter();
         let mut earlier = steps.take_while(|step| step.path != self.step.path);
         let still_lasts = self.call.takes_member_down && !model.has_quorum();
@@ -332,9 +345,9 @@ impl<'d> CallExecutor<'d, '_, '_> {
     }
 }
 
-pub(super) fn not_begun(refusal: Objection) -> CallEnd {
+pub(super) fn to_guard_failure(refusal: CheckFailure) -> CallEnd {
     CallEnd::Failed {
-        why: format!("a safety check failed before this step: {}", refusal.saw),
+        why: format!("a safety check failed before this step: {}", refusal.message),
         hint: refusal.hint.or_else(|| Some("etcdops health".to_owned())),
     }
 }

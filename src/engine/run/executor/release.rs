@@ -7,23 +7,26 @@ use crate::step::{NotDone, Probe};
 
 /// Returns the observed state if a hold was undone and can be reacquired. A hold that stops a member is reacquired only
 /// if the cluster matches the model. Otherwise the steps inside it report the problem.
-pub(in crate::engine::run) async fn hold_lost(
+pub(in crate::engine::run) async fn detect_lost_hold(
     driver: &Driver<'_, '_>,
-    (take, taken): StepCall<'_>,
-    (give, given): StepCall<'_>,
+    (acquire, acquire_call): StepCall<'_>,
+    (release, release_call): StepCall<'_>,
 ) -> Option<String> {
-    let (take, give) = (CallExecutor::new(driver, take, taken).ok()?, CallExecutor::new(driver, give, given).ok()?);
-    if give.probe().await.is_err() {
+    let (acquire, release) = (
+        CallExecutor::new(driver, acquire, acquire_call).ok()?,
+        CallExecutor::new(driver, release, release_call).ok()?,
+    );
+    if release.probe().await.is_err() {
         return None;
     }
-    let Err(NotDone::NotYet(saw)) = take.probe().await else {
+    let Err(NotDone::NotYet(saw)) = acquire.probe().await else {
         return None;
     };
-    (!taken.takes_member_down || take.model_differs().await.is_none()).then_some(saw)
+    (!acquire_call.takes_member_down || acquire.find_model_mismatch().await.is_none()).then_some(saw)
 }
 
 /// Probes the outcome of an earlier call.
-pub(in crate::engine::run) async fn probe(
+pub(in crate::engine::run) async fn probe_call(
     driver: &Driver<'_, '_>,
     step: &PlannedStep,
     call: &PlannedCall,
@@ -32,13 +35,18 @@ pub(in crate::engine::run) async fn probe(
 }
 
 /// Returns whether the probe confirms the release. Nothing is recorded in the journal.
-pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &PlannedStep, call: &PlannedCall) -> bool {
+pub(in crate::engine::run) async fn release_hold(
+    driver: &Driver<'_, '_>,
+    step: &PlannedStep,
+    call: &PlannedCall,
+) -> bool {
     let Ok(executor) = CallExecutor::new(driver, step, call) else {
         return false;
     };
     let context = executor.context();
     while executor.has_time() {
-        let (probe, observations) = driver.observe(|observations| executor.ask(None, observations)).await;
+        let (probe, observations) =
+            driver.observe(|observations| executor.probe_and_prefetch(None, observations)).await;
         if probe.is_ok() {
             return true;
         }
@@ -52,7 +60,7 @@ pub(in crate::engine::run) async fn give_back(driver: &Driver<'_, '_>, step: &Pl
 
 impl CallExecutor<'_, '_, '_> {
     async fn probe(&self) -> Probe {
-        let (context, before) = (self.context(), self.so_far().before);
+        let (context, before) = (self.context(), self.call_state().before);
         self.driver.observe(|observations| self.action.probe(&context, before.as_ref(), observations)).await.0
     }
 }

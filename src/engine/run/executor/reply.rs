@@ -23,13 +23,13 @@ impl ProgressSink for CallExecutor<'_, '_, '_> {
 }
 
 /// The shortest time between two progress messages. The last one is always shown.
-const PROGRESS_EVERY: jiff::SignedDuration = jiff::SignedDuration::from_millis(200);
+const MIN_PROGRESS_INTERVAL: jiff::SignedDuration = jiff::SignedDuration::from_millis(200);
 
 impl CallExecutor<'_, '_, '_> {
     fn is_progress_due(&self, done: u64, total: Option<u64>) -> bool {
         let now = self.driver.transport.now();
-        let mut last = self.progress_shown.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_due = total == Some(done) || last.is_none_or(|last| now.duration_since(last) >= PROGRESS_EVERY);
+        let mut last = self.last_progress_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due = total == Some(done) || last.is_none_or(|last| now.duration_since(last) >= MIN_PROGRESS_INTERVAL);
         if is_due {
             *last = Some(now);
         }

@@ -15,22 +15,22 @@ use crate::step::explain::missing_data_dir;
 use crate::step::{Action, NotDone, observation};
 
 /// Long enough for several elections, even with an election timeout of 5 s.
-pub(in crate::engine::run) const ELECTION: Span = Span::seconds(15);
+pub(in crate::engine::run) const ELECTION_WAIT: Span = Span::seconds(15);
 /// The time for the member to load its database and for the cluster to elect a leader.
-const RETURN: Span = Span::seconds(120);
+const QUORUM_RETURN_TIMEOUT: Span = Span::seconds(120);
 const THAW_ATTEMPTS: usize = 3;
 
 impl CallExecutor<'_, '_, '_> {
     /// Verifies the quorum after a stop. Returns the call's failure if quorum was lost.
-    pub(super) async fn keep_quorum(&self) -> Result<Option<CallEnd>, Halt> {
-        if self.so_far().attempts == 0 || !self.promises_quorum() || self.await_quorum(ELECTION).await {
+    pub(super) async fn revert_if_quorum_lost(&self) -> Result<Option<CallEnd>, Halt> {
+        if self.call_state().attempts == 0 || !self.promises_quorum() || self.await_quorum(ELECTION_WAIT).await {
             return Ok(None);
         }
-        let host = self.place();
+        let host = self.target_name();
         if let (Some(reason), _) = self.driver.observe(|observations| find_start_hazard(&host, observations)).await {
             let reason =
                 format!("The cluster lost quorum when {host} stopped. It is not safe to start {host}: {reason}");
-            return Ok(Some(failed(reason)));
+            return Ok(Some(to_failure(reason)));
         }
         let text = format!("The cluster lost quorum when {host} stopped. Starting etcd on {host} again.");
         self.driver.recorder.record(EventKind::Message { text })?;
@@ -42,16 +42,16 @@ impl CallExecutor<'_, '_, '_> {
         if let Some(end) = self.start_again().await? {
             return Ok(end);
         }
-        let host = self.place();
+        let host = self.target_name();
         let thawed = self.thaw().await?;
-        let outcome = if self.await_quorum(RETURN).await {
+        let outcome = if self.await_quorum(QUORUM_RETURN_TIMEOUT).await {
             "Quorum is restored.".to_owned()
         } else {
-            format!("Quorum has not returned after {RETURN}.")
+            format!("Quorum has not returned after {QUORUM_RETURN_TIMEOUT}.")
         };
         let reason = format!("The cluster lost quorum when {host} stopped, so etcd was started there again. {outcome}");
         Ok(match thawed {
-            Ok(()) => failed(reason),
+            Ok(()) => to_failure(reason),
             Err(error) => CallEnd::Failed {
                 why: format!("{reason} Configuration management is still frozen: {error}"),
                 hint: Some(format!("to thaw it: etcdops start {}", quote(&host))),
@@ -65,7 +65,8 @@ impl CallExecutor<'_, '_, '_> {
         let (Some(before), Some(after)) = (&self.step.model_before, &self.step.model_after) else {
             return false;
         };
-        let votes = |model: &Model| model.on_host(&self.place()).is_some_and(|member| member.up && !member.learner);
+        let votes =
+            |model: &Model| model.on_host(&self.target_name()).is_some_and(|member| member.up && !member.learner);
         let with = &self.call.action.with;
         self.call.takes_member_down
             && votes(before)
@@ -73,7 +74,7 @@ impl CallExecutor<'_, '_, '_> {
             && after.has_quorum()
             && with["fence"] != true
             && with["keep_stopped"] != true
-            && self.guarded().is_some_and(|guarded| !guarded.is_outage_agreed())
+            && self.guarded_call().is_some_and(|guarded| !guarded.is_outage_confirmed())
     }
 
     async fn await_quorum(&self, within: Span) -> bool {
@@ -92,16 +93,16 @@ impl CallExecutor<'_, '_, '_> {
             if self.driver.transport.now() >= until {
                 return false;
             }
-            self.waiting("waiting for quorum");
+            self.show_waiting("waiting for quorum");
             self.driver.transport.pause(MAX_POLL_INTERVAL).await;
         }
     }
 
     /// Returns `Some` if etcd could not be started.
     async fn start_again(&self) -> Result<Option<CallEnd>, Halt> {
-        let was_enabled = self.so_far().before.is_some_and(|before| before["enabled"] == true);
+        let was_enabled = self.call_state().before.is_some_and(|before| before["enabled"] == true);
         let start = ServiceStart { unfence: false, enable: was_enabled };
-        let lost = format!("The cluster lost quorum when {} stopped, and etcd did not start again", self.place());
+        let lost = format!("The cluster lost quorum when {} stopped, and etcd did not start again", self.target_name());
         let until = self.driver.deadline(start.default_timeout());
         let mut before = None;
         loop {
@@ -110,7 +111,7 @@ impl CallExecutor<'_, '_, '_> {
                 self.driver.observe(|observations| start.probe(&context, before.as_ref(), observations)).await;
             let mut reason = match probe {
                 Ok(_) => return Ok(None),
-                Err(NotDone::Conflict(reason)) => return Ok(Some(failed(format!("{lost}: {reason}")))),
+                Err(NotDone::Conflict(reason)) => return Ok(Some(to_failure(format!("{lost}: {reason}")))),
                 Err(NotDone::NotYet(reason) | NotDone::Unknown(reason)) => reason,
             };
             if self.driver.transport.now() >= until {
@@ -125,14 +126,14 @@ impl CallExecutor<'_, '_, '_> {
                     Err(error) => reason = error.to_string(),
                 }
             }
-            self.waiting(&reason);
+            self.show_waiting(&reason);
             self.driver.transport.pause(MAX_POLL_INTERVAL).await;
         }
     }
 
     async fn thaw(&self) -> Result<Result<(), CallError>, Halt> {
         let mut result = Ok(());
-        if reverted::lasting_freeze(self.driver.plan, &self.step.path, self.call.host.as_deref()).is_some() {
+        if reverted::find_lasting_freeze(self.driver.plan, &self.step.path, self.call.host.as_deref()).is_some() {
             for _ in 0..THAW_ATTEMPTS {
                 result = self.perform_revert(observation::host_call(&self.context(), op::Thaw)).await?;
                 if result.is_ok() {
@@ -147,15 +148,15 @@ impl CallExecutor<'_, '_, '_> {
     /// Records and makes one call. It proceeds even if the record did not reach every host, because the cluster is
     /// down.
     async fn perform_revert(&self, call: Call) -> Result<Result<(), CallError>, Halt> {
-        let attempt = self.so_far().last_attempt() + 1;
+        let attempt = self.call_state().last_attempt() + 1;
         let (step, host) = (self.step.path.clone(), self.call.host.clone());
-        self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before: reverted::mark() })?;
+        self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before: reverted::revert_mark() })?;
         if !self.driver.copy_journal(true).await
-            && let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.driver.lost().await
+            && let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.driver.check_lock().await
         {
-            return Err(Halt::Taken(reason));
+            return Err(Halt::TakenOver(reason));
         }
-        Ok(self.driver.perform(&self.tagged(call, attempt), self).await.map(drop))
+        Ok(self.driver.perform(&self.add_tag(call, attempt), self).await.map(drop))
     }
 }
 
@@ -171,6 +172,6 @@ pub(in crate::engine::run) fn find_start_hazard(host: &str, observations: &Obser
     fault.map(|fault| fault.to_string()).or_else(empty)
 }
 
-fn failed(reason: String) -> CallEnd {
+fn to_failure(reason: String) -> CallEnd {
     CallEnd::Failed { why: reason, hint: Some("find the cause: etcdops health".to_owned()) }
 }

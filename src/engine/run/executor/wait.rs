@@ -6,40 +6,40 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::holding::{Conditions, Objection};
-use super::{CallExecutor, later};
+use super::conditions::{CheckFailure, Conditions};
+use super::{CallExecutor, add_duration};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::engine::registry;
-use crate::engine::run::watchdog::{DeadEnd, Needs};
+use crate::engine::run::watchdog::{DeadEnd, Dependencies};
 use crate::op::{Observations, Query};
 use crate::step::condition::WaitProgress;
 use crate::step::condition::progress::{Obstacle, Outlook};
 
 /// How long to wait for systemd to restart a crashed etcd.
-const GRACE: Duration = Duration::from_secs(15);
+const EXIT_GRACE: Duration = Duration::from_secs(15);
 /// Replaces `EXIT_GRACE` if the cause is permanent. It is not zero, because the log may predate a queued start.
-const SHORT_GRACE: Duration = Duration::from_secs(5);
+const FATAL_EXIT_GRACE: Duration = Duration::from_secs(5);
 /// A running etcd counts as stuck if a permanent cause has lasted this long without any progress.
-const STUCK: Duration = Duration::from_secs(20);
+const STUCK_TIMEOUT: Duration = Duration::from_secs(20);
 /// The longest time without progress, or without a response from a host.
-pub(super) const SILENCE: Span = Span::seconds(120);
+pub(super) const STALL_TIMEOUT: Span = Span::seconds(120);
 /// With steady progress a wait ends after this multiple of its time limit.
 const MAX_TIMEOUT_FACTOR: u32 = 12;
-const WATCH_EVERY: Duration = Duration::from_secs(5);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Tracks the progress and the deadlines of one wait.
 pub(super) struct WaitTracker {
-    within: Span,
+    timeout: Span,
     began: Timestamp,
     /// The highest value of each progress measure, keyed by condition index and measure index.
     highest: BTreeMap<(usize, usize), u64>,
     /// When a measure last exceeded its highest value.
-    last_growth: Timestamp,
+    last_progress_at: Timestamp,
     /// Since when an obstacle keeps the expected state from being reached.
     blocked_since: Option<Timestamp>,
     /// The results of the last progress queries, and when they ran.
-    watched: (Observations, Timestamp),
+    progress_observations: (Observations, Timestamp),
 }
 
 /// The unmet conditions: the index of each, and its progress if it reports any.
@@ -47,16 +47,16 @@ type UnmetConditions = Vec<(usize, Option<WaitProgress>)>;
 
 /// Why a wait ends without the expected state.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum End {
+enum WaitFailure {
     Blocked,
     NoProgress(Span),
     Timeout(Span),
     TooSlow(Span),
 }
 
-impl End {
+impl WaitFailure {
     /// `goal` describes the expected state, and `saw` the last observed state.
-    fn objection(self, goal: &str, saw: &str, obstacle: Option<&Obstacle>) -> Objection {
+    fn to_check_failure(self, goal: &str, saw: &str, obstacle: Option<&Obstacle>) -> CheckFailure {
         let ended = match self {
             Self::Blocked => "stopped waiting".to_owned(),
             Self::NoProgress(silence) => format!("no progress for {silence} while waiting"),
@@ -71,7 +71,7 @@ impl End {
             None => saw.to_owned(),
         };
         let hint = obstacle.map_or_else(|| "etcdops health".to_owned(), |obstacle| obstacle.hint.clone());
-        Objection { saw: format!("{ended} until {goal}: {reason}"), hint: Some(hint) }
+        CheckFailure { message: format!("{ended} until {goal}: {reason}"), hint: Some(hint) }
     }
 }
 
@@ -81,53 +81,54 @@ fn worst_obstacle(reports: &UnmetConditions) -> Option<&Obstacle> {
 }
 
 impl WaitTracker {
-    pub(super) fn new(within: Span, now: Timestamp) -> Self {
+    pub(super) fn new(timeout: Span, now: Timestamp) -> Self {
         Self {
-            within,
+            timeout,
             began: now,
             highest: BTreeMap::new(),
-            last_growth: now,
+            last_progress_at: now,
             blocked_since: None,
-            watched: (Observations::default(), now),
+            progress_observations: (Observations::default(), now),
         }
     }
 
     /// Returns `Some` if the wait must end.
-    fn give_up(&mut self, now: Timestamp, reports: &UnmetConditions) -> Option<End> {
-        self.measure(now, reports);
+    fn check_deadlines(&mut self, now: Timestamp, reports: &UnmetConditions) -> Option<WaitFailure> {
+        self.record_progress(now, reports);
         let outlook = worst_obstacle(reports).map(|obstacle| obstacle.outlook);
         let is_blocked = outlook >= Some(Outlook::Stuck);
         self.blocked_since = is_blocked.then(|| self.blocked_since.unwrap_or(now));
         let deadline = self.blocked_since.map(|since| match outlook {
-            Some(Outlook::CannotRun) => later(since, SHORT_GRACE),
-            Some(Outlook::Exited) => later(since, GRACE),
-            _ => later(since.max(self.last_growth), STUCK),
+            Some(Outlook::CannotRun) => add_duration(since, FATAL_EXIT_GRACE),
+            Some(Outlook::Exited) => add_duration(since, EXIT_GRACE),
+            _ => add_duration(since.max(self.last_progress_at), STUCK_TIMEOUT),
         });
         if deadline.is_some_and(|deadline| now >= deadline) {
-            return Some(End::Blocked);
+            return Some(WaitFailure::Blocked);
         }
-        let within = self.within;
+        let within = self.timeout;
         // If a condition reports no progress, the whole time limit applies.
         let mut all = reports.iter().map(|(_, progress)| progress.as_ref());
         let silence = all.try_fold(Span::default(), |most, one| Some(most.max(one?.stall_timeout?)));
-        let no_growth_for = |length: Span| now >= later(self.last_growth, length.0);
-        if now < later(self.began, within.0) {
-            silence.filter(|silence| no_growth_for(*silence)).map(End::NoProgress)
-        } else if no_growth_for(silence.unwrap_or(SILENCE).min(within)) {
-            Some(End::Timeout(within))
+        let no_growth_for = |length: Span| now >= add_duration(self.last_progress_at, length.0);
+        if now < add_duration(self.began, within.0) {
+            silence.filter(|silence| no_growth_for(*silence)).map(WaitFailure::NoProgress)
+        } else if no_growth_for(silence.unwrap_or(STALL_TIMEOUT).min(within)) {
+            Some(WaitFailure::Timeout(within))
         } else {
-            (now >= later(self.began, within.0.saturating_mul(MAX_TIMEOUT_FACTOR))).then_some(End::TooSlow(within))
+            (now >= add_duration(self.began, within.0.saturating_mul(MAX_TIMEOUT_FACTOR)))
+                .then_some(WaitFailure::TooSlow(within))
         }
     }
 
-    fn measure(&mut self, now: Timestamp, reports: &UnmetConditions) {
+    fn record_progress(&mut self, now: Timestamp, reports: &UnmetConditions) {
         for (condition, progress) in reports {
             let measures = progress.iter().flat_map(|progress| &progress.counters);
-            for (place, measure) in measures.enumerate() {
-                let highest = self.highest.entry((*condition, place)).or_default();
+            for (index, measure) in measures.enumerate() {
+                let highest = self.highest.entry((*condition, index)).or_default();
                 if let Some(measure) = measure.filter(|measure| measure > highest) {
                     *highest = measure;
-                    self.last_growth = now;
+                    self.last_progress_at = now;
                 }
             }
         }
@@ -144,25 +145,26 @@ impl CallExecutor<'_, '_, '_> {
         observations: &Observations,
         earlier: Option<&Observations>,
         saw: &str,
-    ) -> Result<String, Objection> {
+    ) -> Result<String, CheckFailure> {
         let now = self.driver.transport.now();
         let context = self.context();
         // Most waits end within seconds and need no progress queries.
-        if now >= later(tracker.watched.1, WATCH_EVERY) {
+        if now >= add_duration(tracker.progress_observations.1, PROGRESS_INTERVAL) {
             let watch = |watched: &Observations| {
                 conditions.0.iter().for_each(|one| drop(one.progress(&context, observations, watched)))
             };
-            tracker.watched = (self.driver.observe(watch).await.1, now);
+            tracker.progress_observations = (self.driver.observe(watch).await.1, now);
         }
         let unmet =
             conditions.0.iter().enumerate().filter(|(_, one)| one.evaluate(&context, observations, earlier).is_err());
-        let reports: UnmetConditions =
-            unmet.map(|(place, one)| (place, one.progress(&context, observations, &tracker.watched.0))).collect();
-        let needs = |model: &Model| Needs {
+        let reports: UnmetConditions = unmet
+            .map(|(index, one)| (index, one.progress(&context, observations, &tracker.progress_observations.0)))
+            .collect();
+        let needs = |model: &Model| Dependencies {
             host: self.call.host.clone().filter(|host| observations.has_failed(&Query::service(host))),
             members: reports
                 .iter()
-                .flat_map(|(place, _)| conditions.0[*place].awaited_hosts(&context, model))
+                .flat_map(|(index, _)| conditions.0[*index].awaited_hosts(&context, model))
                 .collect(),
             quorum: observations.has(&Query::Cluster),
         };
@@ -170,13 +172,13 @@ impl CallExecutor<'_, '_, '_> {
         let dead_end =
             dead_end.map(|DeadEnd { reason, hint }| Obstacle { text: reason, hint, outlook: Outlook::CannotRun });
         let obstacle = dead_end.as_ref().or_else(|| worst_obstacle(&reports));
-        let end = if dead_end.is_some() { Some(End::Blocked) } else { tracker.give_up(now, &reports) };
+        let end = if dead_end.is_some() { Some(WaitFailure::Blocked) } else { tracker.check_deadlines(now, &reports) };
         if let Some(end) = end {
             // Use the plan's wording, which names a new member by its host rather than its ID.
-            let planned = |place: usize| registry::condition(self.call.expect.get(place)?).ok();
-            let goal = |place: usize| planned(place).as_ref().unwrap_or(&conditions.0[place]).describe(&context);
-            let goals: Vec<String> = reports.iter().map(|(place, _)| goal(*place)).collect();
-            return Err(end.objection(&goals.join(" and "), saw, obstacle));
+            let planned = |index: usize| registry::build_condition(self.call.expect.get(index)?).ok();
+            let goal = |index: usize| planned(index).as_ref().unwrap_or(&conditions.0[index]).describe(&context);
+            let goals: Vec<String> = reports.iter().map(|(index, _)| goal(*index)).collect();
+            return Err(end.to_check_failure(&goals.join(" and "), saw, obstacle));
         }
         if let Some(known) = obstacle.filter(|obstacle| obstacle.outlook != Outlook::Unknown) {
             return Ok(known.text.clone());

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use super::{CallState, State, doubtful_services};
+use super::{CallState, State, find_service_calls_to_recheck};
 use crate::engine::event::{CallEnd, Outcome};
 use crate::engine::plan::sample;
 use crate::engine::plan::types::{Plan, PlannedStep};
@@ -13,7 +13,7 @@ fn offline_backup_plan() -> Plan {
 }
 
 /// The state after the first `count` steps.
-fn after(plan: &Plan, count: usize) -> State {
+fn state_after(plan: &Plan, count: usize) -> State {
     let mut state = State::default();
     for step in &plan.steps[..count] {
         let end = CallEnd::Done { output: Value::Null, already: false };
@@ -26,41 +26,41 @@ fn after(plan: &Plan, count: usize) -> State {
     state
 }
 
-fn doubtful<'p>(plan: &'p Plan, state: &State) -> Vec<&'p str> {
-    doubtful_services(plan, state).into_iter().map(|(step, _)| step.path.as_str()).collect()
+fn steps_to_recheck<'p>(plan: &'p Plan, state: &State) -> Vec<&'p str> {
+    find_service_calls_to_recheck(plan, state).into_iter().map(|(step, _)| step.path.as_str()).collect()
 }
 
 #[test]
-fn a_stop_is_doubtful_as_long_as_a_step_needs_it() {
+fn stop_is_rechecked_while_a_step_needs_it() {
     let mut plan = offline_backup_plan();
-    assert_eq!(doubtful(&plan, &after(&plan, 0)), [""; 0]);
-    assert_eq!(doubtful(&plan, &after(&plan, 1)), ["service.stop"], "the copy comes next");
-    assert_eq!(doubtful(&plan, &after(&plan, 2)), [""; 0], "etcd is started next");
+    assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 0)), [""; 0]);
+    assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 1)), ["service.stop"], "the copy comes next");
+    assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 2)), [""; 0], "etcd is started next");
     plan.steps[0].calls[0].action.with = json!({ "fence": true });
-    assert_eq!(doubtful(&plan, &after(&plan, 1)), [""; 0], "nothing starts it behind a fence");
+    assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 1)), [""; 0], "nothing starts it behind a fence");
 }
 
 #[test]
-fn a_start_is_doubtful_until_the_run_has_ended() {
+fn start_is_rechecked_until_the_run_ends() {
     let mut plan = offline_backup_plan();
     plan.steps.push(sample::step("wait", Risk::ReadOnly, vec![sample::call(None, "wait", "wait")]));
-    assert_eq!(doubtful(&plan, &after(&plan, 3)), ["service.start"]);
-    assert_eq!(doubtful(&plan, &after(&plan, 4)), [""; 0]);
+    assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 3)), ["service.start"]);
+    assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 4)), [""; 0]);
 }
 
 #[test]
-fn the_question_before_a_resume_shows_what_is_done_again() {
+fn resume_preview_includes_repeated_steps() {
     let plan = sample::plan();
     let open = |state: &State| -> Vec<String> {
         let open = plan.steps.iter().filter(|step| !state.is_done(&step.path));
         open.map(|step: &PlannedStep| step.path.rsplit('/').next().unwrap().to_owned()).collect()
     };
     // Its second step has taken a hold; the third has failed, and etcd was started again.
-    let mut failed = after(&plan, 4);
+    let mut failed = state_after(&plan, 4);
     failed.steps.insert(plan.steps[2].path.clone(), Outcome::Failed);
     failed.calls.clear();
     assert_eq!(open(&failed), ["start"]);
-    assert_eq!(open(&failed.when_resumed(&plan, [])), ["stop", "start", "give-back"]);
+    assert_eq!(open(&failed.preview_resume(&plan, [])), ["stop", "start", "give-back"]);
     let leader = (&plan.steps[0], &plan.steps[0].calls[0]);
-    assert_eq!(open(&failed.when_resumed(&plan, [leader])), ["leader", "stop", "start", "give-back"]);
+    assert_eq!(open(&failed.preview_resume(&plan, [leader])), ["leader", "stop", "start", "give-back"]);
 }

@@ -2,9 +2,9 @@
 
 use futures_util::future::join_all;
 
-use super::judge::{self, AT_ONCE, Expected, Issue, RETRY};
+use super::judge::{self, ExpectedState, Issue, NO_GRACE, RETRY_GRACE};
 use crate::cluster::observed::{MemberState, Observed};
-use crate::engine::plan::promises::{Content, Promise};
+use crate::engine::plan::promises::{ContentDigest, Promise};
 use crate::engine::run::driver::Driver;
 use crate::observe::stores::StoreReader;
 use crate::op::CallError;
@@ -13,26 +13,26 @@ use crate::op::etcd::COMPACTED;
 
 impl Driver<'_, '_> {
     /// Returns as much of the digest as could be read, and the error if it is incomplete.
-    pub(super) async fn content_before(
+    pub(super) async fn read_initial_content(
         &self,
         member: &MemberState,
         revision: u64,
-    ) -> (Option<Content>, Option<String>) {
+    ) -> (Option<ContentDigest>, Option<String>) {
         let store = StoreReader::new(member, self.transport, self.plan.cluster.call_timeout);
         match tokio::join!(store.count_keys(revision), store.hash(revision)) {
             (Ok(keys), Ok(found)) => {
-                (Some(Content { revision, keys, hash: Some((found.hash, found.compacted)) }), None)
+                (Some(ContentDigest { revision, keys, hash: Some((found.hash, found.compacted)) }), None)
             }
-            (Ok(keys), Err(error)) => (Some(Content { revision, keys, hash: None }), Some(error.message)),
+            (Ok(keys), Err(error)) => (Some(ContentDigest { revision, keys, hash: None }), Some(error.message)),
             (Err(error), _) => (None, Some(error.message)),
         }
     }
 
-    pub(super) async fn content_issues(&self, expected: &Expected<'_>, observed: &Observed) -> Vec<Issue> {
+    pub(super) async fn content_issues(&self, expected: &ExpectedState<'_>, observed: &Observed) -> Vec<Issue> {
         let mut issues = Vec::new();
         if let Some(reason) = &expected.before.content_error {
             let found = format!("The data could not be hashed before the run ({reason}).");
-            issues.push(Issue::unverified(Promise::Data, AT_ONCE, found));
+            issues.push(Issue::unverified(Promise::Data, NO_GRACE, found));
         }
         if let Some(wanted) = expected.content() {
             let compared = judge::healthy_voters(observed).map(|member| self.compare_content(member, wanted));
@@ -41,12 +41,12 @@ impl Driver<'_, '_> {
         issues
     }
 
-    async fn compare_content(&self, member: &MemberState, wanted: Content) -> Result<(), Issue> {
+    async fn compare_content(&self, member: &MemberState, wanted: ContentDigest) -> Result<(), Issue> {
         let store = StoreReader::new(member, self.transport, self.plan.cluster.call_timeout);
         let (host, revision) = (host_or_endpoint(member), wanted.revision);
-        let broken = |found: String| Issue::broken(Promise::Data, RETRY, found).on(&host);
+        let broken = |found: String| Issue::broken(Promise::Data, RETRY_GRACE, found).with_suspect(&host);
         let failed = |verb: &str, error: CallError| {
-            let timeout = if error.message.contains(COMPACTED) { AT_ONCE } else { RETRY };
+            let timeout = if error.message.contains(COMPACTED) { NO_GRACE } else { RETRY_GRACE };
             let found = format!("Revision {revision} cannot be {verb} on {host} ({}).", error.message);
             Issue::unverified(Promise::Data, timeout, found)
         };
@@ -60,7 +60,7 @@ impl Driver<'_, '_> {
         let found = store.hash(revision).await.map_err(|error| failed("hashed", error))?;
         if found.compacted != compacted {
             let found = format!("{host} was compacted during the run, so only its key count was compared.");
-            return Err(Issue::unverified(Promise::Data, AT_ONCE, found));
+            return Err(Issue::unverified(Promise::Data, NO_GRACE, found));
         }
         if found.hash != hash {
             return Err(broken(format!("At revision {revision}, {host} has other data than before the run.")));

@@ -2,11 +2,11 @@
 
 use futures_util::future::join_all;
 
-use super::judge::{self, Expected, Issue};
+use super::judge::{self, ExpectedState, Issue};
 use crate::base::duration::Span;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::observed::MemberState;
-use crate::engine::plan::promises::{Before, Data, OnDisk};
+use crate::engine::plan::promises::{ExpectedData, InitialState, OnDiskState};
 use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::driver::Driver;
 use crate::observe::alarms::Alarm;
@@ -23,18 +23,23 @@ use crate::transport::ask_host;
 const READYZ: op::InspectControlPlane = op::InspectControlPlane { readyz: true };
 /// Kept short, because the cluster is down during the read. The revision is reported even if not every page was
 /// checked.
-const READ_WITHIN: Span = Span::seconds(10);
+const READ_TIMEOUT: Span = Span::seconds(10);
 
 impl Driver<'_, '_> {
     /// Everything that a later verification compares with.
-    pub(super) async fn before(&self) -> Before {
+    pub(super) async fn read_initial_state(&self) -> InitialState {
         // A recovery promises nothing about the old cluster, whose members may take long to time out.
-        let cluster =
-            async { if self.promises.replacement.is_some() { Before::default() } else { self.cluster_before().await } };
+        let cluster = async {
+            if self.promises.replacement.is_some() {
+                InitialState::default()
+            } else {
+                self.read_initial_cluster().await
+            }
+        };
         let (before, (api_servers, _)) =
             tokio::join!(cluster, self.observe(|observations| self.api_servers(observations)));
         let with = |wanted: fn(&Readiness) -> bool| api_servers.iter().filter(move |(_, found)| wanted(found));
-        Before {
+        InitialState {
             api_servers: with(|found| *found == Readiness::Ready).map(|(api, _)| api.clone()).collect(),
             unknown_api_servers: with(|found| matches!(found, Readiness::Unverified(_)))
                 .map(|(api, _)| api.host.clone())
@@ -43,44 +48,44 @@ impl Driver<'_, '_> {
         }
     }
 
-    async fn cluster_before(&self) -> Before {
+    async fn read_initial_cluster(&self) -> InitialState {
         let (evidence, alarms) = self.cluster_and_alarms().await;
         let revision = judge::common_revision(&evidence.observed);
-        let imminent = judge::over_quota(&evidence).next().map(|_| judge::NOSPACE.to_owned());
+        let imminent = judge::find_members_over_quota(&evidence).next().map(|_| judge::NOSPACE.to_owned());
         let kinds =
             alarms.as_ref().map(|alarms| alarms.iter().map(|alarm| alarm.kind.clone()).chain(imminent).collect());
-        let before = Before { revision, alarms: kinds, ..Before::default() };
+        let before = InitialState { revision, alarms: kinds, ..InitialState::default() };
         if !self.promises.changes_members() {
             return before;
         }
-        let writes = self.writes_before(&evidence, alarms.as_deref());
+        let writes = self.test_initial_writes(&evidence, alarms.as_deref());
         let (compared, streams, failed_writes) =
-            tokio::join!(self.hashes(&evidence), self.streams(&evidence, false), writes);
+            tokio::join!(self.compare_hashes(&evidence), self.read_peer_streams(&evidence, false), writes);
         let hashes_agree = match compared {
             Some(found) if found.differs() => Some(false),
             Some(found) if !found.unknown.is_empty() => None,
-            _ => judge::serves(&evidence.observed).then_some(true),
+            _ => judge::is_serving(&evidence.observed).then_some(true),
         };
         let has_outage = !self.plan.steps.iter().all(PlannedStep::keeps_quorum);
-        let needs_content = has_outage && self.promises.data == Data::Kept && hashes_agree != Some(false);
+        let needs_content = has_outage && self.promises.data == ExpectedData::Kept && hashes_agree != Some(false);
         let source = judge::healthy_voters(&evidence.observed).next().zip(revision).filter(|_| needs_content);
         let (content, content_error) = match source {
-            Some((member, revision)) => self.content_before(member, revision).await,
+            Some((member, revision)) => self.read_initial_content(member, revision).await,
             None => (None, None),
         };
         let down = streams.into_iter().filter(|stream| stream.state.is_down());
         let links_down = down.map(|stream| (stream.from, stream.to)).collect();
-        Before { content, content_error, failed_writes, hashes_agree, links_down, ..before }
+        InitialState { content, content_error, failed_writes, hashes_agree, links_down, ..before }
     }
 
     /// The intact data directories on the hosts of this step. `None`: there are none, or they cannot be read.
-    pub(super) async fn on_disk(&self, step: &PlannedStep) -> Option<OnDisk> {
+    pub(super) async fn read_on_disk_state(&self, step: &PlannedStep) -> Option<OnDiskState> {
         let hosts = step.service_hosts().filter(|host| self.locked.hosts.iter().any(|locked| locked == host));
-        let read = join_all(hosts.map(|host| ask_host(host, op::ReadDataDir, self.transport, READ_WITHIN))).await;
+        let read = join_all(hosts.map(|host| ask_host(host, op::ReadDataDir, self.transport, READ_TIMEOUT))).await;
         let data_dirs: Vec<DataDirState> = read.into_iter().flatten().filter(DataDirState::is_intact).collect();
         let cluster_id =
             data_dirs.first()?.cluster.filter(|id| data_dirs.iter().all(|data_dir| data_dir.cluster == Some(*id)));
-        Some(OnDisk { cluster_id, revision: data_dirs.iter().map(|data_dir| data_dir.revision).min()? })
+        Some(OnDiskState { cluster_id, revision: data_dirs.iter().map(|data_dir| data_dir.revision).min()? })
     }
 
     /// The API servers that use this cluster.
@@ -109,7 +114,7 @@ impl Driver<'_, '_> {
             Some(evidence.alarms.clone())
         } else if let Some(member) = judge::healthy_voters(observed).next().filter(|_| observed.quorum_verified)
             // etcd 3.3 has no alarms in its status.
-            && let Ok(EtcdResponse::Alarms(listed)) = self.ask_member(member, EtcdOp::AlarmList).await
+            && let Ok(EtcdResponse::Alarms(listed)) = self.query_member(member, EtcdOp::AlarmList).await
         {
             Some(listed.into_iter().map(|(by, kind)| Alarm { kind, raised_by: Some(by) }).collect())
         } else {
@@ -118,50 +123,50 @@ impl Driver<'_, '_> {
         (evidence, alarms)
     }
 
-    pub(super) async fn data_issues(&self, expected: &Expected<'_>, evidence: &Evidence) -> Vec<Issue> {
+    pub(super) async fn data_issues(&self, expected: &ExpectedState<'_>, evidence: &Evidence) -> Vec<Issue> {
         if !expected.is_thorough {
             return Vec::new();
         }
         let mut issues: Vec<Issue> =
-            self.hashes(evidence).await.and_then(|found| expected.hashes(&found)).into_iter().collect();
+            self.compare_hashes(evidence).await.and_then(|found| expected.check_hashes(&found)).into_iter().collect();
         issues.extend(self.content_issues(expected, &evidence.observed).await);
         issues
     }
 
-    pub(super) async fn link_issues(&self, expected: &Expected<'_>, evidence: &Evidence) -> Vec<Issue> {
+    pub(super) async fn link_issues(&self, expected: &ExpectedState<'_>, evidence: &Evidence) -> Vec<Issue> {
         if !expected.promises_links() {
             return Vec::new();
         }
-        let streams = self.streams(evidence, !expected.started.is_empty()).await;
-        streams.iter().filter_map(|stream| expected.stream(stream)).collect()
+        let streams = self.read_peer_streams(evidence, !expected.started.is_empty()).await;
+        streams.iter().filter_map(|stream| expected.check_stream(stream)).collect()
     }
 
-    pub(super) async fn client_issues(&self, expected: &Expected<'_>) -> Vec<Issue> {
+    pub(super) async fn client_issues(&self, expected: &ExpectedState<'_>) -> Vec<Issue> {
         let judged = |observations: &Observations| -> Vec<Issue> {
             let planes = observations.query_hosts(expected.api_servers(), &READYZ).into_iter();
-            planes.filter_map(|(host, plane)| judge::api_server(host, plane)).collect()
+            planes.filter_map(|(host, plane)| judge::check_api_server(host, plane)).collect()
         };
         self.observe(judged).await.0
     }
 
-    pub(super) async fn unit_issues(&self, expected: &Expected<'_>) -> Vec<Issue> {
+    pub(super) async fn unit_issues(&self, expected: &ExpectedState<'_>) -> Vec<Issue> {
         let judged = |observations: &Observations| -> Vec<Issue> {
             let units = observations.query_hosts(&expected.started, &op::InspectService).into_iter();
-            units.filter_map(|(host, unit)| expected.unit(host, unit.ok()?)).collect()
+            units.filter_map(|(host, unit)| expected.check_unit(host, unit.ok()?)).collect()
         };
         self.observe(judged).await.0
     }
 
-    async fn hashes(&self, evidence: &Evidence) -> Option<Comparison> {
+    async fn compare_hashes(&self, evidence: &Evidence) -> Option<Comparison> {
         compare::compare_healthy(evidence, &self.plan.cluster, self.transport, self.plan.cluster.call_timeout).await
     }
 
-    async fn streams(&self, evidence: &Evidence, always_read_logs: bool) -> Vec<Stream> {
+    async fn read_peer_streams(&self, evidence: &Evidence, always_read_logs: bool) -> Vec<Stream> {
         let logs = LogAccess { hosts: &self.locked.hosts, always: always_read_logs };
         streams::check_streams(evidence, logs, self.transport, self.plan.cluster.call_timeout).await
     }
 
-    pub(super) async fn ask_member(&self, member: &MemberState, op: EtcdOp) -> Result<EtcdResponse, CallError> {
+    pub(super) async fn query_member(&self, member: &MemberState, op: EtcdOp) -> Result<EtcdResponse, CallError> {
         let timeout = stores::scaled_timeout(member, self.plan.cluster.call_timeout);
         let (what, endpoint) = (op.description(), member.endpoint.clone());
         match self.perform(&Call { to: CallTarget::Etcd { endpoint, op }, timeout }, &NoProgress).await? {

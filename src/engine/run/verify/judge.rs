@@ -7,7 +7,9 @@ use crate::cluster::member::Id;
 use crate::cluster::metrics::whole;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberState, Observed, Standing, Symptom};
-use crate::engine::plan::promises::{Before, Checkpoint, Content, Data, Promise, Promises, Shortfall};
+use crate::engine::plan::promises::{
+    Checkpoint, ContentDigest, ExpectedData, InitialState, Promise, Promises, UnmetPromise,
+};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::host::service::ServiceState;
 use crate::observe::Evidence;
@@ -21,19 +23,19 @@ use crate::step::membership::{is_healthy_voter, same_urls};
 pub(super) const NOSPACE: &str = "NOSPACE";
 pub(super) const NO_DOWNTIME: &str = "no downtime";
 
-pub(super) const AT_ONCE: Span = Span::seconds(0);
+pub(super) const NO_GRACE: Span = Span::seconds(0);
 /// For a query that may have raced with a write or a compaction. It also covers etcd's default dial timeout.
-pub(super) const RETRY: Span = Span::seconds(3);
+pub(super) const RETRY_GRACE: Span = Span::seconds(3);
 /// Covers the dial timeout that follows from an election timeout of 5 s.
-const DIAL: Span = Span::seconds(10);
+const DIAL_GRACE: Span = Span::seconds(10);
 /// For elections and reconnections.
-pub(super) const SETTLE: Span = Span::seconds(30);
+pub(super) const SETTLE_GRACE: Span = Span::seconds(30);
 /// For a member that loads a large database, and for kubelet's longest back-off.
-const START: Span = Span::seconds(330);
+const START_GRACE: Span = Span::seconds(330);
 
 /// What an issue means if it outlasts its timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Gravity {
+pub(super) enum Severity {
     Broken,
     Unverified,
     /// A transient state that does not break the promise.
@@ -44,7 +46,7 @@ pub(super) enum Gravity {
 #[derive(Clone, Debug)]
 pub(super) struct Issue {
     pub(super) promise: Promise,
-    pub(super) gravity: Gravity,
+    pub(super) severity: Severity,
     pub(super) found: String,
     pub(super) timeout: Span,
     /// The members that may be at fault, by host.
@@ -55,25 +57,25 @@ pub(super) struct Issue {
 
 impl Issue {
     pub(super) fn broken(promise: Promise, timeout: Span, found: String) -> Self {
-        Self { promise, gravity: Gravity::Broken, found, timeout, suspects: Vec::new(), blocks_writes: false }
+        Self { promise, severity: Severity::Broken, found, timeout, suspects: Vec::new(), blocks_writes: false }
     }
 
     pub(super) fn unverified(promise: Promise, timeout: Span, found: String) -> Self {
-        Self { gravity: Gravity::Unverified, ..Self::broken(promise, timeout, found) }
+        Self { severity: Severity::Unverified, ..Self::broken(promise, timeout, found) }
     }
 
-    pub(super) fn on(mut self, suspect: &str) -> Self {
+    pub(super) fn with_suspect(mut self, suspect: &str) -> Self {
         self.suspects.push(suspect.to_owned());
         self
     }
 }
 
 /// The cluster as the plan promises it at one checkpoint.
-pub(super) struct Expected<'p> {
+pub(super) struct ExpectedState<'p> {
     plan: &'p Plan,
     promises: &'p Promises,
     checkpoint: &'p Checkpoint,
-    pub(super) before: &'p Before,
+    pub(super) before: &'p InitialState,
     model: Model,
     /// The hosts on which the last change has started etcd.
     pub(super) started: Vec<&'p str>,
@@ -81,9 +83,15 @@ pub(super) struct Expected<'p> {
     pub(super) is_thorough: bool,
 }
 
-impl<'p> Expected<'p> {
-    pub(super) fn at(plan: &'p Plan, promises: &'p Promises, checkpoint: &'p Checkpoint, before: &'p Before) -> Self {
-        let model = if promises.data == Data::Swapped { Model::default() } else { plan.model_after(checkpoint.after) };
+impl<'p> ExpectedState<'p> {
+    pub(super) fn at_checkpoint(
+        plan: &'p Plan,
+        promises: &'p Promises,
+        checkpoint: &'p Checkpoint,
+        before: &'p InitialState,
+    ) -> Self {
+        let model =
+            if promises.data == ExpectedData::Swapped { Model::default() } else { plan.model_after(checkpoint.after) };
         let calls = checkpoint.change.iter().flat_map(|change| &plan.steps[*change].calls);
         let started = calls.filter(|call| call.starts_member()).filter_map(|call| call.host.as_deref()).collect();
         Self { plan, promises, checkpoint, before, model, started, is_thorough: checkpoint.change.is_some() }
@@ -111,7 +119,7 @@ impl<'p> Expected<'p> {
 
     fn must_serve(&self) -> bool {
         // Restarting a member to release a hold, as after an offline backup, cannot restore a missing quorum.
-        let mut lasting = self.plan.steps.iter().filter(|step| !step.gives_back());
+        let mut lasting = self.plan.steps.iter().filter(|step| !step.releases_hold());
         let may_serve = self.plan.baseline.model.has_quorum()
             || lasting.any(|step| step.calls.iter().any(PlannedCall::starts_member));
         self.model.has_quorum() && may_serve || self.model.is_out_of_sight() && self.model.stopped.is_empty()
@@ -123,29 +131,36 @@ impl<'p> Expected<'p> {
         later.any(|call| call.action.name == action)
     }
 
-    pub(super) fn shortfall(&self, issue: &Issue) -> Shortfall {
+    pub(super) fn to_unmet_promise(&self, issue: &Issue) -> UnmetPromise {
         let promised = match (issue.promise, self.promises.data) {
-            (Promise::Data, Data::Kept) => "no data loss",
-            (Promise::Data, Data::Reduced) => "no further data loss",
-            (Promise::Data, Data::Recovered { .. } | Data::Swapped) => "the recovered data on every member",
-            (Promise::Data, Data::Founded) => "the same data on every member",
+            (Promise::Data, ExpectedData::Kept) => "no data loss",
+            (Promise::Data, ExpectedData::Reduced) => "no further data loss",
+            (Promise::Data, ExpectedData::Recovered { .. } | ExpectedData::Swapped) => {
+                "the recovered data on every member"
+            }
+            (Promise::Data, ExpectedData::Bootstrapped) => "the same data on every member",
             (Promise::Availability, _) if self.plan.steps.iter().all(PlannedStep::keeps_quorum) => NO_DOWNTIME,
             (Promise::Availability, _) => "an end of the downtime",
             (Promise::Quorum, _) => &self.model.strip(),
             (Promise::Clients, _) => "ready API servers",
         };
-        Shortfall { promise: issue.promise, promised: promised.to_owned(), found: issue.found.clone() }
+        UnmetPromise { promise: issue.promise, promised: promised.to_owned(), found: issue.found.clone() }
     }
 
     /// Checks the status of the members. A started member must have applied `target_index`.
-    pub(super) fn cluster(&self, evidence: &Evidence, alarms: Option<&[Alarm]>, goal: Option<u64>) -> Vec<Issue> {
+    pub(super) fn check_cluster(
+        &self,
+        evidence: &Evidence,
+        alarms: Option<&[Alarm]>,
+        target_index: Option<u64>,
+    ) -> Vec<Issue> {
         let observed = &evidence.observed;
-        let mut issues = self.identity(observed);
+        let mut issues = self.check_cluster_ids(observed);
         if !issues.is_empty() {
             return issues;
         }
-        if !serves(observed) {
-            let timeout = if self.started.is_empty() { SETTLE } else { START };
+        if !is_serving(observed) {
+            let timeout = if self.started.is_empty() { SETTLE_GRACE } else { START_GRACE };
             let found = if observed.member_list_known { "The cluster has no leader." } else { "No member responds." };
             issues.extend(self.must_serve().then(|| Issue::broken(Promise::Availability, timeout, found.to_owned())));
             return issues;
@@ -155,109 +170,116 @@ impl<'p> Expected<'p> {
         {
             return vec![Issue::broken(
                 Promise::Data,
-                SETTLE,
+                SETTLE_GRACE,
                 format!("The cluster ID is {found} instead of {promised}."),
             )];
         }
-        issues.extend(self.members(observed, goal));
-        issues.extend(self.revision(observed));
-        issues.extend(self.alarms(evidence, alarms));
-        issues.extend(
-            self.before.unknown_api_servers.iter().map(|host| {
-                Issue::unverified(Promise::Clients, AT_ONCE, format!("/readyz cannot be queried on {host}."))
-            }),
-        );
+        issues.extend(self.check_members(observed, target_index));
+        issues.extend(self.check_revision(observed));
+        issues.extend(self.check_alarms(evidence, alarms));
+        issues.extend(self.before.unknown_api_servers.iter().map(|host| {
+            Issue::unverified(Promise::Clients, NO_GRACE, format!("/readyz cannot be queried on {host}."))
+        }));
         issues
     }
 
     fn cluster_id(&self) -> Option<Id> {
         let planned = match self.promises.data {
-            Data::Kept | Data::Reduced => self.plan.baseline.cluster_id,
-            Data::Recovered { cluster_id, .. } => cluster_id,
-            Data::Founded | Data::Swapped => None,
+            ExpectedData::Kept | ExpectedData::Reduced => self.plan.baseline.cluster_id,
+            ExpectedData::Recovered { cluster_id, .. } => cluster_id,
+            ExpectedData::Bootstrapped | ExpectedData::Swapped => None,
         };
         planned.or_else(|| self.before.on_disk?.cluster_id)
     }
 
     /// The members that serve another cluster than the promised one.
-    pub(super) fn identity(&self, observed: &Observed) -> Vec<Issue> {
+    pub(super) fn check_cluster_ids(&self, observed: &Observed) -> Vec<Issue> {
         let promised = self.cluster_id();
         let foreign = observed.members.iter().filter_map(|state| {
             let (host, found, promised) = (state.host.as_deref()?, state.cluster_id?, promised?);
             (found != promised && self.model.on_host(host)?.up).then(|| {
                 let found = format!("{host} serves cluster {found} instead of {promised}.");
-                Issue::broken(Promise::Data, AT_ONCE, found).on(host)
+                Issue::broken(Promise::Data, NO_GRACE, found).with_suspect(host)
             })
         });
         foreign.collect()
     }
 
-    fn members(&self, observed: &Observed, goal: Option<u64>) -> Vec<Issue> {
+    fn check_members(&self, observed: &Observed, target_index: Option<u64>) -> Vec<Issue> {
         if self.model.members.is_empty() {
             return Vec::new();
         }
         if !observed.member_list_known {
-            return vec![Issue::unverified(Promise::Quorum, RETRY, "No member returns the member list.".to_owned())];
+            return vec![Issue::unverified(
+                Promise::Quorum,
+                RETRY_GRACE,
+                "No member returns the member list.".to_owned(),
+            )];
         }
         let up = self.model.members.iter().filter(|member| member.up);
-        let mut issues: Vec<Issue> = up.filter_map(|member| self.member(member, observed, goal)).collect();
+        let mut issues: Vec<Issue> =
+            up.filter_map(|member| self.check_member(member, observed, target_index)).collect();
         let voters = observed.model().voter_count();
         if voters != self.model.voter_count() {
-            issues.push(Issue::broken(Promise::Quorum, SETTLE, format!("The number of voters is {voters}.")));
+            issues.push(Issue::broken(Promise::Quorum, SETTLE_GRACE, format!("The number of voters is {voters}.")));
         }
         issues
     }
 
-    fn member(&self, planned: &ModelMember, observed: &Observed, goal: Option<u64>) -> Option<Issue> {
+    fn check_member(&self, planned: &ModelMember, observed: &Observed, target_index: Option<u64>) -> Option<Issue> {
         let name = planned.host.as_deref().unwrap_or(&planned.name);
-        let broken = |timeout: Span, found: String| Issue::broken(Promise::Quorum, timeout, found).on(name);
+        let broken = |timeout: Span, found: String| Issue::broken(Promise::Quorum, timeout, found).with_suspect(name);
         let has_urls = |state: &&MemberState| {
             state.member.as_ref().is_some_and(|found| same_urls(&found.peer_urls, &planned.peer_urls))
         };
         let state = planned.id.map_or_else(|| observed.members.iter().find(has_urls), |id| observed.by_id(id));
         let Some(state) = state else {
-            return Some(broken(SETTLE, format!("{name} is not a member.")));
+            return Some(broken(SETTLE_GRACE, format!("{name} is not a member.")));
         };
         let is_started = self.started.contains(&name);
         if state.standing != Standing::Healthy {
             let may_be_loading = is_started && state.symptom() != Some(Symptom::ConnectionRefused);
             let cause = state.cause.as_ref().map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
-            return Some(broken(if may_be_loading { START } else { SETTLE }, format!("{name} is not healthy{cause}.")));
+            return Some(broken(
+                if may_be_loading { START_GRACE } else { SETTLE_GRACE },
+                format!("{name} is not healthy{cause}."),
+            ));
         }
-        let (applied, goal) = (state.raft_applied_index.or(state.raft_index)?, goal?);
-        (is_started && applied < goal)
-            .then(|| broken(START, format!("{name} has applied {applied} of {goal} entries.")))
+        let (applied, target_index) = (state.raft_applied_index.or(state.raft_index)?, target_index?);
+        (is_started && applied < target_index)
+            .then(|| broken(START_GRACE, format!("{name} has applied {applied} of {target_index} entries.")))
     }
 
     /// The issue if a started member serves, but its unit does not become active.
-    pub(super) fn unit(&self, host: &str, unit: &ServiceState) -> Option<Issue> {
+    pub(super) fn check_unit(&self, host: &str, unit: &ServiceState) -> Option<Issue> {
         self.model.on_host(host).filter(|member| member.up && unit.awaits_readiness())?;
         let found =
             format!("The unit on {host} is still activating, because systemd is not notified that etcd is ready.");
         // A recovery continues, because the member serves and the cluster still needs the others.
         let is_recovery = self.promises.replacement.is_some() || !self.plan.baseline.model.has_quorum();
         Some(if is_recovery {
-            Issue::unverified(Promise::Quorum, RETRY, found)
+            Issue::unverified(Promise::Quorum, RETRY_GRACE, found)
         } else {
-            Issue::broken(Promise::Quorum, SETTLE, found)
+            Issue::broken(Promise::Quorum, SETTLE_GRACE, found)
         })
     }
 
-    fn revision(&self, observed: &Observed) -> Option<Issue> {
-        let unverified = |found: &str| Some(Issue::unverified(Promise::Data, AT_ONCE, found.to_owned()));
+    fn check_revision(&self, observed: &Observed) -> Option<Issue> {
+        let unverified = |found: &str| Some(Issue::unverified(Promise::Data, NO_GRACE, found.to_owned()));
         let on_disk = self.before.on_disk.map(|data| data.revision);
         let floor = match self.promises.data {
-            Data::Kept | Data::Swapped => self.before.revision.max(on_disk),
-            Data::Recovered { .. } if self.cluster_id().is_none() => {
+            ExpectedData::Kept | ExpectedData::Swapped => self.before.revision.max(on_disk),
+            ExpectedData::Recovered { .. } if self.cluster_id().is_none() => {
                 return unverified("The plan does not determine the cluster ID.");
             }
-            Data::Recovered { revision, .. } => revision.max(self.before.revision).max(on_disk),
-            Data::Reduced if self.promises.cold_start.is_some() => on_disk,
-            Data::Reduced | Data::Founded => return None,
+            ExpectedData::Recovered { revision, .. } => revision.max(self.before.revision).max(on_disk),
+            ExpectedData::Reduced if self.promises.cold_start.is_some() => on_disk,
+            ExpectedData::Reduced | ExpectedData::Bootstrapped => return None,
         };
         // The data directories may have lost writes while the cluster was down.
-        let recorded =
-            observed.recorded_revision.filter(|_| self.promises.data == Data::Kept && self.before.revision.is_none());
+        let recorded = observed
+            .recorded_revision
+            .filter(|_| self.promises.data == ExpectedData::Kept && self.before.revision.is_none());
         let Some((found, member)) =
             healthy_voters(observed).filter_map(|state| Some((state.revision?, host_or_endpoint(state)))).min()
         else {
@@ -270,12 +292,12 @@ impl<'p> Expected<'p> {
                 let timeout = if observed.read_revision.is_some_and(|read| read < floor)
                     && observed.highest_revision() < Some(floor)
                 {
-                    AT_ONCE
+                    NO_GRACE
                 } else {
-                    SETTLE
+                    SETTLE_GRACE
                 };
                 let found = format!("{member} is at revision {found} instead of {floor} or later.");
-                Some(Issue::broken(Promise::Data, timeout, found).on(&member))
+                Some(Issue::broken(Promise::Data, timeout, found).with_suspect(&member))
             }
             (_, Some(recorded)) if observed.highest_revision() < Some(recorded) => {
                 unverified(&format!("{member} is at revision {found}, but the cluster was last seen at {recorded}."))
@@ -286,32 +308,40 @@ impl<'p> Expected<'p> {
         }
     }
 
-    fn alarms(&self, evidence: &Evidence, alarms: Option<&[Alarm]>) -> Vec<Issue> {
+    fn check_alarms(&self, evidence: &Evidence, alarms: Option<&[Alarm]>) -> Vec<Issue> {
         if self.is_followed_by("etcd.alarm_disarm") {
             return Vec::new();
         }
         let Some(alarms) = alarms else {
-            return vec![Issue::unverified(Promise::Availability, RETRY, "No member reports its alarms.".to_owned())];
+            return vec![Issue::unverified(
+                Promise::Availability,
+                RETRY_GRACE,
+                "No member reports its alarms.".to_owned(),
+            )];
         };
         let is_new = |kind: &str| self.before.alarms.iter().flatten().all(|known| known != kind);
         // An alarm is stored with the data, so it may be older than the run.
-        let is_dated =
-            self.before.alarms.is_some() || matches!(self.promises.data, Data::Recovered { .. } | Data::Founded);
-        let gravity = if is_dated { Gravity::Broken } else { Gravity::Unverified };
+        let has_baseline = self.before.alarms.is_some()
+            || matches!(self.promises.data, ExpectedData::Recovered { .. } | ExpectedData::Bootstrapped);
+        let severity = if has_baseline { Severity::Broken } else { Severity::Unverified };
         let issue = |member: &str, kind: &str, found: String| Issue {
-            gravity,
+            severity,
             blocks_writes: kind == NOSPACE,
-            ..Issue::broken(Promise::Availability, AT_ONCE, found).on(member)
+            ..Issue::broken(Promise::Availability, NO_GRACE, found).with_suspect(member)
         };
         let name = |id: Option<Id>| {
             id.and_then(|id| evidence.observed.by_id(id)).map_or_else(|| "etcd".to_owned(), host_or_endpoint)
         };
         let raised = alarms.iter().filter(|alarm| is_new(&alarm.kind) || self.disarms(&alarm.kind)).map(
-            |Alarm { kind, raised_by: by }| {
-                issue(&name(*by), kind, format!("{} raised the alarm {kind}, which stops all writes.", name(*by)))
+            |Alarm { kind, raised_by }| {
+                issue(
+                    &name(*raised_by),
+                    kind,
+                    format!("{} raised the alarm {kind}, which stops all writes.", name(*raised_by)),
+                )
             },
         );
-        let full = over_quota(evidence).filter(|_| is_new(NOSPACE)).map(|(member, size, quota)| {
+        let full = find_members_over_quota(evidence).filter(|_| is_new(NOSPACE)).map(|(member, size, quota)| {
             issue(
                 &member,
                 NOSPACE,
@@ -347,30 +377,32 @@ impl<'p> Expected<'p> {
         changes.flat_map(|step| &step.calls).all(|call| call.action.name == "service.stop")
     }
 
-    pub(super) fn hashes(&self, found: &Comparison) -> Option<Issue> {
+    pub(super) fn check_hashes(&self, found: &Comparison) -> Option<Issue> {
         if found.differs() {
             let groups: Vec<String> = found.groups.iter().map(|group| and_list(&group.names)).collect();
             let differ = format!("The data on {} differs from the data on {}", groups[1..].join(", "), groups[0]);
             let known = found.groups.iter().filter(|group| !group.names.iter().all(|place| self.was_down(place)));
             let is_new = self.before.hashes_agree != Some(false) && known.count() > 1 && !self.only_stops();
             return Some(if is_new {
-                Issue::broken(Promise::Data, DIAL, format!("{differ}."))
+                Issue::broken(Promise::Data, DIAL_GRACE, format!("{differ}."))
             } else {
                 let older = format!("{differ}, probably since before the run. To compare them: etcdops health --deep");
-                Issue::unverified(Promise::Data, RETRY, older)
+                Issue::unverified(Promise::Data, RETRY_GRACE, older)
             });
         }
         let compacted = found.matched_by_count.iter().map(|member| (member, "it has another compact revision"));
         let (member, reason) =
             found.unknown.iter().map(|(member, reason)| (member, reason.as_str())).chain(compacted).next()?;
-        let timeout = if self.before.hashes_agree.is_some() { RETRY } else { AT_ONCE };
+        let timeout = if self.before.hashes_agree.is_some() { RETRY_GRACE } else { NO_GRACE };
         Some(Issue::unverified(Promise::Data, timeout, format!("The hash of {member} was not compared ({reason}).")))
     }
 
     /// The data that every voter must have.
-    pub(super) fn content(&self) -> Option<Content> {
+    pub(super) fn content(&self) -> Option<ContentDigest> {
         match self.promises.data {
-            Data::Recovered { revision, keys, .. } => Some(Content { revision: revision?, keys: keys?, hash: None }),
+            ExpectedData::Recovered { revision, keys, .. } => {
+                Some(ContentDigest { revision: revision?, keys: keys?, hash: None })
+            }
             _ => self.before.content,
         }
     }
@@ -380,26 +412,26 @@ impl<'p> Expected<'p> {
         self.is_thorough && self.promises.replacement.is_none() && self.plan.baseline.model.has_quorum()
     }
 
-    pub(super) fn stream(&self, Stream { from, to, state }: &Stream) -> Option<Issue> {
+    pub(super) fn check_stream(&self, Stream { from, to, state }: &Stream) -> Option<Issue> {
         if self.before.links_down.iter().any(|(source, destination)| source == from && destination == to) {
             return None;
         }
         let is_new = self.started.iter().any(|host| host == from || host == to);
         let settling = |timeout: Span| Issue {
-            gravity: Gravity::Settling,
+            severity: Severity::Settling,
             ..Issue::broken(Promise::Quorum, timeout, format!("etcd on {from} is connecting to {to}."))
         };
         match state {
             StreamState::Established => None,
-            StreamState::Active => is_new.then(|| settling(RETRY)),
-            StreamState::Dialing => Some(settling(DIAL)),
+            StreamState::Active => is_new.then(|| settling(RETRY_GRACE)),
+            StreamState::Dialing => Some(settling(DIAL_GRACE)),
             StreamState::Inactive | StreamState::Failing => {
                 let found = format!("etcd on {from} cannot connect to the peer URL of {to}.");
-                Some(Issue::broken(Promise::Quorum, SETTLE, found).on(from).on(to))
+                Some(Issue::broken(Promise::Quorum, SETTLE_GRACE, found).with_suspect(from).with_suspect(to))
             }
             StreamState::Unknown => is_new.then(|| {
                 let found = format!("Neither the metrics nor the log of {from} show its peer connections.");
-                Issue::unverified(Promise::Quorum, RETRY, found)
+                Issue::unverified(Promise::Quorum, RETRY_GRACE, found)
             }),
         }
     }
@@ -416,7 +448,7 @@ impl<'p> Expected<'p> {
 }
 
 /// Falls back to the members' status, because the credentials may not allow a quorum read.
-pub(super) fn serves(observed: &Observed) -> bool {
+pub(super) fn is_serving(observed: &Observed) -> bool {
     observed.quorum_verified || observed.leader.is_some() && observed.model().has_quorum()
 }
 
@@ -432,7 +464,7 @@ pub(super) fn common_revision(observed: &Observed) -> Option<u64> {
 }
 
 /// The members that raise NOSPACE at the next write, each with its database size and its quota.
-pub(super) fn over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u64, u64)> {
+pub(super) fn find_members_over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u64, u64)> {
     evidence.observed.members.iter().filter(|state| state.member.is_some()).filter_map(|state| {
         let metric =
             evidence.metrics.get(&state.endpoint).and_then(|metrics| metrics.value("etcd_server_quota_backend_bytes"));
@@ -441,11 +473,12 @@ pub(super) fn over_quota(evidence: &Evidence) -> impl Iterator<Item = (String, u
     })
 }
 
-pub(super) fn api_server(host: &str, plane: QueryResult<'_, ControlPlaneState>) -> Option<Issue> {
+pub(super) fn check_api_server(host: &str, plane: QueryResult<'_, ControlPlaneState>) -> Option<Issue> {
     let unverified = |reason: &str| {
-        Issue::unverified(Promise::Clients, SETTLE, format!("/readyz was not checked on {host} ({reason})."))
+        Issue::unverified(Promise::Clients, SETTLE_GRACE, format!("/readyz was not checked on {host} ({reason})."))
     };
-    let broken = |reason: &str| Issue::broken(Promise::Clients, START, format!("On {host}, {reason}.")).on(host);
+    let broken =
+        |reason: &str| Issue::broken(Promise::Clients, START_GRACE, format!("On {host}, {reason}.")).with_suspect(host);
     match plane.map(|plane| plane.readiness.as_ref().unwrap_or(&Readiness::ABSENT)) {
         Ok(Readiness::Ready) => None,
         Ok(Readiness::NotReady(reason)) => Some(broken(reason)),

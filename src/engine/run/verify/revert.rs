@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::judge::{self, Expected, Gravity, Issue, NOSPACE};
+use super::judge::{self, ExpectedState, Issue, NOSPACE, Severity};
 use crate::base::duration::Span;
 use crate::engine::event::EventKind;
 use crate::engine::plan::promises::Promise;
@@ -14,14 +14,14 @@ use crate::op::{self, Call, CallTarget, EtcdOp, NoProgress, Tag};
 use crate::procedures::settings::steps::settings_apply;
 use crate::step::observation;
 
-const STOP_WITHIN: Span = Span::seconds(120);
+const STOP_TIMEOUT: Span = Span::seconds(120);
 /// The time for the member to stop or restart, and for the others to elect a leader.
-const DISARM_WITHIN: Span = Span::seconds(60);
+const DISARM_TIMEOUT: Span = Span::seconds(60);
 
 impl Driver<'_, '_> {
     /// Nothing is reverted if another member may be at fault, or while it is unknown which data is correct.
-    pub(super) async fn revert_change(&self, expected: &Expected<'_>, issues: &[Issue]) -> Result<(), Halt> {
-        let broken: Vec<&Issue> = issues.iter().filter(|issue| issue.gravity == Gravity::Broken).collect();
+    pub(super) async fn revert_change(&self, expected: &ExpectedState<'_>, issues: &[Issue]) -> Result<(), Halt> {
+        let broken: Vec<&Issue> = issues.iter().filter(|issue| issue.severity == Severity::Broken).collect();
         let Some(step) = expected.change().filter(|step| !broken.is_empty() && step.hold.is_none()) else {
             return Ok(());
         };
@@ -34,7 +34,7 @@ impl Driver<'_, '_> {
             return Ok(());
         }
         let (evidence, _) = self.cluster_and_alarms().await;
-        let others_serve = guard::without(&evidence.observed.model(), std::slice::from_ref(host)).has_quorum()
+        let others_serve = guard::mark_down(&evidence.observed.model(), std::slice::from_ref(host)).has_quorum()
             && expected.before.links_down.iter().all(|(from, to)| from == host || to == host);
         let blocks_writes = broken.iter().any(|issue| issue.blocks_writes);
         let context = self.plan.context(step, call);
@@ -43,7 +43,7 @@ impl Driver<'_, '_> {
             "service.start" if others_serve && blocks_writes => {
                 let request = op::Stop { disable: call.action.with["enable"] == true, start_again: None };
                 let text = format!("Stopping etcd on {host} again, because it blocks all writes.");
-                (observation::slow_host_call(&context, request, STOP_WITHIN), text)
+                (observation::slow_host_call(&context, request, STOP_TIMEOUT), text)
             }
             "settings.apply" if others_serve || step.outage.is_some() => {
                 let rollback = settings_apply::rollback(&context, "The new settings broke a promise of the plan");
@@ -72,9 +72,9 @@ impl Driver<'_, '_> {
     ) -> Result<(), Halt> {
         self.recorder.record(EventKind::Reverting { step: step.path.clone(), host: host.to_owned(), text })?;
         if !self.copy_journal(true).await
-            && let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.lost().await
+            && let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.check_lock().await
         {
-            return Err(Halt::Taken(reason));
+            return Err(Halt::TakenOver(reason));
         }
         if let CallTarget::Host { tag, .. } = &mut call.to {
             let number = self.recorder.with_state(|state| u32::try_from(state.last_seq).unwrap_or(u32::MAX));
@@ -89,18 +89,18 @@ impl Driver<'_, '_> {
 
     /// Disarms the NOSPACE alarm of the member on this host. Returns whether the cluster accepts writes.
     async fn disarm(&self, host: &str) -> bool {
-        let until = self.deadline(DISARM_WITHIN);
+        let until = self.deadline(DISARM_TIMEOUT);
         while self.transport.now() < until {
             let (evidence, alarms) = self.cluster_and_alarms().await;
             let observed = &evidence.observed;
-            if judge::serves(observed) && judge::over_quota(&evidence).next().is_none() {
+            if judge::is_serving(observed) && judge::find_members_over_quota(&evidence).next().is_none() {
                 if alarms.is_some_and(|alarms| alarms.is_empty()) {
                     return true;
                 }
                 let member = observed.on_host(host).and_then(|state| state.member.as_ref());
                 if let Some((through, member)) = judge::healthy_voters(observed).next().zip(member) {
                     let disarm = EtcdOp::AlarmDisarm { member: Some(member.id), alarm: NOSPACE.to_owned() };
-                    let _checked_next_round = self.ask_member(through, disarm).await;
+                    let _checked_next_round = self.query_member(through, disarm).await;
                 }
             }
             self.transport.pause(Duration::from_millis(500)).await;

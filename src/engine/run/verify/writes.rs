@@ -1,6 +1,6 @@
 //! Verifies that every voter accepts a write of an ordinary size.
 
-use super::judge::{self, AT_ONCE, Expected, Issue, RETRY, SETTLE};
+use super::judge::{self, ExpectedState, Issue, NO_GRACE, RETRY_GRACE, SETTLE_GRACE};
 use crate::engine::plan::promises::{FailedWrites, Promise};
 use crate::engine::run::driver::Driver;
 use crate::observe::alarms::Alarm;
@@ -8,7 +8,7 @@ use crate::observe::{Evidence, test_write};
 use crate::op::CallError;
 
 impl Driver<'_, '_> {
-    pub(super) async fn writes_before(&self, evidence: &Evidence, alarms: Option<&[Alarm]>) -> FailedWrites {
+    pub(super) async fn test_initial_writes(&self, evidence: &Evidence, alarms: Option<&[Alarm]>) -> FailedWrites {
         match self.send_test_writes(evidence, alarms).await {
             Some(failures) if failures.is_empty() => FailedWrites::None,
             Some(failures) if failures.len() < judge::healthy_voters(&evidence.observed).count() => {
@@ -20,7 +20,7 @@ impl Driver<'_, '_> {
 
     pub(super) async fn write_issues(
         &self,
-        expected: &Expected<'_>,
+        expected: &ExpectedState<'_>,
         evidence: &Evidence,
         alarms: Option<&[Alarm]>,
     ) -> Vec<Issue> {
@@ -28,7 +28,7 @@ impl Driver<'_, '_> {
             return Vec::new();
         }
         let failures = self.send_test_writes(evidence, alarms).await.unwrap_or_default();
-        failures.iter().map(|(host, error)| judge_failure(host, error, &expected.before.failed_writes)).collect()
+        failures.iter().map(|(host, error)| classify_failure(host, error, &expected.before.failed_writes)).collect()
     }
 
     /// The failures by host. `None`: an alarm or a full database blocks all writes, which is judged separately.
@@ -37,24 +37,26 @@ impl Driver<'_, '_> {
         evidence: &Evidence,
         alarms: Option<&[Alarm]>,
     ) -> Option<Vec<(String, CallError)>> {
-        if alarms.is_some_and(|alarms| !alarms.is_empty()) || judge::over_quota(evidence).next().is_some() {
+        if alarms.is_some_and(|alarms| !alarms.is_empty()) || judge::find_members_over_quota(evidence).next().is_some()
+        {
             return None;
         }
         Some(test_write::find_failures(&evidence.observed, self.transport, self.plan.cluster.call_timeout).await)
     }
 }
 
-fn judge_failure(host: &str, error: &CallError, before: &FailedWrites) -> Issue {
+fn classify_failure(host: &str, error: &CallError, before: &FailedWrites) -> Issue {
     let found = format!("A test write of 4 KiB through {host} failed ({}).", error.message);
     let is_final = test_write::exceeds_limit(error);
     if before.includes(host) {
-        let timeout = if is_final { AT_ONCE } else { RETRY };
+        let timeout = if is_final { NO_GRACE } else { RETRY_GRACE };
         Issue::unverified(Promise::Availability, timeout, format!("{found} Writes also failed before the run."))
     } else if is_final {
-        Issue::broken(Promise::Availability, AT_ONCE, format!("{found} Check max-request-bytes on {host}.")).on(host)
+        Issue::broken(Promise::Availability, NO_GRACE, format!("{found} Check max-request-bytes on {host}."))
+            .with_suspect(host)
     } else if test_write::is_conclusive(error) {
-        Issue::broken(Promise::Availability, SETTLE, found).on(host)
+        Issue::broken(Promise::Availability, SETTLE_GRACE, found).with_suspect(host)
     } else {
-        Issue::unverified(Promise::Availability, RETRY, found)
+        Issue::unverified(Promise::Availability, RETRY_GRACE, found)
     }
 }

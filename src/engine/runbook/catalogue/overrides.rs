@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{Catalogue, CatalogueEntry};
-use crate::engine::runbook::check::{check, check_includes};
+use crate::engine::runbook::check::{check_includes, check_runbook};
 use crate::engine::runbook::types::{ParameterType, Runbook, Step};
 
 /// The name under which an overridden runbook stays available. No file in the user's directory can have it.
@@ -19,35 +19,35 @@ pub(super) fn fallback_name(name: &str) -> String {
 impl Catalogue {
     /// Returns `name`, or the name of its fallback if the override is invalid or does not accept these parameters.
     pub fn select_for_command(&mut self, name: &str, given: &BTreeMap<String, Value>) -> String {
-        let Some(entry) = self.entries.get(name).filter(|entry| entry.shadows) else { return name.to_owned() };
+        let Some(entry) = self.entries.get(name).filter(|entry| entry.is_override) else { return name.to_owned() };
         let mismatch = || find_mismatch(&entry.document.as_ref().ok()?.runbook, given);
         let Some(reason) = self.first_error(entry).or_else(mismatch) else { return name.to_owned() };
-        self.misfits.insert(fallback_name(name), reason);
+        self.override_errors.insert(fallback_name(name), reason);
         fallback_name(name)
     }
 
     /// The warning for a plan that has loaded this name, if it is an override or a fallback.
     pub fn describe_use(&self, name: &str) -> Option<String> {
         let Some(built_in) = self.fallbacks.get(name) else {
-            return self.entries.get(name)?.shadow_note().map(|note| format!("{note}."));
+            return self.entries.get(name)?.override_note().map(|note| format!("{note}."));
         };
-        let (file, reason) = (&self.entries.get(&built_in.name)?.origin, self.misfits.get(name)?);
+        let (file, reason) = (&self.entries.get(&built_in.name)?.origin, self.override_errors.get(name)?);
         Some(format!("The built-in runbook `{}` is used instead of {file} ({reason}).", built_in.name))
     }
 
     /// Says where this override is not used, and why.
-    pub fn describe_misfit(&self, entry: &CatalogueEntry) -> Option<String> {
+    pub fn describe_ignored_override(&self, entry: &CatalogueEntry) -> Option<String> {
         let fallback = fallback_name(&entry.name);
-        let includes_it = |caller: &&CatalogueEntry| includes(caller).any(|name| name == fallback);
+        let includes_it = |caller: &&CatalogueEntry| list_includes(caller).any(|name| name == fallback);
         let callers = self.entries.values().chain(self.parts.values()).filter(includes_it);
         let callers: Vec<&str> = callers.map(|caller| caller.name.as_str()).collect();
-        let reason = self.misfits.get(&fallback).filter(|_| !callers.is_empty())?;
+        let reason = self.override_errors.get(&fallback).filter(|_| !callers.is_empty())?;
         Some(format!("{} is ignored by {} ({reason})", entry.origin, callers.join(", ")))
     }
 
     /// The first reason why a runbook is invalid.
     pub fn first_error(&self, entry: &CatalogueEntry) -> Option<String> {
-        let errors = entry.document.as_ref().map_or_else(Clone::clone, |document| check(document, self));
+        let errors = entry.document.as_ref().map_or_else(Clone::clone, |document| check_runbook(document, self));
         errors.first().map(|error| format!("line {}: {}", error.line, error.message))
     }
 
@@ -56,64 +56,64 @@ impl Catalogue {
             return;
         }
         let all = self.entries.iter().chain(&self.parts).chain(&self.fallbacks);
-        let mut callers: Vec<(bool, String)> = all.map(|(name, entry)| (!entry.shadows, name.clone())).collect();
+        let mut callers: Vec<(bool, String)> = all.map(|(name, entry)| (!entry.is_override, name.clone())).collect();
         // Resolve overrides first. Otherwise an override that includes its own name would look like a cycle to its
         // callers.
         callers.sort();
         for (_, caller) in callers {
-            self.redirect_misfits(&caller);
+            self.redirect_incompatible(&caller);
         }
         self.redirect_invalid();
     }
 
     /// Redirects the includes of `caller` that are invalid with an override, and valid with the built-in runbook.
-    pub(super) fn redirect_misfits(&mut self, caller: &str) {
+    pub(super) fn redirect_incompatible(&mut self, caller: &str) {
         let overridden: Vec<String> = self.fallbacks.values().map(|entry| entry.name.clone()).collect();
         let is_overridden = |name: &str| overridden.iter().any(|known| known == name);
-        let entry = self.entry(caller).ok().filter(|entry| includes(entry).any(is_overridden));
+        let entry = self.entry(caller).ok().filter(|entry| list_includes(entry).any(is_overridden));
         let Some(Ok(document)) = entry.map(|entry| &entry.document) else { return };
         let mut errors = check_includes(document, self);
         let mut trial = document.clone();
-        redirect(&mut trial.runbook.steps, &mut |id, name| errors.contains_key(id) && is_overridden(name));
+        redirect_includes(&mut trial.runbook.steps, &mut |id, name| errors.contains_key(id) && is_overridden(name));
         let remaining = check_includes(&trial, self);
         errors.retain(|id, _| !remaining.contains_key(id));
 
         let all = [&mut self.entries, &mut self.parts, &mut self.fallbacks];
         let entry = all.into_iter().find_map(|entries| entries.get_mut(caller));
         let Some(Ok(document)) = entry.map(|entry| &mut entry.document) else { return };
-        redirect(&mut document.runbook.steps, &mut |id, name| {
+        redirect_includes(&mut document.runbook.steps, &mut |id, name| {
             let Some(error) = errors.remove(id).filter(|_| is_overridden(name)) else { return false };
-            self.misfits.entry(fallback_name(name)).or_insert(error);
+            self.override_errors.entry(fallback_name(name)).or_insert(error);
             true
         });
     }
 
     /// Redirects every include of an override that is invalid in itself.
     pub(super) fn redirect_invalid(&mut self) {
-        let overrides = self.entries.values().filter(|entry| entry.shadows);
+        let overrides = self.entries.values().filter(|entry| entry.is_override);
         let invalid: BTreeMap<String, String> =
             overrides.filter_map(|entry| Some((fallback_name(&entry.name), self.first_error(entry)?))).collect();
         let all = self.entries.values_mut().chain(self.parts.values_mut()).chain(self.fallbacks.values_mut());
         for document in all.filter_map(|entry| entry.document.as_mut().ok()) {
-            redirect(&mut document.runbook.steps, &mut |_, name| invalid.contains_key(&fallback_name(name)));
+            redirect_includes(&mut document.runbook.steps, &mut |_, name| invalid.contains_key(&fallback_name(name)));
         }
-        self.misfits.extend(invalid);
+        self.override_errors.extend(invalid);
     }
 }
 
-fn includes(entry: &CatalogueEntry) -> impl Iterator<Item = &str> {
+fn list_includes(entry: &CatalogueEntry) -> impl Iterator<Item = &str> {
     entry.document.iter().flat_map(|document| document.runbook.all_steps()).filter_map(|step| step.include.as_deref())
 }
 
 /// Points each include to its fallback if `select` accepts the ID of its step and the included name.
-fn redirect(steps: &mut [Step], select: &mut dyn FnMut(&str, &str) -> bool) {
+fn redirect_includes(steps: &mut [Step], select: &mut dyn FnMut(&str, &str) -> bool) {
     for step in steps {
         if let Some(name) = &mut step.include
             && select(&step.id, name)
         {
             *name = fallback_name(name);
         }
-        redirect(&mut step.steps, select);
+        redirect_includes(&mut step.steps, select);
     }
 }
 

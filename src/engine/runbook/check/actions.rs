@@ -4,19 +4,21 @@ use serde_json::Value;
 
 use super::Checker;
 use super::resolve::VisibleNames;
-use super::texts::Timing;
+use super::templates::Timing;
 use crate::base::suggest::closest_match;
 use crate::engine::registry::{
-    ACTIONS, CONDITIONS, action, action_kind, asks_steps_host, condition, condition_kind, convert_sizes, is_literal,
+    ACTIONS, CONDITIONS, action_kind, build_action, build_condition, condition_kind, convert_sizes, is_literal,
+    missing_host_parameter,
 };
-use crate::engine::runbook::place::child;
-use crate::engine::runbook::shape::misfits;
-use crate::engine::runbook::types::Keyed;
+use crate::engine::runbook::document::child_pointer;
+use crate::engine::runbook::shape::validate_value;
+use crate::engine::runbook::types::SingleKeyMap;
 use crate::step::Invocation;
 use crate::step::kind::ActionKind;
 
 /// Actions and conditions that require exactly one of two parameters.
-const EITHER: [(&str, [&str; 2]); 2] = [("host.run", ["argv", "script"]), ("command", ["argv", "script"])];
+const EXCLUSIVE_PARAMETERS: [(&str, [&str; 2]); 2] =
+    [("host.run", ["argv", "script"]), ("command", ["argv", "script"])];
 
 /// Converts sizes to bytes, as the planner does.
 fn with_sizes(name: &str, with: &Value) -> Result<Invocation, String> {
@@ -27,31 +29,31 @@ fn with_sizes(name: &str, with: &Value) -> Result<Invocation, String> {
 
 impl<'a> Checker<'a> {
     /// Returns the action's kind if its name is known.
-    pub(super) fn action(
+    pub(super) fn check_action(
         &mut self,
-        keyed: &Keyed,
+        keyed: &SingleKeyMap,
         pointer: &str,
         scope: &VisibleNames<'a>,
-        known: Timing,
+        timing: Timing,
     ) -> Option<&'static ActionKind> {
         let (name, with) = keyed.iter().next()?;
-        let below = child(pointer, name);
+        let below = child_pointer(pointer, name);
         let Some(kind) = action_kind(name) else {
             let is_condition = condition_kind(name).is_some();
             let names = ACTIONS.iter().map(|kind| kind.name);
-            self.unknown(&below, "action", name, &names.collect::<Vec<_>>(), is_condition);
-            self.unread(with, &below, scope);
+            self.report_unknown(&below, "action", name, &names.collect::<Vec<_>>(), is_condition);
+            self.check_templates_only(with, &below, scope);
             return None;
         };
-        let before = self.found.len();
-        self.with(with, &(kind.schema)().to_value(), &below, scope, known);
-        if self.found.len() == before && is_literal(with) {
-            let built = with_sizes(name, with).and_then(|named| action(&named));
-            self.found.extend(built.err().map(|reason| self.place.at_value(&below, reason)));
+        let before = self.diagnostics.len();
+        self.check_arguments(with, &(kind.schema)().to_value(), &below, scope, timing);
+        if self.diagnostics.len() == before && is_literal(with) {
+            let built = with_sizes(name, with).and_then(|named| build_action(&named));
+            self.diagnostics.extend(built.err().map(|reason| self.file.at_value(&below, reason)));
         }
-        self.either(name, with, &below);
+        self.check_exclusive_parameters(name, with, &below);
         if kind.on_hosts && !scope.on_hosts {
-            self.wrong_key(
+            self.report_key_error(
                 &below,
                 format!("`{name}` runs on hosts, but the step has no `hosts`"),
                 "add `hosts:` to the step or to an enclosing group",
@@ -60,33 +62,39 @@ impl<'a> Checker<'a> {
         Some(kind)
     }
 
-    pub(super) fn condition(&mut self, keyed: &Keyed, pointer: &str, scope: &VisibleNames<'a>, known: Timing) {
+    pub(super) fn check_condition(
+        &mut self,
+        keyed: &SingleKeyMap,
+        pointer: &str,
+        scope: &VisibleNames<'a>,
+        timing: Timing,
+    ) {
         let Some((name, with)) = keyed.iter().next() else {
             return;
         };
-        let below = child(pointer, name);
+        let below = child_pointer(pointer, name);
         let Some(kind) = condition_kind(name) else {
             let is_action = action_kind(name).is_some();
             let names = CONDITIONS.iter().map(|kind| kind.name);
-            self.unknown(&below, "condition", name, &names.collect::<Vec<_>>(), is_action);
-            self.unread(with, &below, scope);
+            self.report_unknown(&below, "condition", name, &names.collect::<Vec<_>>(), is_action);
+            self.check_templates_only(with, &below, scope);
             return;
         };
-        if let Some(parameter) = asks_steps_host(name, with).filter(|_| !scope.on_hosts) {
+        if let Some(parameter) = missing_host_parameter(name, with).filter(|_| !scope.on_hosts) {
             let message = format!("`{name}` needs a host");
-            self.wrong_key(&below, message, format!("set `{parameter}: HOST`, or add `hosts:` to the step"));
+            self.report_key_error(&below, message, format!("set `{parameter}: HOST`, or add `hosts:` to the step"));
         }
-        let before = self.found.len();
-        self.with(with, &(kind.schema)().to_value(), &below, scope, known);
-        if self.found.len() == before && is_literal(with) {
-            let built = with_sizes(name, with).and_then(|named| condition(&named));
-            self.found.extend(built.err().map(|reason| self.place.at_value(&below, reason)));
+        let before = self.diagnostics.len();
+        self.check_arguments(with, &(kind.schema)().to_value(), &below, scope, timing);
+        if self.diagnostics.len() == before && is_literal(with) {
+            let built = with_sizes(name, with).and_then(|named| build_condition(&named));
+            self.diagnostics.extend(built.err().map(|reason| self.file.at_value(&below, reason)));
         }
-        self.either(name, with, &below);
+        self.check_exclusive_parameters(name, with, &below);
     }
 
-    fn either(&mut self, name: &str, with: &Value, pointer: &str) {
-        let Some((_, [one, other])) = EITHER.iter().find(|(known, _)| *known == name) else {
+    fn check_exclusive_parameters(&mut self, name: &str, with: &Value, pointer: &str) {
+        let Some((_, [one, other])) = EXCLUSIVE_PARAMETERS.iter().find(|(known, _)| *known == name) else {
             return;
         };
         let text = match (with.get(one), with.get(other)) {
@@ -94,10 +102,10 @@ impl<'a> Checker<'a> {
             (None, None) => format!("`{name}` has neither `{one}` nor `{other}`"),
             _ => return,
         };
-        self.wrong_key(pointer, text, "set exactly one of them");
+        self.report_key_error(pointer, text, "set exactly one of them");
     }
 
-    fn unknown(&mut self, pointer: &str, what: &str, name: &str, known: &[&'static str], is_other: bool) {
+    fn report_unknown(&mut self, pointer: &str, what: &str, name: &str, known: &[&'static str], is_other: bool) {
         let hint = match (closest_match(name, known.iter().copied()), is_other, what) {
             (_, true, "action") => {
                 format!("`{name}` is a condition: use it under requires, guard, done_when or expect")
@@ -106,31 +114,32 @@ impl<'a> Checker<'a> {
             (Some(near), ..) => format!("did you mean `{near}`?"),
             (None, ..) => format!("list all {what}s with: etcdops runbooks reference"),
         };
-        self.wrong_key(pointer, format!("unknown {what} `{name}`"), hint);
+        self.report_key_error(pointer, format!("unknown {what} `{name}`"), hint);
     }
 
     /// Checks the expressions in the parameters of an unknown action or condition.
-    fn unread(&mut self, with: &Value, pointer: &str, scope: &VisibleNames<'a>) {
-        let _ = misfits(self.place, with, &Value::Bool(true), pointer, "parameter", &mut |pointer, text, _| {
-            scope.template(pointer, text, Timing::Deferred, &mut self.found)
+    fn check_templates_only(&mut self, with: &Value, pointer: &str, scope: &VisibleNames<'a>) {
+        let _ = validate_value(self.file, with, &Value::Bool(true), pointer, "parameter", &mut |pointer, text, _| {
+            scope.check_template(pointer, text, Timing::Deferred, &mut self.diagnostics)
         });
     }
 
     /// Validates parameters against a schema, and checks each string as a template.
-    pub(super) fn with(
+    pub(super) fn check_arguments(
         &mut self,
         with: &Value,
         schema: &Value,
         pointer: &str,
         scope: &VisibleNames<'a>,
-        known: Timing,
+        timing: Timing,
     ) {
-        let mut told = Vec::new();
-        let found = misfits(self.place, with, schema, pointer, "parameter", &mut |pointer, text, late| {
-            let known = if late { known } else { Timing::Early };
-            scope.template(pointer, text, known, &mut told)
-        });
-        self.found.extend(found);
-        self.found.extend(told);
+        let mut template_errors = Vec::new();
+        let found =
+            validate_value(self.file, with, schema, pointer, "parameter", &mut |pointer, text, allows_deferred| {
+                let timing = if allows_deferred { timing } else { Timing::PlanTime };
+                scope.check_template(pointer, text, timing, &mut template_errors)
+            });
+        self.diagnostics.extend(found);
+        self.diagnostics.extend(template_errors);
     }
 }

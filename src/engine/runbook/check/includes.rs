@@ -5,28 +5,34 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use super::Checker;
-use super::parameters::schema_of;
+use super::parameters::parameter_schema;
 use super::resolve::VisibleNames;
-use super::texts::Timing;
+use super::templates::Timing;
 use crate::base::humanize::format_thousands;
 use crate::engine::runbook::catalogue::{Catalogue, CatalogueError};
+use crate::engine::runbook::document::child_pointer;
 use crate::engine::runbook::embedded::is_part;
-use crate::engine::runbook::place::child;
-use crate::engine::runbook::types::{Keyed, MAX_STEPS, Runbook};
+use crate::engine::runbook::types::{MAX_STEPS, Runbook, SingleKeyMap};
 
 impl<'a> Checker<'a> {
     /// `at` and `with_at` are the JSON pointers of the name and the parameters.
-    pub(super) fn include(&mut self, name: &str, with: &Value, (at, with_at): (&str, &str), scope: &VisibleNames<'a>) {
+    pub(super) fn check_include(
+        &mut self,
+        name: &str,
+        with: &Value,
+        (at, with_at): (&str, &str),
+        scope: &VisibleNames<'a>,
+    ) {
         let included = match self.catalogue.load(name) {
             Ok(document) => &document.runbook,
-            Err(CatalogueError::Unknown { near, .. }) => {
-                let near = near.map(|near| format!("did you mean `{near}`?"));
+            Err(CatalogueError::Unknown { suggestion, .. }) => {
+                let near = suggestion.map(|near| format!("did you mean `{near}`?"));
                 let hint = near.unwrap_or_else(|| "`etcdops runbooks list` shows them".to_owned());
-                self.wrong_value(at, format!("runbook `{name}` not found"), hint);
+                self.report_value_error(at, format!("runbook `{name}` not found"), hint);
                 return;
             }
             Err(_) => {
-                self.wrong_value(
+                self.report_value_error(
                     at,
                     format!("runbook `{name}` is invalid"),
                     format!("`etcdops runbooks check {name}` shows why"),
@@ -35,35 +41,35 @@ impl<'a> Checker<'a> {
             }
         };
         let before = self.included.total;
-        match self.expand(name) {
+        match self.count_included_steps(name) {
             Ok(steps) => self.included.total = before.saturating_add(steps),
-            Err(chain) => return self.wrong_value(at, "includes form a cycle", chain),
+            Err(chain) => return self.report_value_error(at, "includes form a cycle", chain),
         }
         if before <= MAX_STEPS && self.included.total > MAX_STEPS {
             let message = format!("the includes expand to more than {} steps", format_thousands(MAX_STEPS as u64));
-            self.wrong_value(at, message, "split the work into several runbooks");
+            self.report_value_error(at, message, "split the work into several runbooks");
         }
-        self.given(with, included, with_at, scope);
+        self.check_include_arguments(with, included, with_at, scope);
     }
 
     /// An entry of `requires`: a condition, or a part that consists of conditions.
-    pub(super) fn requirement(&mut self, keyed: &Keyed, pointer: &str, scope: &VisibleNames<'a>) {
+    pub(super) fn check_requirement(&mut self, keyed: &SingleKeyMap, pointer: &str, scope: &VisibleNames<'a>) {
         let Some((name, with)) = keyed.iter().next().filter(|(name, _)| is_part(name)) else {
-            return self.condition(keyed, pointer, scope, Timing::Early);
+            return self.check_condition(keyed, pointer, scope, Timing::PlanTime);
         };
-        let at = child(pointer, name);
+        let at = child_pointer(pointer, name);
         if self.catalogue.load(name).is_ok_and(|part| !part.runbook.steps.is_empty()) {
-            self.wrong_key(&at, format!("`{name}` has steps"), format!("make it a step: `include: {name}`"));
+            self.report_key_error(&at, format!("`{name}` has steps"), format!("make it a step: `include: {name}`"));
         }
-        self.include(name, with, (&at, &at), scope);
+        self.check_include(name, with, (&at, &at), scope);
     }
 
     /// Validates `with` against the parameters of the included runbook.
-    fn given(&mut self, with: &Value, included: &Runbook, pointer: &str, scope: &VisibleNames<'a>) {
+    fn check_include_arguments(&mut self, with: &Value, included: &Runbook, pointer: &str, scope: &VisibleNames<'a>) {
         let parameters = included.parameters.iter();
         let required = parameters.clone().filter(|(_, parameter)| parameter.default.is_none());
         let required: Vec<&String> = required.map(|(name, _)| name).collect();
-        let properties = parameters.map(|(name, parameter)| (name.clone(), schema_of(parameter)));
+        let properties = parameters.map(|(name, parameter)| (name.clone(), parameter_schema(parameter)));
         let properties: Map<String, Value> = properties.collect();
         let schema = json!({
             "type": "object",
@@ -71,21 +77,21 @@ impl<'a> Checker<'a> {
             "required": required,
             "additionalProperties": false,
         });
-        self.with(with, &schema, pointer, scope, Timing::Early);
+        self.check_arguments(with, &schema, pointer, scope, Timing::PlanTime);
     }
 
     /// Counts the steps that an include adds. The error is the chain of includes that leads back to its start.
-    fn expand(&mut self, first: &str) -> Result<usize, String> {
-        let own = &self.place.source.name;
+    fn count_included_steps(&mut self, first: &str) -> Result<usize, String> {
+        let own = &self.file.source.name;
         let here = self.catalogue.entries().find(|entry| entry.source.name == *own).map_or(own, |entry| &entry.name);
         let mut chain = vec![here.clone()];
-        steps_of(self.catalogue, first, &mut chain, &mut self.included.sizes).ok_or_else(|| chain.join(" → "))
+        count_steps(self.catalogue, first, &mut chain, &mut self.included.sizes).ok_or_else(|| chain.join(" → "))
     }
 }
 
 /// The steps that the includes of a runbook add.
 #[derive(Default)]
-pub(super) struct Included {
+pub(super) struct IncludeStats {
     total: usize,
     /// The number of steps in each runbook, counting its includes.
     sizes: BTreeMap<String, usize>,
@@ -94,7 +100,7 @@ pub(super) struct Included {
 }
 
 /// Returns `None` on a cycle, and leaves the cycle in `chain`.
-fn steps_of(
+fn count_steps(
     catalogue: &Catalogue,
     name: &str,
     chain: &mut Vec<String>,
@@ -111,7 +117,7 @@ fn steps_of(
     let steps = catalogue.load(name).map(|document| document.runbook.all_steps()).unwrap_or_default();
     let mut size = steps.len();
     for next in steps.iter().filter_map(|step| step.include.as_deref()) {
-        size = size.saturating_add(steps_of(catalogue, next, chain, sizes)?);
+        size = size.saturating_add(count_steps(catalogue, next, chain, sizes)?);
     }
     chain.pop();
     sizes.insert(name.to_owned(), size);

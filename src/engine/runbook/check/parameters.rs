@@ -5,30 +5,38 @@ use serde_json::{Value, json};
 use super::Checker;
 use crate::base::expr::Expr;
 use crate::base::secret::SecretSource;
-use crate::engine::runbook::place::child;
+use crate::engine::runbook::document::child_pointer;
 use crate::engine::runbook::scope::Type;
 use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
 
 impl Checker<'_> {
-    pub(super) fn parameter(&mut self, name: &str, parameter: &Parameter) {
-        let pointer = child("/parameters", name);
-        self.new_name(&pointer, name, "parameter");
+    pub(super) fn check_parameter(&mut self, name: &str, parameter: &Parameter) {
+        let pointer = child_pointer("/parameters", name);
+        self.check_declared_name(&pointer, name, "parameter");
         let is_choice = parameter.kind == ParameterType::Choice;
         if is_choice && parameter.values.is_empty() {
-            self.wrong_key(&pointer, format!("the choice `{name}` has no values"), "list them: `values: [a, b]`");
+            self.report_key_error(
+                &pointer,
+                format!("the choice `{name}` has no values"),
+                "list them: `values: [a, b]`",
+            );
         }
         if !is_choice && !parameter.values.is_empty() {
-            self.wrong_key(
-                &child(&pointer, "values"),
+            self.report_key_error(
+                &child_pointer(&pointer, "values"),
                 "only a choice has values",
                 "write `type: choice`, or remove `values`",
             );
         }
         if parameter.many && parameter.kind == ParameterType::Secret {
-            self.wrong_key(&child(&pointer, "many"), "a secret cannot be a list", "declare one parameter per secret");
+            self.report_key_error(
+                &child_pointer(&pointer, "many"),
+                "a secret cannot be a list",
+                "declare one parameter per secret",
+            );
         }
         if name == "host" && (parameter.many || parameter.kind != ParameterType::Host) {
-            self.wrong_key(
+            self.report_key_error(
                 &pointer,
                 "a parameter called `host` must be one host",
                 "steps use `host` for their current host, so rename the parameter",
@@ -36,15 +44,19 @@ impl Checker<'_> {
         }
         match parameter.default_value(&self.runbook.parameters) {
             None => {}
-            Some(DefaultValue::Value(value)) => self.default_value(parameter, &value, &child(&pointer, "default")),
-            Some(DefaultValue::Expression(text)) => self.computed(name, parameter, &text, &child(&pointer, "default")),
+            Some(DefaultValue::Value(value)) => {
+                self.check_default_value(parameter, &value, &child_pointer(&pointer, "default"))
+            }
+            Some(DefaultValue::Expression(text)) => {
+                self.check_parameter_expression(name, parameter, &text, &child_pointer(&pointer, "default"))
+            }
         }
         if let Some(text) = &parameter.suggest {
-            self.computed(name, parameter, text, &child(&pointer, "suggest"));
+            self.check_parameter_expression(name, parameter, text, &child_pointer(&pointer, "suggest"));
         }
     }
 
-    fn default_value(&mut self, parameter: &Parameter, value: &Value, pointer: &str) {
+    fn check_default_value(&mut self, parameter: &Parameter, value: &Value, pointer: &str) {
         let items: Vec<&Value> = match value {
             Value::Array(items) if parameter.many => items.iter().collect(),
             one => vec![one],
@@ -63,23 +75,23 @@ impl Checker<'_> {
             };
             if !fits && parameter.kind == ParameterType::Secret {
                 let hint = "name its source instead: `env:NAME` or `file:PATH`";
-                self.wrong_value(pointer, "a runbook must not contain a secret", hint);
+                self.report_value_error(pointer, "a runbook must not contain a secret", hint);
             } else if !fits {
                 let message = format!("{item} is not a value of the type `{}`", parameter.kind.name());
-                self.found.push(self.place.at_value(pointer, message));
+                self.diagnostics.push(self.file.at_value(pointer, message));
             }
         }
     }
 
-    fn computed(&mut self, name: &str, parameter: &Parameter, text: &str, pointer: &str) {
+    fn check_parameter_expression(&mut self, name: &str, parameter: &Parameter, text: &str, pointer: &str) {
         let mut scope = self.root_scope();
-        scope.facts = false;
-        scope.names = false;
-        let before = self.found.len();
-        let of = scope.bare(pointer, text, &mut self.found);
-        if self.found.len() > before && parameter.kind.is_text() {
+        scope.allows_facts = false;
+        scope.allows_let = false;
+        let before = self.diagnostics.len();
+        let actual = scope.check_expression(pointer, text, &mut self.diagnostics);
+        if self.diagnostics.len() > before && parameter.kind.is_text() {
             let literal = format!("for literal text, write \"'{text}'\"");
-            for one in &mut self.found[before..] {
+            for one in &mut self.diagnostics[before..] {
                 one.hint = Some(match one.hint.take().filter(|_| !one.hint_is_generic) {
                     Some(hint) => format!("{hint} ({literal})"),
                     None => literal.clone(),
@@ -87,25 +99,25 @@ impl Checker<'_> {
             }
         }
         if Expr::parse(text).is_ok_and(|expr| expr.roots().any(|root| root == name)) {
-            self.found.push(self.place.at_value(pointer, format!("the default of `{name}` refers to itself")));
+            self.diagnostics.push(self.file.at_value(pointer, format!("the default of `{name}` refers to itself")));
         }
-        let wanted = Type::of_parameter(parameter.kind, parameter.many);
-        let fits = match (wanted, of) {
+        let wanted = Type::from_parameter(parameter.kind, parameter.many);
+        let fits = match (wanted, actual) {
             (_, Type::Any) | (Type::Host | Type::Member | Type::Backup, Type::Text) => true,
             (Type::List(item), Type::List(given)) => {
                 item == given || *given == Type::Any || *item == Type::Any || *given == Type::Text
             }
-            (wanted, of) => wanted == of,
+            (wanted, actual) => wanted == actual,
         };
         if !fits {
-            let message = format!("expected {} for `{name}`, found {}", wanted.description(), of.description());
-            self.found.push(self.place.at_value(pointer, message));
+            let message = format!("expected {} for `{name}`, found {}", wanted.description(), actual.description());
+            self.diagnostics.push(self.file.at_value(pointer, message));
         }
     }
 }
 
 /// The JSON Schema for the value that an include passes to this parameter.
-pub(super) fn schema_of(parameter: &Parameter) -> Value {
+pub(super) fn parameter_schema(parameter: &Parameter) -> Value {
     let one = match parameter.kind {
         ParameterType::Number => json!({"type": "number"}),
         ParameterType::Bool => json!({"type": "boolean"}),

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use crate::base::expr::{Expr, Template};
 use crate::base::suggest::closest_match;
-use crate::engine::runbook::place::CheckedFile;
+use crate::engine::runbook::document::CheckedFile;
 use crate::engine::runbook::scope::{Field, ROOTS, Type};
 use crate::engine::runbook::types::Runbook;
 use crate::step::kind::ActionKind;
 
 /// The output of an earlier step.
 #[derive(Clone, Copy)]
-pub(super) enum Gives {
+pub(super) enum StepOutput {
     Output(&'static ActionKind),
     /// The action is unknown, which is reported separately.
     Unknown,
@@ -22,36 +22,36 @@ pub(super) enum Gives {
 /// The variables in scope at one point of a runbook.
 #[derive(Clone)]
 pub(super) struct VisibleNames<'a> {
-    pub(super) place: &'a CheckedFile<'a>,
+    pub(super) file: &'a CheckedFile<'a>,
     pub(super) runbook: &'a Runbook,
     /// Whether the step has `hosts`, which defines `host`.
     pub(super) on_hosts: bool,
     /// The item variables of the enclosing `for_each` loops.
     pub(super) items: Vec<(&'a str, Type)>,
     /// The earlier steps whose output is visible.
-    pub(super) steps: Vec<(&'a str, Gives)>,
-    pub(super) facts: bool,
-    pub(super) names: bool,
+    pub(super) steps: Vec<(&'a str, StepOutput)>,
+    pub(super) allows_facts: bool,
+    pub(super) allows_let: bool,
     /// All steps of the file, to tell an out-of-scope step from an unknown one.
-    pub(super) all_steps: &'a BTreeMap<&'a str, Gives>,
+    pub(super) all_steps: &'a BTreeMap<&'a str, StepOutput>,
 }
 
 /// The type of a reference.
 pub(super) struct Resolved {
-    pub(super) of: Type,
+    pub(super) ty: Type,
     /// The value depends on the output of an earlier step.
-    pub(super) late: bool,
+    pub(super) is_deferred: bool,
 }
 
 #[derive(Debug)]
-pub(super) struct NoReference {
+pub(super) struct ResolveError {
     pub(super) message: String,
     pub(super) hint: Option<String>,
     /// The hint only lists the valid names.
     pub(super) hint_is_generic: bool,
 }
 
-impl NoReference {
+impl ResolveError {
     fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), hint: None, hint_is_generic: false }
     }
@@ -62,14 +62,14 @@ impl NoReference {
     }
 
     /// Always lists the fields, because the closest spelling may have another meaning.
-    fn near_field(self, name: &str, known: &[&str]) -> Self {
+    fn suggest_field(self, name: &str, known: &[&str]) -> Self {
         match closest_match(name, known.iter().copied()) {
             Some(near) => self.hint(format!("did you mean `{near}`? Fields: {}", known.join(", "))),
-            None => self.near(name, known),
+            None => self.suggest(name, known),
         }
     }
 
-    fn near(self, name: &str, known: &[&str]) -> Self {
+    fn suggest(self, name: &str, known: &[&str]) -> Self {
         match closest_match(name, known.iter().copied()) {
             Some(near) => self.hint(format!("did you mean `{near}`?")),
             None if known.is_empty() => self,
@@ -80,144 +80,145 @@ impl NoReference {
 
 impl VisibleNames<'_> {
     /// Resolves a dotted path such as `steps.add.id`.
-    pub(super) fn resolve(&self, path: &str) -> Result<Resolved, NoReference> {
+    pub(super) fn resolve(&self, path: &str) -> Result<Resolved, ResolveError> {
         let parts: Vec<&str> = path.split('.').collect();
         let (root, below) = parts.split_first().map_or((path, &[][..]), |(root, below)| (*root, below));
         match root {
-            "steps" => self.output(below, path),
-            "facts" => self.fact(below, path),
+            "steps" => self.resolve_step_output(below, path),
+            "facts" => self.resolve_fact(below, path),
             _ => {
-                let found = self.root(root)?;
-                fields(found.of, below, format!("`{root}`")).map(|of| Resolved { of, late: found.late })
+                let found = self.resolve_root(root)?;
+                resolve_fields(found.ty, below, format!("`{root}`"))
+                    .map(|ty| Resolved { ty, is_deferred: found.is_deferred })
             }
         }
     }
 
-    fn root(&self, name: &str) -> Result<Resolved, NoReference> {
-        let early = |of| Ok(Resolved { of, late: false });
+    fn resolve_root(&self, name: &str) -> Result<Resolved, ResolveError> {
+        let early = |ty| Ok(Resolved { ty, is_deferred: false });
         if name == "host" && self.on_hosts {
             return early(Type::Host);
         }
-        if let Some((_, of)) = self.items.iter().rev().find(|(item, _)| *item == name) {
-            return early(*of);
+        if let Some((_, ty)) = self.items.iter().rev().find(|(item, _)| *item == name) {
+            return early(*ty);
         }
         if let Some(root) = ROOTS.iter().find(|root| root.name == name) {
-            return early(root.of);
+            return early(root.ty);
         }
         if let Some(parameter) = self.runbook.parameters.get(name) {
-            return early(Type::of_parameter(parameter.kind, parameter.many));
+            return early(Type::from_parameter(parameter.kind, parameter.many));
         }
-        if let Some(text) = self.runbook.names.get(name).filter(|_| self.names) {
-            return self.named(name, text);
+        if let Some(text) = self.runbook.names.get(name).filter(|_| self.allows_let) {
+            return self.resolve_let(name, text);
         }
         if name == "host" {
-            return Err(NoReference::new("`host` is undefined because the step has no `hosts`")
+            return Err(ResolveError::new("`host` is undefined because the step has no `hosts`")
                 .hint("add `hosts:` to the step or to an enclosing group"));
         }
         let mut known: Vec<&str> = ROOTS.iter().map(|root| root.name).chain(["facts", "steps"]).collect();
         known.extend(self.runbook.parameters.keys().map(String::as_str));
         known.extend(self.items.iter().map(|(item, _)| *item));
-        if self.names {
+        if self.allows_let {
             known.extend(self.runbook.names.keys().map(String::as_str));
         }
-        Err(NoReference::new(format!("unknown variable `{name}`")).near(name, &known))
+        Err(ResolveError::new(format!("unknown variable `{name}`")).suggest(name, &known))
     }
 
     /// A `let` is evaluated at each use, so its references must be in scope here. It is deferred if it reads step
     /// output.
-    fn named(&self, name: &str, text: &str) -> Result<Resolved, NoReference> {
+    fn resolve_let(&self, name: &str, text: &str) -> Result<Resolved, ResolveError> {
         // Syntax errors and cycles are reported at the definition.
-        let unknown = Resolved { of: Type::Any, late: false };
+        let unknown = Resolved { ty: Type::Any, is_deferred: false };
         let Ok(template) = Template::parse(text) else {
             return Ok(unknown);
         };
-        if reaches(self.runbook, name, name) {
+        if let_depends_on(self.runbook, name, name) {
             return Ok(unknown);
         }
-        let mut late = false;
+        let mut is_deferred = false;
         for path in template.references() {
-            let resolved = self.resolve(path).map_err(|error| NoReference {
+            let resolved = self.resolve(path).map_err(|error| ResolveError {
                 message: format!("`{name}` cannot be used here: {}", error.message),
                 ..error
             })?;
-            late |= resolved.late;
+            is_deferred |= resolved.is_deferred;
         }
-        let of = single(text, &template).map_or(Type::Text, |expr| self.infer(expr.as_str()));
-        Ok(Resolved { of, late })
+        let ty = as_single_expression(text, &template).map_or(Type::Text, |expr| self.infer_type(expr.as_str()));
+        Ok(Resolved { ty, is_deferred })
     }
 
-    fn output(&self, below: &[&str], path: &str) -> Result<Resolved, NoReference> {
+    fn resolve_step_output(&self, below: &[&str], path: &str) -> Result<Resolved, ResolveError> {
         let [id, rest @ ..] = below else {
-            return Err(NoReference::new("name a step and a field of its output").hint("write `steps.ID.FIELD`"));
+            return Err(ResolveError::new("name a step and a field of its output").hint("write `steps.ID.FIELD`"));
         };
-        let Some((_, gives)) = self.steps.iter().rev().find(|(known, _)| known == id) else {
+        let Some((_, output)) = self.steps.iter().rev().find(|(known, _)| known == id) else {
             if self.all_steps.contains_key(id) {
-                return Err(NoReference::new(format!("the output of step `{id}` is not available here"))
+                return Err(ResolveError::new(format!("the output of step `{id}` is not available here"))
                     .hint("a step can read only earlier steps, and cannot read into a `for_each` from outside"));
             }
             let known: Vec<&str> = self.steps.iter().map(|(id, _)| *id).collect();
-            return Err(NoReference::new(format!("unknown step `{id}`")).near(id, &known));
+            return Err(ResolveError::new(format!("unknown step `{id}`")).suggest(id, &known));
         };
-        let of = match gives {
-            Gives::Output(kind) => output_field(kind, rest, path)?,
-            Gives::Unknown => Type::Any,
-            Gives::Nothing => {
-                return Err(NoReference::new(format!("`{id}` is not a single action and has no output"))
+        let ty = match output {
+            StepOutput::Output(kind) => resolve_output_field(kind, rest, path)?,
+            StepOutput::Unknown => Type::Any,
+            StepOutput::Nothing => {
+                return Err(ResolveError::new(format!("`{id}` is not a single action and has no output"))
                     .hint("refer to a step that has `do`"));
             }
         };
-        Ok(Resolved { of, late: true })
+        Ok(Resolved { ty, is_deferred: true })
     }
 
-    fn fact(&self, below: &[&str], path: &str) -> Result<Resolved, NoReference> {
-        if !self.facts {
-            return Err(NoReference::new("facts are not available here")
+    fn resolve_fact(&self, below: &[&str], path: &str) -> Result<Resolved, ResolveError> {
+        if !self.allows_facts {
+            return Err(ResolveError::new("facts are not available here")
                 .hint("facts are gathered after the parameters are resolved"));
         }
         let known: Vec<&str> = self.runbook.facts.keys().map(String::as_str).collect();
         let [name, rest @ ..] = below else {
-            return Err(NoReference::new("name a fact and a field of it").hint("write `facts.NAME.FIELD`"));
+            return Err(ResolveError::new("name a fact and a field of it").hint("write `facts.NAME.FIELD`"));
         };
         let Some(fact) = self.runbook.facts.get(*name) else {
-            return Err(NoReference::new(format!("unknown fact `{name}`")).near(name, &known));
+            return Err(ResolveError::new(format!("unknown fact `{name}`")).suggest(name, &known));
         };
         let kind = fact.action.keys().next().and_then(|name| crate::engine::registry::action_kind(name));
-        let of = match (rest, kind) {
+        let ty = match (rest, kind) {
             (["all"], _) => Type::List(&Type::Any),
-            (_, Some(kind)) => output_field(kind, rest, path)?,
+            (_, Some(kind)) => resolve_output_field(kind, rest, path)?,
             (_, None) => Type::Any,
         };
-        Ok(Resolved { of, late: false })
+        Ok(Resolved { ty, is_deferred: false })
     }
 
     /// The type of an expression, if it is a path with filters that keep or define the type.
-    pub(super) fn infer(&self, text: &str) -> Type {
-        self.type_of(text).unwrap_or(Type::Any)
+    pub(super) fn infer_type(&self, text: &str) -> Type {
+        self.try_infer_type(text).unwrap_or(Type::Any)
     }
 
     /// Like `infer_type`, but fails if a filter such as `sort(attribute='leads')` names an unknown attribute.
-    pub(super) fn type_of(&self, text: &str) -> Result<Type, NoReference> {
-        let mut pieces = pipeline(text).into_iter().map(str::trim);
+    pub(super) fn try_infer_type(&self, text: &str) -> Result<Type, ResolveError> {
+        let mut pieces = split_pipeline(text).into_iter().map(str::trim);
         let first = pieces.next().filter(|first| is_path(first));
         let Some(Ok(start)) = first.map(|first| self.resolve(first)) else {
             return Ok(Type::Any);
         };
-        let mut of = start.of;
+        let mut ty = start.ty;
         for filter in pieces {
-            if let Type::List(item) = of {
-                for attribute in attributes_of(filter) {
+            if let Type::List(item) = ty {
+                for attribute in parse_attributes(filter) {
                     let parts: Vec<&str> = attribute.split('.').collect();
-                    fields(*item, &parts, item.description().to_owned())?;
+                    resolve_fields(*item, &parts, item.description().to_owned())?;
                 }
             }
-            of = filtered(of, filter);
+            ty = infer_filter_type(ty, filter);
         }
-        Ok(of)
+        Ok(ty)
     }
 }
 
 /// Whether the `let` variable `from` refers to `to`, directly or indirectly.
-pub(super) fn reaches(runbook: &Runbook, from: &str, to: &str) -> bool {
+pub(super) fn let_depends_on(runbook: &Runbook, from: &str, to: &str) -> bool {
     let mut open = vec![from.to_owned()];
     let mut known: Vec<String> = Vec::new();
     while let Some(name) = open.pop() {
@@ -238,7 +239,7 @@ pub(super) fn reaches(runbook: &Runbook, from: &str, to: &str) -> bool {
 }
 
 /// Returns the expression if `text` consists of exactly one `${{ … }}`. `template` must be parsed from `text`.
-pub(super) fn single<'t>(text: &str, template: &'t Template) -> Option<&'t Expr> {
+pub(super) fn as_single_expression<'t>(text: &str, template: &'t Template) -> Option<&'t Expr> {
     let mut expressions = template.expressions();
     let (expr, _) = expressions.next()?;
     (expressions.next().is_none()
@@ -248,10 +249,10 @@ pub(super) fn single<'t>(text: &str, template: &'t Template) -> Option<&'t Expr>
     .then_some(expr)
 }
 
-fn output_field(kind: &'static ActionKind, rest: &[&str], path: &str) -> Result<Type, NoReference> {
+fn resolve_output_field(kind: &'static ActionKind, rest: &[&str], path: &str) -> Result<Type, ResolveError> {
     let names: Vec<&str> = kind.output.iter().map(|output| output.name).collect();
     let [field, below @ ..] = rest else {
-        return Err(NoReference::new(format!("`{path}` names no field")).near("", &names));
+        return Err(ResolveError::new(format!("`{path}` names no field")).suggest("", &names));
     };
     let Some(output) = kind.output.iter().find(|output| output.name == *field) else {
         let message = if names.is_empty() {
@@ -259,28 +260,28 @@ fn output_field(kind: &'static ActionKind, rest: &[&str], path: &str) -> Result<
         } else {
             format!("the output of `{}` has no field `{field}`", kind.name)
         };
-        return Err(NoReference::new(message).near(field, &names));
+        return Err(ResolveError::new(message).suggest(field, &names));
     };
-    fields(Type::of_output(output.value_type), below, format!("`{field}`"))
+    resolve_fields(Type::from_output(output.value_type), below, format!("`{field}`"))
 }
 
 /// Follows a path of fields and returns its type. `owner` names the starting value in errors.
-fn fields(mut of: Type, below: &[&str], mut owner: String) -> Result<Type, NoReference> {
+fn resolve_fields(mut ty: Type, below: &[&str], mut owner: String) -> Result<Type, ResolveError> {
     for name in below {
-        let Some(known) = of.fields() else { return Ok(Type::Any) };
+        let Some(known) = ty.fields() else { return Ok(Type::Any) };
         let Some(field) = known.iter().find(|field: &&Field| field.name == *name) else {
             let names: Vec<&str> = known.iter().map(|field| field.name).collect();
             let message = if names.is_empty() {
-                format!("{owner} is {} and has no `{name}`", of.description())
+                format!("{owner} is {} and has no `{name}`", ty.description())
             } else {
                 format!("{owner} has no field `{name}`")
             };
-            return Err(NoReference::new(message).near_field(name, &names));
+            return Err(ResolveError::new(message).suggest_field(name, &names));
         };
         owner = format!("`{name}`");
-        of = field.of;
+        ty = field.ty;
     }
-    Ok(of)
+    Ok(ty)
 }
 
 pub(super) fn is_path(text: &str) -> bool {
@@ -291,12 +292,12 @@ pub(super) fn is_path(text: &str) -> bool {
         })
 }
 
-fn filtered(of: Type, filter: &str) -> Type {
+fn infer_filter_type(ty: Type, filter: &str) -> Type {
     let name = filter.split('(').next().unwrap_or_default().trim();
-    match (name, of) {
+    match (name, ty) {
         ("length" | "count", _) => Type::Number,
         ("sort" | "select" | "reject" | "selectattr" | "rejectattr" | "list" | "reverse" | "unique", Type::List(_)) => {
-            of
+            ty
         }
         ("first" | "last", Type::List(item)) => *item,
         ("join" | "lower" | "upper" | "trim" | "string", _) => Type::Text,
@@ -306,7 +307,7 @@ fn filtered(of: Type, filter: &str) -> Type {
 }
 
 /// The attribute names that are passed to a filter as string literals.
-fn attributes_of(filter: &str) -> Vec<&str> {
+fn parse_attributes(filter: &str) -> Vec<&str> {
     let (name, arguments) = filter.split_once('(').unwrap_or_default();
     let from = match name.trim() {
         "selectattr" | "rejectattr" => Some(0),
@@ -323,14 +324,14 @@ fn attributes_of(filter: &str) -> Vec<&str> {
 }
 
 /// Splits an expression at each top-level `|`.
-fn pipeline(text: &str) -> Vec<&str> {
+fn split_pipeline(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let (mut depth, mut start) = (0_usize, 0);
-    let mut within: Option<char> = None;
+    let mut open_quote: Option<char> = None;
     for (index, letter) in text.char_indices() {
-        match (within, letter) {
-            (Some(mark), _) => within = within.filter(|_| letter != mark),
-            (None, '\'' | '"') => within = Some(letter),
+        match (open_quote, letter) {
+            (Some(mark), _) => open_quote = open_quote.filter(|_| letter != mark),
+            (None, '\'' | '"') => open_quote = Some(letter),
             (None, '(' | '[' | '{') => depth += 1,
             (None, ')' | ']' | '}') => depth = depth.saturating_sub(1),
             (None, '|') if depth == 0 => {
@@ -342,9 +343,9 @@ fn pipeline(text: &str) -> Vec<&str> {
     }
     found.push(&text[start..]);
     // An operator after the last filter makes it more than a pipeline.
-    let is_more = found.iter().skip(1).any(|part| {
+    let has_operator = found.iter().skip(1).any(|part| {
         let after = part.rsplit_once(')').map_or(part.trim(), |(_, after)| after.trim());
         after.contains(' ') || (part.contains(')') && !after.is_empty())
     });
-    if is_more { vec![""] } else { found }
+    if has_operator { vec![""] } else { found }
 }

@@ -2,8 +2,8 @@
 
 use super::{Field, Type};
 
-const fn field(name: &'static str, of: Type, doc: &'static str) -> Field {
-    Field { name, of, doc }
+const fn field(name: &'static str, ty: Type, doc: &'static str) -> Field {
+    Field { name, ty, doc }
 }
 
 pub(super) const TEXTS: Type = Type::List(&Type::Text);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::world::{Ending as End, Mishap, When, World};
-use etcdops::engine::run::driver::Ending;
+use etcdops::engine::run::driver::RunResult;
 
 use super::super::harness::{Deaths, Fate, Record, is_done, is_withdrawn, live};
 use super::super::{REST, Sweep};
@@ -109,7 +109,7 @@ impl Sweep<'_> {
         Some((moment.world.fork(), self.record.first(most)))
     }
 
-    fn conclude(&self, world: &World, record: &Record, ending: Option<&Ending>, what: &str) {
+    fn conclude(&self, world: &World, record: &Record, ending: Option<&RunResult>, what: &str) {
         if is_done(ending) {
             self.compare(world, record, what);
         } else if is_withdrawn(ending) && self.scenario.world.leader().is_none() {

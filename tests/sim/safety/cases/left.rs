@@ -2,7 +2,7 @@
 
 use crate::world::World;
 use etcdops::base::id::RunId;
-use etcdops::engine::run::driver::Ending;
+use etcdops::engine::run::driver::RunResult;
 
 /// Why a run that was refused may have left its marker, so that only `runs abandon` takes it away.
 pub(super) struct Left {
@@ -17,9 +17,9 @@ impl Left {
     }
 
     /// The hosts with its marker were unreachable when the run gave up, and it reported each of them.
-    pub(super) fn on_silent_hosts(world: &World, run: &RunId, ending: Option<&Ending>) -> Self {
+    pub(super) fn on_silent_hosts(world: &World, run: &RunId, ending: Option<&RunResult>) -> Self {
         let marked = world.marked_by(run);
-        let text = ending.map(Ending::text).unwrap_or_default();
+        let text = ending.map(RunResult::text).unwrap_or_default();
         let said = |host: &str| text.contains("runs abandon") && text.contains(host);
         let reason = match marked.iter().find(|(host, reached)| *reached || !said(host)) {
             Some((host, true)) => Err(format!("the marker on {host} could have been taken away")),

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::world::World;
 use etcdops::engine::event::Operator;
-use etcdops::engine::run::begin::{RunContext, begin};
+use etcdops::engine::run::begin::{RunContext, begin_run};
 use etcdops::engine::run::confirmation::Confirmation;
-use etcdops::engine::run::driver::Ending;
+use etcdops::engine::run::driver::RunResult;
 use etcdops::engine::run::interrupt::Interrupt;
 use etcdops::transport::Transport;
 use futures_util::future::join;
@@ -22,7 +22,7 @@ pub fn both(
     consents: &[Confirmation<'_>; 2],
     records: &[Record; 2],
     later: Duration,
-) -> Option<[Ending; 2]> {
+) -> Option<[RunResult; 2]> {
     let interrupts = [Interrupt::default(), Interrupt::default()];
     let means = |place: usize| RunContext {
         transport: world,
@@ -43,8 +43,8 @@ pub fn both(
     };
     let second = async {
         world.pause(later).await;
-        begin(&consents[1], means(1)).await
+        begin_run(&consents[1], means(1)).await
     };
-    let (one, two) = world.drive(join(begin(&consents[0], means(0)), second))?;
+    let (one, two) = world.drive(join(begin_run(&consents[0], means(0)), second))?;
     Some([one, two])
 }

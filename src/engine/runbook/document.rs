@@ -14,8 +14,8 @@ pub struct Document {
 }
 
 /// Appends a segment to a JSON pointer.
-pub(super) fn child(pointer: &str, step: &str) -> String {
-    pointer.to_owned() + &edit::pointer([step])
+pub(super) fn child_pointer(pointer: &str, segment: &str) -> String {
+    pointer.to_owned() + &edit::pointer([segment])
 }
 
 /// Creates diagnostics for the file that is being checked.
@@ -40,7 +40,7 @@ impl CheckedFile<'_> {
     }
 
     /// Points to a range within a string value.
-    pub(super) fn within(
+    pub(super) fn at_substring(
         &self,
         pointer: &str,
         text: &str,

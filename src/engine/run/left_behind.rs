@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::state::{CallState, State};
-use super::store::Stored;
+use super::store::StoredRun;
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
 
 /// A hold or a fence that may still be in effect.
-pub struct Left<'a> {
+pub struct Leftover<'a> {
     pub step: &'a PlannedStep,
     /// The call that acquired the hold or set the fence.
     pub call: &'a PlannedCall,
@@ -21,30 +21,30 @@ pub struct Left<'a> {
     pub is_hold: bool,
 }
 
-impl Left<'_> {
+impl Leftover<'_> {
     pub fn text(&self) -> String {
         if self.is_hold {
-            return on_host(self.call);
+            return describe_with_host(self.call);
         }
-        on_place(self.call.host.as_deref(), "etcd is stopped and fenced")
+        prefix_host(self.call.host.as_deref(), "etcd is stopped and fenced")
     }
 }
 
-pub fn texts(plan: &Plan, state: &State) -> Vec<String> {
-    all(plan, state).iter().map(Left::text).collect()
+pub fn describe_leftovers(plan: &Plan, state: &State) -> Vec<String> {
+    find_leftovers(plan, state).iter().map(Leftover::text).collect()
 }
 
-pub fn all<'a>(plan: &'a Plan, state: &'a State) -> Vec<Left<'a>> {
+pub fn find_leftovers<'a>(plan: &'a Plan, state: &'a State) -> Vec<Leftover<'a>> {
     let mut found = Vec::new();
-    for (take, give) in still_held(plan, state) {
-        found.extend(take.calls.iter().map(|call| Left {
-            step: take,
+    for (acquire, release) in find_unreleased_holds(plan, state) {
+        found.extend(acquire.calls.iter().map(|call| Leftover {
+            step: acquire,
             call,
-            probe_call: give.calls.iter().find(|back| back.host == call.host).unwrap_or(call),
+            probe_call: release.calls.iter().find(|back| back.host == call.host).unwrap_or(call),
             is_hold: true,
         }));
     }
-    found.extend(fenced(plan, state).into_iter().map(|(step, call)| Left {
+    found.extend(find_active_fences(plan, state).into_iter().map(|(step, call)| Leftover {
         step,
         call,
         probe_call: call,
@@ -54,7 +54,7 @@ pub fn all<'a>(plan: &'a Plan, state: &'a State) -> Vec<Left<'a>> {
 }
 
 /// The fencing calls that an unfinished run has started, on hosts where it has not started etcd since.
-fn fenced<'a>(plan: &'a Plan, state: &State) -> Vec<StepCall<'a>> {
+fn find_active_fences<'a>(plan: &'a Plan, state: &State) -> Vec<StepCall<'a>> {
     let mut found: Vec<StepCall<'_>> = Vec::new();
     if state.abandoned || state.ended == Some(RunOutcome::Done) {
         return found;
@@ -102,31 +102,32 @@ pub fn changed_settings<'a>(plan: &'a Plan, state: &'a State) -> BTreeMap<(&'a s
 
 /// The reasons why this run blocks others until it is resumed or abandoned: holds, fences, calls that may still take
 /// effect, or a partly recovered cluster.
-pub fn unfinished(plan: &Plan, state: &State) -> Vec<String> {
+pub fn list_blockers(plan: &Plan, state: &State) -> Vec<String> {
     if !state.changes_began || state.abandoned || state.ended == Some(RunOutcome::Done) {
         return Vec::new();
     }
-    let mut found: Vec<String> = texts(plan, state).into_iter().map(|text| format!("not reverted: {text}")).collect();
-    found.extend(in_doubt(plan, state).into_iter().map(|call| format!("outcome unknown: {call}")));
+    let mut found: Vec<String> =
+        describe_leftovers(plan, state).into_iter().map(|text| format!("not reverted: {text}")).collect();
+    found.extend(describe_calls_in_doubt(plan, state).into_iter().map(|call| format!("outcome unknown: {call}")));
     if found.is_empty() && has_replaced_cluster(plan, state) {
         found.push("the cluster is only partly recovered".to_owned());
     }
     found
 }
 
-fn replacing(plan: &Plan) -> impl Iterator<Item = StepCall<'_>> {
+fn find_replacing_calls(plan: &Plan) -> impl Iterator<Item = StepCall<'_>> {
     let replaces = |call: &PlannedCall| matches!(call.action.name.as_str(), "etcd.swap" | "etcd.force_new_cluster");
     plan.calls().filter(move |(_, call)| replaces(call))
 }
 
 /// Whether the plan replaces the cluster with a restored or rebuilt one.
 pub fn replaces_cluster(plan: &Plan) -> bool {
-    replacing(plan).next().is_some()
+    find_replacing_calls(plan).next().is_some()
 }
 
 /// Whether a recovery has started to replace the cluster.
 pub fn has_replaced_cluster(plan: &Plan, state: &State) -> bool {
-    replacing(plan).any(|(step, call)| state.is_call_started(&step.path, call))
+    find_replacing_calls(plan).any(|(step, call)| state.is_call_started(&step.path, call))
 }
 
 /// Whether the run has started to replace the data or to bootstrap a new cluster.
@@ -146,7 +147,7 @@ pub fn will_replace_cluster(plan: &Plan, state: &State) -> bool {
 
 /// Whether a recovery has yet to replace the cluster and expects no member to serve, because it started without quorum
 /// or has stopped all members.
-pub fn expects_silence(plan: &Plan, state: &State) -> bool {
+pub fn expects_cluster_down(plan: &Plan, state: &State) -> bool {
     let stops = |call: &PlannedCall| call.action.name == "service.stop" && call.action.with["fence"] == true;
     let mut stopped = plan.calls().filter(|(_, call)| stops(call)).peekable();
     let all_stopped = stopped.peek().is_some() && stopped.all(|(step, call)| state.is_call_done(&step.path, call));
@@ -154,17 +155,17 @@ pub fn expects_silence(plan: &Plan, state: &State) -> bool {
 }
 
 /// What takes up space on hosts: the run's own files, and old data that was moved aside.
-pub fn data(plan: &Plan, state: &State) -> Vec<String> {
-    let files = files(plan, state).into_iter();
+pub fn describe_leftover_data(plan: &Plan, state: &State) -> Vec<String> {
+    let files = find_leftover_files(plan, state).into_iter();
     let files = files.map(|(host, path)| format!("{host}: {path}"));
     let moves_aside = |call: &PlannedCall| matches!(call.action.name.as_str(), "etcd.swap" | "file.move_aside");
     let moved = plan.calls().filter(|(step, call)| moves_aside(call) && state.is_call_started(&step.path, call));
-    let moved = moved.map(|(_, call)| on_host(call));
+    let moved = moved.map(|(_, call)| describe_with_host(call));
     files.chain(moved).collect()
 }
 
 /// The host and path of each temporary file that the run has not removed. Each may be as large as the database.
-pub fn files(plan: &Plan, state: &State) -> Vec<(String, String)> {
+pub fn find_leftover_files(plan: &Plan, state: &State) -> Vec<(String, String)> {
     let own = format!("/{}/files/", plan.run);
     let mut files = Vec::new();
     for (step, call) in plan.calls() {
@@ -192,34 +193,37 @@ pub fn files(plan: &Plan, state: &State) -> Vec<(String, String)> {
 }
 
 /// The acquire and release steps of each unreleased hold, innermost first.
-fn still_held<'a>(plan: &'a Plan, state: &'a State) -> impl Iterator<Item = (&'a PlannedStep, &'a PlannedStep)> {
-    let holds = plan.holds().map(move |hold| (&plan.steps[hold.take], &plan.steps[hold.give]));
-    holds.filter(move |(take, give)| state.is_begun(take) && !state.is_done(&give.path))
+fn find_unreleased_holds<'a>(
+    plan: &'a Plan,
+    state: &'a State,
+) -> impl Iterator<Item = (&'a PlannedStep, &'a PlannedStep)> {
+    let holds = plan.holds().map(move |hold| (&plan.steps[hold.acquire], &plan.steps[hold.release]));
+    holds.filter(move |(acquire, release)| state.has_started_call(acquire) && !state.is_done(&release.path))
 }
 
 /// The steps that would release the remaining holds.
-pub fn owed<'a>(plan: &'a Plan, state: &'a State) -> Vec<&'a PlannedStep> {
-    still_held(plan, state).map(|(_, give)| give).collect()
+pub fn find_release_steps<'a>(plan: &'a Plan, state: &'a State) -> Vec<&'a PlannedStep> {
+    find_unreleased_holds(plan, state).map(|(_, release)| release).collect()
 }
 
 /// Calls that were started and have an unknown outcome.
-pub fn doubtful(stored: &Stored) -> Vec<String> {
-    in_doubt(&stored.plan, &stored.state)
+pub fn describe_unknown_outcomes(stored: &StoredRun) -> Vec<String> {
+    describe_calls_in_doubt(&stored.plan, &stored.state)
 }
 
-fn in_doubt(plan: &Plan, state: &State) -> Vec<String> {
+fn describe_calls_in_doubt(plan: &Plan, state: &State) -> Vec<String> {
     let in_doubt = plan.calls().filter(|(step, call)| {
         let call = state.call(&step.path, call.host.as_deref());
-        call.is_some_and(CallState::in_doubt)
+        call.is_some_and(CallState::is_in_doubt)
     });
-    in_doubt.map(|(_, call)| on_host(call)).collect()
+    in_doubt.map(|(_, call)| describe_with_host(call)).collect()
 }
 
-pub fn on_host(call: &PlannedCall) -> String {
-    on_place(call.host.as_deref(), &call.describe)
+pub fn describe_with_host(call: &PlannedCall) -> String {
+    prefix_host(call.host.as_deref(), &call.describe)
 }
 
-fn on_place(host: Option<&str>, what: &str) -> String {
+fn prefix_host(host: Option<&str>, what: &str) -> String {
     host.map_or_else(|| what.to_owned(), |host| format!("{host}: {what}"))
 }
 
@@ -233,7 +237,7 @@ mod tests {
     use crate::step::Risk;
 
     /// A run that has started these calls on etcd-3, each given as action, parameters and output.
-    fn begun(calls: &[(&str, Value, Value)], is_done: bool) -> (Plan, State) {
+    fn started_run(calls: &[(&str, Value, Value)], is_done: bool) -> (Plan, State) {
         let mut state = State::default();
         let steps = calls.iter().enumerate().map(|(number, (action, with, output))| {
             let path = number.to_string();
@@ -249,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_file_fits_as_it_was_until_the_run_builds_on_it() {
+    fn settings_diff_is_dropped_once_the_run_depends_on_it() {
         let listen = json!({ "settings": { "listen-peer-urls": "http://0.0.0.0:2390" } });
         let output = json!({ "files": ["/etc/default/etcd"], "diff": "+A=1" });
         let write = |with: &Value| ("etcd.configure", with.clone(), output.clone());
@@ -263,18 +267,18 @@ mod tests {
             (vec![write(&listen), write(&listen)], None),
         ] {
             for is_done in [true, false] {
-                let (plan, state) = begun(&calls, is_done);
+                let (plan, state) = started_run(&calls, is_done);
                 let found = changed_settings(&plan, &state);
                 assert_eq!(found, BTreeMap::from([(("etcd-3", "/etc/default/etcd"), change)]), "{calls:?}");
             }
         }
-        let (plan, _) = begun(&[write(&listen)], true);
+        let (plan, _) = started_run(&[write(&listen)], true);
         assert_eq!(changed_settings(&plan, &State::default()), BTreeMap::new(), "nothing was begun");
     }
 
     #[test]
     fn only_a_stop_with_a_fence_has_fenced_a_host() {
-        let stop = |fence: bool| begun(&[("service.stop", json!({ "fence": fence }), Value::Null)], true);
+        let stop = |fence: bool| started_run(&[("service.stop", json!({ "fence": fence }), Value::Null)], true);
         let (plan, state) = stop(true);
         assert_eq!(fenced_hosts(&plan, &state), BTreeSet::from(["etcd-3"]));
         assert_eq!(fenced_hosts(&plan, &State::default()), BTreeSet::new(), "it was never begun");

@@ -7,28 +7,28 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Driver;
 use crate::engine::run::lock::LockLost;
-use crate::engine::run::queries::together;
+use crate::engine::run::queries::dispatch_in_parallel;
 use crate::op::host::HostOp;
 use crate::op::{Call, CallTarget, Observation, Observations, Query};
 
 /// How long a service state is cached. The query itself takes about half as long, so repeating it would gain little.
-const FRESH: SignedDuration = SignedDuration::from_millis(200);
+const MAX_AGE: SignedDuration = SignedDuration::from_millis(200);
 
 #[derive(Default)]
-pub(super) struct Recent {
+pub(super) struct QueryCache {
     /// The service state of each host, with the start time of its query.
     units: Mutex<BTreeMap<String, (Timestamp, Observation)>>,
     /// The step path and result of the last lock check. The calls of a step start together and share one check.
-    lost: tokio::sync::Mutex<Option<(String, Option<LockLost>)>>,
+    lock_check: tokio::sync::Mutex<Option<(String, Option<LockLost>)>>,
 }
 
-impl Recent {
+impl QueryCache {
     fn units(&self) -> MutexGuard<'_, BTreeMap<String, (Timestamp, Observation)>> {
         self.units.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Forgets the observations that a call may have made outdated.
-    pub(super) fn forget(&self, call: &Call) {
+    pub(super) fn invalidate(&self, call: &Call) {
         let mut units = self.units();
         match &call.to {
             CallTarget::Host { host, .. } => drop(units.remove(host)),
@@ -38,7 +38,7 @@ impl Recent {
 }
 
 /// The host, if the query inspects its service.
-fn unit(query: &Query) -> Option<&String> {
+fn inspected_host(query: &Query) -> Option<&String> {
     match query {
         Query::Host { host, op: HostOp::InspectService(_) } => Some(host),
         _ => None,
@@ -47,33 +47,35 @@ fn unit(query: &Query) -> Option<&String> {
 
 impl Driver<'_, '_> {
     /// Runs the queries in parallel, and caches the service states.
-    pub(in crate::engine::run) async fn see(&self, queries: &[Query]) -> Vec<Observation> {
+    pub(in crate::engine::run) async fn run_queries(&self, queries: &[Query]) -> Vec<Observation> {
         let (cluster, began) = (&self.plan.cluster, self.transport.now());
-        let observations = together(queries, cluster, self.transport, cluster.call_timeout).await;
-        let units =
-            queries.iter().zip(&observations).filter_map(|(query, observation)| Some((unit(query)?, observation)));
+        let observations = dispatch_in_parallel(queries, cluster, self.transport, cluster.call_timeout).await;
+        let units = queries
+            .iter()
+            .zip(&observations)
+            .filter_map(|(query, observation)| Some((inspected_host(query)?, observation)));
         let succeeded = units.filter(|(_, observation)| !matches!(observation, Observation::Failed(_)));
-        self.recent.units().extend(succeeded.map(|(host, observation)| (host.clone(), (began, observation.clone()))));
+        self.cache.units().extend(succeeded.map(|(host, observation)| (host.clone(), (began, observation.clone()))));
         observations
     }
 
     /// Runs every query that `read` requests, and returns its result with the observations.
     pub(in crate::engine::run) async fn observe<T>(&self, read: impl Fn(&Observations) -> T) -> (T, Observations) {
-        self.complete(Observations::default(), read).await
+        self.observe_missing(Observations::default(), read).await
     }
 
     /// Like `observe`, but reuses cached service states.
-    pub(in crate::engine::run) async fn observe_or_recall<T>(
+    pub(in crate::engine::run) async fn observe_cached<T>(
         &self,
         read: impl Fn(&Observations) -> T,
     ) -> (T, Observations) {
         let queries = Observations::required_queries(&read);
-        let observations = self.see_or_recall(&queries).await;
-        self.complete(queries.into_iter().zip(observations).collect(), read).await
+        let observations = self.run_queries_cached(&queries).await;
+        self.observe_missing(queries.into_iter().zip(observations).collect(), read).await
     }
 
     /// Like `observe`, but starts from existing observations.
-    pub(in crate::engine::run) async fn complete<T>(
+    pub(in crate::engine::run) async fn observe_missing<T>(
         &self,
         mut observations: Observations,
         read: impl Fn(&Observations) -> T,
@@ -85,34 +87,35 @@ impl Driver<'_, '_> {
                 return (result, observations);
             }
 
-            let responses = self.see(&missing).await;
+            let responses = self.run_queries(&missing).await;
             std::iter::zip(missing, responses).for_each(|(query, observation)| observations.add(query, observation));
         }
     }
 
     /// Like `run_queries`, but reuses cached service states.
-    pub(in crate::engine::run) async fn see_or_recall(&self, queries: &[Query]) -> Vec<Observation> {
+    pub(in crate::engine::run) async fn run_queries_cached(&self, queries: &[Query]) -> Vec<Observation> {
         let now = self.transport.now();
-        let recalled: Vec<Option<Observation>> = {
-            let units = self.recent.units();
-            let fresh = |(began, _): &&(Timestamp, Observation)| now.duration_since(*began) <= FRESH;
-            let known =
-                |query: &Query| units.get(unit(query)?).filter(fresh).map(|(_, observation)| observation.clone());
+        let cached: Vec<Option<Observation>> = {
+            let units = self.cache.units();
+            let fresh = |(began, _): &&(Timestamp, Observation)| now.duration_since(*began) <= MAX_AGE;
+            let known = |query: &Query| {
+                units.get(inspected_host(query)?).filter(fresh).map(|(_, observation)| observation.clone())
+            };
             queries.iter().map(known).collect()
         };
-        let unknown = queries.iter().zip(&recalled).filter(|(_, known)| known.is_none());
+        let unknown = queries.iter().zip(&cached).filter(|(_, known)| known.is_none());
         let unknown: Vec<Query> = unknown.map(|(query, _)| query.clone()).collect();
-        let mut observations = self.see(&unknown).await.into_iter();
-        recalled.into_iter().filter_map(|known| known.or_else(|| observations.next())).collect()
+        let mut observations = self.run_queries(&unknown).await.into_iter();
+        cached.into_iter().filter_map(|known| known.or_else(|| observations.next())).collect()
     }
 
     /// Like `check_lock`, but all calls of a step share the result.
-    pub(in crate::engine::run) async fn lost_before(&self, step: &str) -> Option<LockLost> {
-        let mut known = self.recent.lost.lock().await;
+    pub(in crate::engine::run) async fn check_lock_once(&self, step: &str) -> Option<LockLost> {
+        let mut known = self.cache.lock_check.lock().await;
         if let Some((_, lost)) = known.as_ref().filter(|(of, _)| of == step) {
             return lost.clone();
         }
-        let lost = self.lost().await;
+        let lost = self.check_lock().await;
         known.insert((step.to_owned(), lost)).1.clone()
     }
 }

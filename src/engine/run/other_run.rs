@@ -2,11 +2,11 @@
 
 use futures_util::future::join_all;
 
-use super::driver::Ending;
+use super::driver::RunResult;
 use super::lock::{self, LockError};
 use super::operator;
 use super::recorder::Recorder;
-use super::store::{Store, Stored};
+use super::store::{Store, StoredRun};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
 use crate::base::quote::quote;
@@ -22,7 +22,7 @@ pub enum RunProgress {
     /// Its process is running on this machine.
     Running,
     /// It has ended, or was cut off before its first change, and holds nothing.
-    Over,
+    Finished,
     /// It has failed, was stopped, or could not clean up, and holds nothing: it blocks no other run, and can be resumed.
     Resumable,
     /// It is unfinished, and blocks other runs for these reasons.
@@ -36,7 +36,7 @@ pub enum RunProgress {
 impl RunProgress {
     /// Whether only its marker remains, which the next run removes.
     pub fn blocks_nothing(&self) -> bool {
-        matches!(self, Self::Over | Self::Resumable)
+        matches!(self, Self::Finished | Self::Resumable)
     }
 }
 
@@ -50,18 +50,18 @@ pub struct OtherRun {
 }
 
 impl OtherRun {
-    pub fn recorded(stored: &Stored) -> Self {
-        Self::summarized(&stored.summary(), None)
+    pub fn from_stored(stored: &StoredRun) -> Self {
+        Self::from_summary(&stored.summary(), None)
     }
 
     /// `from` is the host that provided the summary, or `None` for a local run.
-    pub fn summarized(summary: &RunSummary, from: Option<String>) -> Self {
-        Self { run: summary.run.clone(), progress: progress(summary), from }
+    pub fn from_summary(summary: &RunSummary, from: Option<String>) -> Self {
+        Self { run: summary.run.clone(), progress: classify_progress(summary), from }
     }
 
     /// Looks up the run of a marker. Uses the local journal `own` if it is current, and otherwise the copies on
     /// `hosts`, which must start with the marker's host.
-    pub async fn find(marker: &Marker, own: Option<Stored>, hosts: &[&str], transport: &dyn Transport) -> Self {
+    pub async fn find(marker: &Marker, own: Option<StoredRun>, hosts: &[&str], transport: &dyn Transport) -> Self {
         let run = marker.run.clone();
         // The local journal is outdated if another account or machine has resumed the run.
         let has_set_marker = |event: &Event| match &event.kind {
@@ -70,17 +70,17 @@ impl OtherRun {
             }
             _ => false,
         };
-        let is_current = |stored: &Stored| stored.events.iter().any(has_set_marker);
+        let is_current = |stored: &StoredRun| stored.events.iter().any(has_set_marker);
         if let Some(stored) = own.as_ref().filter(|stored| is_current(stored)) {
-            return Self::recorded(stored);
+            return Self::from_stored(stored);
         }
         let found = fetch_journal_copies(&run, hosts, transport).await;
         // With `--from` the longest copy counts, whichever host is named.
         let longest = found.iter().max_by_key(|(_, stored)| stored.state.last_seq);
         let (progress, from) = match (found.first(), longest) {
             // The copies may lack the last records.
-            (Some((host, _)), Some((_, stored))) => match progress(&stored.summary()) {
-                RunProgress::Over if !stored.state.has_ended() => (RunProgress::Elsewhere, Some(*host)),
+            (Some((host, _)), Some((_, stored))) => match classify_progress(&stored.summary()) {
+                RunProgress::Finished if !stored.state.has_ended() => (RunProgress::Elsewhere, Some(*host)),
                 progress => (progress, Some(*host)),
             },
             _ if own.is_some() => (RunProgress::Elsewhere, None),
@@ -90,7 +90,7 @@ impl OtherRun {
     }
 
     /// Whether the local journal shows that the run's marker is stale.
-    pub fn is_over_here(&self) -> bool {
+    pub fn is_known_stale(&self) -> bool {
         self.progress.blocks_nothing() && self.from.is_none()
     }
 
@@ -100,10 +100,10 @@ impl OtherRun {
     }
 
     /// Completes a sentence that starts with the run's name.
-    pub fn state(&self) -> String {
+    pub fn describe_state(&self) -> String {
         match &self.progress {
             RunProgress::Running => "is running on this machine".to_owned(),
-            RunProgress::Over => "has finished, but its lock remains".to_owned(),
+            RunProgress::Finished => "has finished, but its lock remains".to_owned(),
             RunProgress::Resumable => "did not finish and can be resumed".to_owned(),
             RunProgress::Unfinished(holds) => format!("is unfinished ({})", holds.join("; ")),
             RunProgress::Elsewhere => "may be running on another machine".to_owned(),
@@ -120,7 +120,7 @@ impl OtherRun {
                 Hint::text("wait for the run, or interrupt it with Ctrl-C in its terminal")
             }
             RunProgress::Running => etcdops("runs show").arg(self.run.to_string()).arg("--follow").into(),
-            RunProgress::Over => abandon.into(),
+            RunProgress::Finished => abandon.into(),
             RunProgress::Resumable => Hint::from(resume).line(Hint::when("or abandon the run", abandon)),
             RunProgress::Unfinished(_) => Hint::from(resume).line(Hint::when("if it cannot be resumed", abandon)),
             RunProgress::Elsewhere => {
@@ -131,7 +131,7 @@ impl OtherRun {
     }
 }
 
-fn progress(summary: &RunSummary) -> RunProgress {
+fn classify_progress(summary: &RunSummary) -> RunProgress {
     let state = &summary.progress;
     let mut holds = state.holds.clone();
     if state.ended.is_none() && !state.abandoned {
@@ -148,7 +148,7 @@ fn progress(summary: &RunSummary) -> RunProgress {
     let is_over = summary.is_closed() || !state.changes_began || state.reverted_stop;
     match (holds.is_empty(), is_over) {
         (false, _) => RunProgress::Unfinished(holds),
-        (true, true) => RunProgress::Over,
+        (true, true) => RunProgress::Finished,
         (true, false) => RunProgress::Resumable,
     }
 }
@@ -163,7 +163,7 @@ pub struct EarlierRun {
 impl EarlierRun {
     /// Returns `None` for a refused run, which changed nothing. `from` is the host that provided the journal, unless it
     /// is local.
-    pub fn of(stored: &Stored, from: Option<&str>) -> Option<Self> {
+    pub fn from_stored(stored: &StoredRun, from: Option<&str>) -> Option<Self> {
         let (run, state) = (&stored.id, &stored.state);
         let who = state.operator.as_ref().map(|by| format!(" by {}", by.who)).unwrap_or_default();
         let show = from.map_or_else(|| format!("etcdops runs show {run}"), |_| "etcdops health".to_owned());
@@ -180,40 +180,45 @@ impl EarlierRun {
     }
 
     /// Searches the journal copies on these hosts, because another account or machine may have run the plan.
-    pub async fn on_hosts(run: &RunId, hosts: &[&str], transport: &dyn Transport) -> Option<Self> {
+    pub async fn find_on_hosts(run: &RunId, hosts: &[&str], transport: &dyn Transport) -> Option<Self> {
         let copies = fetch_journal_copies(run, hosts, transport).await;
-        copies.iter().find_map(|(host, stored)| Self::of(stored, Some(host)))
+        copies.iter().find_map(|(host, stored)| Self::from_stored(stored, Some(host)))
     }
 }
 
 /// Unreachable hosts are skipped.
-async fn fetch_journal_copies<'h>(run: &RunId, hosts: &[&'h str], transport: &dyn Transport) -> Vec<(&'h str, Stored)> {
+async fn fetch_journal_copies<'h>(
+    run: &RunId,
+    hosts: &[&'h str],
+    transport: &dyn Transport,
+) -> Vec<(&'h str, StoredRun)> {
     let queries = hosts.iter().map(async |host| {
-        let text = ask_host(host, op::ReadJournal { run: run.clone() }, transport, lock::TIME_LIMIT).await.ok()??;
-        Some((*host, Store::parsed(&text).ok()?))
+        let text =
+            ask_host(host, op::ReadJournal { run: run.clone() }, transport, lock::MARKER_TIMEOUT).await.ok()??;
+        Some((*host, Store::parse_journal(&text).ok()?))
     });
     join_all(queries).await.into_iter().flatten().collect()
 }
 
-pub(super) async fn holder((host, marker): (&str, &Marker), recorder: &Recorder<'_>) -> OtherRun {
+pub(super) async fn find_lock_holder((host, marker): (&str, &Marker), recorder: &Recorder<'_>) -> OtherRun {
     let (plan, transport) = (recorder.plan, recorder.transport);
     let others = plan.cluster.hosts.iter().map(|other| other.name.as_str());
     let others = others.filter(|other| *other != host && !plan.dead.iter().any(|dead| dead == other));
-    let others = others.filter(|other| !lock::is_silent(plan, transport, other));
+    let others = others.filter(|other| !lock::is_unresponsive(plan, transport, other));
     let hosts: Vec<&str> = std::iter::once(host).chain(others).collect();
-    OtherRun::find(marker, recorder.other_run(&marker.run), &hosts, transport).await
+    OtherRun::find(marker, recorder.load_other_run(&marker.run), &hosts, transport).await
 }
 
 /// Why the hosts could not be locked, with the commands that free them.
-pub(super) async fn explained(error: &LockError, recorder: &Recorder<'_>) -> Ending {
-    let ending = Ending::new(RunOutcome::Refused, error.to_string());
+pub(super) async fn explain_lock_error(error: &LockError, recorder: &Recorder<'_>) -> RunResult {
+    let ending = RunResult::new(RunOutcome::Refused, error.to_string());
     match error {
-        LockError::Taken { host, marker } => {
-            let other = holder((host, marker), recorder).await;
-            let ending = ending.causes([format!("That run {}.", other.state())]);
+        LockError::HeldByOtherRun { host, marker } => {
+            let other = find_lock_holder((host, marker), recorder).await;
+            let ending = ending.causes([format!("That run {}.", other.describe_state())]);
             ending.hints(other.hint().lines().map(|line| line.to_string()))
         }
-        LockError::Failed { next, .. } => ending.hints([next]),
-        LockError::Unread { .. } => ending,
+        LockError::Failed { hint, .. } => ending.hints([hint]),
+        LockError::Unreadable { .. } => ending,
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{CallExecutor, MAX_POLL_INTERVAL, SHORTEST_PAUSE, Turn, later};
+use super::{CallExecutor, Flow, MAX_POLL_INTERVAL, MIN_POLL_INTERVAL, add_duration};
 use crate::engine::event::CallEnd;
 use crate::engine::run::driver::Halt;
 use crate::op::host::{DetachedState, HostResponse};
@@ -12,36 +12,36 @@ use crate::op::{self, Call, CallError, CallTarget, Fault, Observation, Observati
 
 impl CallExecutor<'_, '_, '_> {
     /// Decides whether to retry a failed call whose effect the probe does not show.
-    pub(super) fn after_failure(&mut self, error: &CallError, saw: &str, observations: &Observations) -> Turn {
-        let again = error.maybe_done || self.action.is_temporary(error);
-        if again && self.has_time() {
-            self.waiting(&format!("{error}; {saw}"));
+    pub(super) fn handle_failure(&mut self, error: &CallError, saw: &str, observations: &Observations) -> Flow {
+        let can_retry = error.maybe_done || self.action.is_temporary(error);
+        if can_retry && self.has_time() {
+            self.show_waiting(&format!("{error}; {saw}"));
             // A call that may still take effect is repeated only after some time, unless repeating it does no harm.
             self.refused = !error.maybe_done;
             if self.refused || self.action.is_repeatable() {
-                self.pause = self.next_try(error);
+                self.poll_interval = self.retry_delay(error);
                 self.last_call = None;
             } else {
-                self.settle();
+                self.allow_retry_once_settled();
             }
-            return Turn::Again;
+            return Flow::Continue;
         }
         if error.maybe_done {
-            return Turn::End(CallEnd::InDoubt { why: error.to_string() });
+            return Flow::End(CallEnd::InDoubt { why: error.to_string() });
         }
         let left = self.action.describe_leftovers(&self.context(), error, observations);
-        Turn::End(CallEnd::Failed { why: error.to_string(), hint: left.or_else(|| error.next_step()) })
+        Flow::End(CallEnd::Failed { why: error.to_string(), hint: left.or_else(|| error.next_step()) })
     }
 
     /// If the error is known to clear at a certain time, waits until then and retries quickly afterwards.
-    fn next_try(&self, error: &CallError) -> Duration {
+    fn retry_delay(&self, error: &CallError) -> Duration {
         let passes = self.action.retry_delay_after_start(error).zip(self.last_start());
-        let Some(due) = passes.map(|(after, started)| later(started, after.0)) else {
+        let Some(due) = passes.map(|(after, started)| add_duration(started, after.0)) else {
             return MAX_POLL_INTERVAL;
         };
         let now = self.driver.transport.now();
         let between = now.duration_since(due).unsigned_abs();
-        if now < due { between } else { (between / 4).clamp(SHORTEST_PAUSE, MAX_POLL_INTERVAL) }
+        if now < due { between } else { (between / 4).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL) }
     }
 
     /// The time of this run's last call that starts a member.
@@ -53,33 +53,40 @@ impl CallExecutor<'_, '_, '_> {
     }
 
     /// Allows a call whose reply was lost to be repeated, but only once it can no longer take effect.
-    fn settle(&mut self) {
-        let started = self.so_far().started_at;
-        let settled = started.is_none_or(|at| self.driver.transport.now() >= later(at, self.action.settle_time().0));
+    fn allow_retry_once_settled(&mut self) {
+        let started = self.call_state().started_at;
+        let settled =
+            started.is_none_or(|at| self.driver.transport.now() >= add_duration(at, self.action.settle_time().0));
         if settled {
             self.last_call = None;
         } else {
-            self.failure =
-                Some(CallError::new(Fault::ConnectionLost, &self.call.describe, self.place(), "the reply was lost"));
+            self.failure = Some(CallError::new(
+                Fault::ConnectionLost,
+                &self.call.describe,
+                self.target_name(),
+                "the reply was lost",
+            ));
         }
     }
 
     /// Waits for a change that is still running on the host after its reply was lost, so that changes never overlap.
     /// Returns `Some` on timeout.
-    pub(super) async fn drain(&mut self) -> Result<Option<CallEnd>, Halt> {
-        let Some(host) = self.call.host.as_ref().filter(|_| self.unanswered) else {
+    pub(super) async fn wait_for_detached_call(&mut self) -> Result<Option<CallEnd>, Halt> {
+        let Some(host) = self.call.host.as_ref().filter(|_| self.is_reply_lost) else {
             return Ok(None);
         };
-        let query =
-            Query::Host { host: host.clone(), op: op::Detached { tag: self.tag(self.so_far().last_attempt()) }.into() };
+        let query = Query::Host {
+            host: host.clone(),
+            op: op::Detached { tag: self.tag(self.call_state().last_attempt()) }.into(),
+        };
         loop {
-            let observations = self.driver.see(std::slice::from_ref(&query)).await;
+            let observations = self.driver.run_queries(std::slice::from_ref(&query)).await;
             let seconds = match observations.first() {
                 Some(Observation::Host(HostResponse::Detached(DetachedState::Running { seconds }))) => *seconds,
                 // The host is unreachable, but the probe may still show the outcome.
                 Some(Observation::Failed(_)) => return Ok(None),
                 _ => {
-                    self.unanswered = false;
+                    self.is_reply_lost = false;
                     return Ok(None);
                 }
             };
@@ -87,7 +94,7 @@ impl CallExecutor<'_, '_, '_> {
             if !self.has_time() {
                 return Ok(Some(CallEnd::InDoubt { why: reason }));
             }
-            self.waiting(&reason);
+            self.show_waiting(&reason);
             self.pause().await?;
         }
     }

@@ -12,44 +12,44 @@ use crate::engine::event::{Event, EventKind, Renderer};
 /// The file name in the run's directory.
 pub const FILE: &str = "present.json";
 
-const EVERY: SignedDuration = SignedDuration::from_millis(300);
+const MIN_WRITE_INTERVAL: SignedDuration = SignedDuration::from_millis(300);
 
 /// Passes all events to another renderer, and keeps the file up to date.
-pub struct Present<'a> {
+pub struct ProgressWriter<'a> {
     inner: Box<dyn Renderer + 'a>,
     file: PathBuf,
     /// The latest wait or transfer event of each host.
-    now: BTreeMap<Option<String>, Event>,
-    written: Timestamp,
+    latest: BTreeMap<Option<String>, Event>,
+    written_at: Timestamp,
 }
 
-impl<'a> Present<'a> {
+impl<'a> ProgressWriter<'a> {
     pub fn new(inner: Box<dyn Renderer + 'a>, dir: &Path) -> Self {
-        Self { inner, file: dir.join(FILE), now: BTreeMap::new(), written: Timestamp::MIN }
+        Self { inner, file: dir.join(FILE), latest: BTreeMap::new(), written_at: Timestamp::MIN }
     }
 
     fn write(&mut self, at: Timestamp) {
-        self.written = at;
-        let all: Vec<&Event> = self.now.values().collect();
+        self.written_at = at;
+        let all: Vec<&Event> = self.latest.values().collect();
         let text = serde_json::to_vec(&all).expect("events have text keys");
         // The file is only for other sessions: the run must not fail because of it.
         let _ = write_cache(&self.file, &text);
     }
 }
 
-impl Renderer for Present<'_> {
+impl Renderer for ProgressWriter<'_> {
     fn show(&mut self, event: &Event) {
         self.inner.show(event);
         match &event.kind {
             EventKind::Waiting { host, .. } | EventKind::Progress { host, .. } => {
-                self.now.insert(host.clone(), event.clone());
-                if event.at.duration_since(self.written) >= EVERY {
+                self.latest.insert(host.clone(), event.clone());
+                if event.at.duration_since(self.written_at) >= MIN_WRITE_INTERVAL {
                     self.write(event.at);
                 }
             }
-            EventKind::CallEnded { host, .. } if self.now.remove(host).is_some() => self.write(event.at),
-            EventKind::StepEnded { .. } if !self.now.is_empty() => {
-                self.now.clear();
+            EventKind::CallEnded { host, .. } if self.latest.remove(host).is_some() => self.write(event.at),
+            EventKind::StepEnded { .. } if !self.latest.is_empty() => {
+                self.latest.clear();
                 self.write(event.at);
             }
             _ => {}
@@ -57,7 +57,7 @@ impl Renderer for Present<'_> {
     }
 }
 
-impl Drop for Present<'_> {
+impl Drop for ProgressWriter<'_> {
     fn drop(&mut self) {
         let _ = ownership::delete(&self.file, Kind::RunFile);
     }
@@ -73,13 +73,13 @@ pub fn read(dir: &Path) -> Vec<Event> {
 mod tests {
     use super::*;
 
-    struct Silent;
+    struct NullRenderer;
 
-    impl Renderer for Silent {
+    impl Renderer for NullRenderer {
         fn show(&mut self, _event: &Event) {}
     }
 
-    fn at(milliseconds: i64, kind: EventKind) -> Event {
+    fn event_at(milliseconds: i64, kind: EventKind) -> Event {
         let at = Timestamp::from_millisecond(milliseconds).unwrap();
         Event { seq: 0, at, kind }
     }
@@ -88,7 +88,7 @@ mod tests {
     fn the_file_has_the_last_progress_of_each_host_until_its_call_ends() {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("journal.jsonl"), r#"{"schema":"etcdops/journal/v1"}"#).unwrap();
-        let mut present = Present::new(Box::new(Silent), dir.path());
+        let mut present = ProgressWriter::new(Box::new(NullRenderer), dir.path());
         let sent = |host: &str, done| EventKind::Progress {
             step: "upload".to_owned(),
             host: Some(host.to_owned()),
@@ -96,10 +96,10 @@ mod tests {
             total: Some(9),
         };
         assert_eq!(read(dir.path()), []);
-        present.show(&at(0, sent("a", 1)));
-        present.show(&at(100, sent("b", 1)));
+        present.show(&event_at(0, sent("a", 1)));
+        present.show(&event_at(100, sent("b", 1)));
         assert_eq!(read(dir.path()).len(), 1, "not at each byte");
-        present.show(&at(400, sent("a", 5)));
+        present.show(&event_at(400, sent("a", 5)));
         let kinds: Vec<EventKind> = read(dir.path()).into_iter().map(|event| event.kind).collect();
         assert_eq!(kinds, [sent("a", 5), sent("b", 1)]);
         let ended = EventKind::CallEnded {
@@ -107,7 +107,7 @@ mod tests {
             host: Some("a".to_owned()),
             end: crate::engine::event::CallEnd::Done { output: serde_json::Value::Null, already: false },
         };
-        present.show(&at(500, ended));
+        present.show(&event_at(500, ended));
         assert_eq!(read(dir.path()).len(), 1);
         drop(present);
         assert!(!dir.path().join(FILE).exists());
