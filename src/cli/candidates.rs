@@ -22,7 +22,7 @@ use crate::observe::record::LastKnown;
 use crate::observe::{Depth, observe};
 use crate::procedures::backup::store;
 use crate::session::dirs;
-use crate::session::settings::{self, GlobalOptions, Surroundings};
+use crate::session::settings::{self, GlobalOptions, ProcessEnv};
 use crate::ui::runbook_view::short;
 use crate::ui::text;
 
@@ -88,7 +88,7 @@ fn topics() -> Vec<(String, String)> {
 /// The command line so far, and the files on this machine that know names.
 pub(super) struct CompletionSource {
     global: GlobalOptions,
-    surroundings: Surroundings,
+    surroundings: ProcessEnv,
     /// The runbook that the line names.
     runbook: Option<String>,
 }
@@ -103,7 +103,7 @@ impl CompletionSource {
                 cluster: option(before, "--cluster"),
                 ..GlobalOptions::default()
             },
-            surroundings: Surroundings::detect(false, None),
+            surroundings: ProcessEnv::detect(false, None),
             runbook: runbook(before),
         }
     }

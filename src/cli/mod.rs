@@ -54,7 +54,7 @@ pub fn accepts(argv: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error> 
     match parse(&mut argv.iter().map(|arg| arg.as_ref().to_owned()).collect()) {
         Ok(_) => Ok(()),
         Err(Rejected::Parser(error)) => Err(error),
-        Err(Rejected::Spelling(failure)) => Err(clap::Error::raw(ErrorKind::UnknownArgument, failure.what)),
+        Err(Rejected::Spelling(failure)) => Err(clap::Error::raw(ErrorKind::UnknownArgument, failure.message)),
     }
 }
 
@@ -197,14 +197,14 @@ fn execute(context: &Context, command: Option<&CliCommand>) -> Result<FollowUp, 
 
 fn show(ui: &Ui, failure: &Failure) {
     if failure.exit == Exit::Bug {
-        ui.bug(&failure.what);
+        ui.bug(&failure.message);
         return;
     }
     ui.error(ErrorView {
-        what: &failure.what,
+        what: &failure.message,
         causes: &failure.causes,
         hint: failure.hint.as_deref(),
-        exhibit: failure.exhibit.as_deref(),
+        exhibit: failure.snippet.as_deref(),
     });
 }
 

@@ -22,7 +22,7 @@ pub struct Simulated {
 /// the time. The inventory and the local state are those of this process.
 pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated {
     let parsed = parse(&mut argv.iter().map(OsString::from).collect());
-    let manner = parsed.as_ref().map_or_else(|_| OutputOptions::default(), |cli| cli.global.manner());
+    let manner = parsed.as_ref().map_or_else(|_| OutputOptions::default(), |cli| cli.global.output_options());
     let (ui, output) = Ui::captured(manner, Screen::plain(80));
     let result = match parsed {
         Ok(Cli { global, command: Some(command) }) => {

@@ -1,6 +1,6 @@
 //! Checks the definition of the command line.
 
-use crate::session::marked_runs::changes;
+use crate::session::marked_runs::locking_commands;
 use crate::ui::cluster_flags::ClusterFlags;
 
 #[test]
@@ -28,7 +28,7 @@ fn commands_that_another_run_blocks_are_known() {
     let mut found = acting(&super::command(), "");
     // A backup changes no host unless it is a cold one, and a plan nothing.
     found.retain(|command| !["backup", "plan"].contains(&command.as_str()));
-    let mut known: Vec<&str> = changes().collect();
+    let mut known: Vec<&str> = locking_commands().collect();
     known.sort_unstable();
     assert_eq!(found, known);
 }

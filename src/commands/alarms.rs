@@ -12,7 +12,7 @@ use crate::observe::compare::{HashPolicy, compare_members};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::procedures::health::problems::{name, of_alarms};
-use crate::session::act::{act, given};
+use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::ActOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::health_view::{alarms_text, not_checked_lines};
@@ -44,7 +44,13 @@ pub async fn run(context: &Context, args: &AlarmsArgs) -> Result<Exit, Failure> 
     match &args.what {
         None => list(context).await,
         Some(AlarmsCommand::Disarm(disarm)) => {
-            act(context, &disarm.act, "disarm-alarms", given([("alarms", json!(disarm.alarms))])).await
+            plan_and_run(
+                context,
+                &disarm.act,
+                "disarm-alarms",
+                non_empty_parameters([("alarms", json!(disarm.alarms))]),
+            )
+            .await
         }
     }
 }

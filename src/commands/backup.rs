@@ -9,9 +9,9 @@ use crate::cluster::observed::Standing;
 use crate::connect::RealTransport;
 use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
-use crate::session::act::{act_on, given};
+use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
-use crate::session::remembered::remember;
+use crate::session::remembered::save_observed;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};
 use crate::session::{Context, Exit, Failure, choose};
@@ -45,14 +45,14 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
         return timer::remove(context, TimerTask::Backup, &args.act).await;
     }
     let runbook = if args.offline.is_some() { "backup-offline" } else { "backup" };
-    let (settings, transport) = context.connected().await?;
+    let (settings, transport) = context.load_and_connect().await?;
     let host = match args.offline.as_deref() {
         Some("") => Some(choose_host(context, &args.act, &settings, &transport).await?),
         named => named.map(str::to_owned),
     };
-    let parameters = given([("host", json!(host)), ("boot", json!(args.boot.then_some(true)))]);
-    act_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?;
-    if args.act.only_shows() {
+    let parameters = non_empty_parameters([("host", json!(host)), ("boot", json!(args.boot.then_some(true)))]);
+    plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?;
+    if args.act.is_dry_run() {
         return Ok(Exit::Done);
     }
     let stored = backups::backup_list_of(&settings.cluster).unwrap_or_default().backups;
@@ -64,7 +64,7 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     }
     // The losses of a recovery are computed from it.
     let evidence = observe_with_evidence(&settings.cluster, &transport, settings.query_timeout(), Depth::Brief).await;
-    remember(context, &settings, &evidence.observed);
+    save_observed(context, &settings, &evidence.observed);
     Ok(Exit::Done)
 }
 
@@ -79,10 +79,10 @@ async fn choose_host(
     let example = names.first().map_or_else(|| "HOST".to_owned(), |name| quote(name));
     let missing = Failure::usage("--offline needs the host to stop and back up")
         .hint(format!("etcdops backup --offline {example}"));
-    if names.is_empty() || options.yes || options.only_shows() || !can_ask() {
+    if names.is_empty() || options.yes || options.is_dry_run() || !can_ask() {
         return Err(missing);
     }
-    let observed = choose::members(settings, transport).await;
+    let observed = choose::observe_members(settings, transport).await;
     let state = |name: &str| match observed.on_host(name) {
         None => (4, "not a member"),
         Some(state) => match state.standing {
@@ -97,7 +97,7 @@ async fn choose_host(
     let mut rows: Vec<(String, String)> =
         names.iter().map(|name| ((*name).to_owned(), state(name).1.to_owned())).collect();
     rows.sort_by_key(|(name, _)| state(name).0);
-    let chosen = choose::one(context, options, "Host to stop and back up", &rows, missing).await?;
+    let chosen = choose::select_one(context, options, "Host to stop and back up", &rows, missing).await?;
     Ok(rows.swap_remove(chosen).0)
 }
 

@@ -169,7 +169,7 @@ pub struct AddBackupArgs {
 /// All backups in the backup store of a cluster; none if it has no backup store.
 pub(super) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Failure> {
     let found = cluster.backup_store_dir().map_or_else(|| Ok(BackupList::default()), |dir| list(&dir));
-    found.map_err(|error| Failure::of(Exit::Refused, &error))
+    found.map_err(|error| Failure::from_error(Exit::Refused, &error))
 }
 
 /// The backup with this name, or with this unique beginning.
@@ -249,7 +249,7 @@ impl<'a> BackupCommands<'a> {
         settings.cluster.tls = TlsFiles::default();
         settings.cluster.hosts.iter_mut().for_each(|host| host.tls = None);
         let transport = RealTransport::of_cluster(&settings.cluster, None, None)
-            .map_err(|error| Failure::of(Exit::Usage, &error))?;
+            .map_err(|error| Failure::from_error(Exit::Usage, &error))?;
         Ok(Self { context, settings, transport })
     }
 
@@ -258,7 +258,9 @@ impl<'a> BackupCommands<'a> {
     }
 
     async fn list_backups(&self) -> Result<BackupList, Failure> {
-        calls::fetch_backup_list(&self.transport, TIMEOUT).await.map_err(|error| Failure::of(Exit::Refused, &error))
+        calls::fetch_backup_list(&self.transport, TIMEOUT)
+            .await
+            .map_err(|error| Failure::from_error(Exit::Refused, &error))
     }
 
     /// The named backup; the newest if none is named.
@@ -306,7 +308,7 @@ impl<'a> BackupCommands<'a> {
         let found = self.list_backups().await?;
         let kept = self.find(&found, Some(name))?;
         let op = BackupStoreOp::Copy { name: kept.manifest.name.clone(), to: dir.display().to_string() };
-        self.perform(op).await.map_err(|error| Failure::of(Exit::Refused, &error))?;
+        self.perform(op).await.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
         let copy = dir.join(&kept.manifest.name);
         self.context.ui.info(&format!("Copied to {} (SHA-256 verified).", copy.display()));
         Ok(Exit::Done)

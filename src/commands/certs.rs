@@ -18,7 +18,7 @@ use crate::observe::execute_query;
 use crate::op::host::{CertificateState, CertificatesState};
 use crate::op::{self, Query};
 use crate::procedures::certs::listing::{HERE, Overview};
-use crate::session::act::{act, given};
+use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::{Context, Exit, Failure};
 use crate::ui::certs_view;
@@ -96,7 +96,7 @@ pub async fn run(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
         None => list(context, args).await,
         Some(CertsCommand::Renew(args)) if args.client => client::renew(context, args).await,
         Some(CertsCommand::Renew(args)) => {
-            act(context, &args.act, "renew-certificates", renewal_parameters(args)?).await
+            plan_and_run(context, &args.act, "renew-certificates", renewal_parameters(args)?).await
         }
         Some(CertsCommand::ReplaceCa(args)) => replace(context, args).await,
         Some(CertsCommand::RetireCa { act: options }) => retire(context, options).await,
@@ -105,7 +105,7 @@ pub async fn run(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
 
 fn renewal_parameters(args: &RenewArgs) -> Result<Parameters, Failure> {
     let ca_key = args.ca_key.as_deref().map(key_location).transpose()?;
-    Ok(given([
+    Ok(non_empty_parameters([
         ("hosts", json!(args.hosts)),
         ("ca_key", json!(ca_key)),
         ("command", json!(args.command)),
@@ -208,12 +208,12 @@ async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failur
     let ca_key = key_location(&args.ca_key)?;
     require_key(&ca_key, &text, &args.ca)?;
     require_trust(&settings.cluster.tls, &text, &args.ca)?;
-    let parameters = given([
+    let parameters = non_empty_parameters([
         ("ca", json!(crate::cluster::certificate::pem(&all(&text)))),
         ("ca_key", json!(ca_key)),
         ("valid_for", json!(args.valid_for)),
     ]);
-    act(context, &args.act, "replace-ca", parameters).await
+    plan_and_run(context, &args.act, "replace-ca", parameters).await
 }
 
 /// Refuses the key of another CA. One on a host is read when the plan is made.
@@ -245,7 +245,7 @@ fn require_trust(tls: &TlsFiles, new: &str, file: &Path) -> Result<(), Failure> 
 async fn retire(context: &Context, options: &ActOptions) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let parameters = Parameters::from([("clients".to_owned(), json!(own_chains(&settings.cluster)))]);
-    act(context, options, "retire-ca", parameters).await
+    plan_and_run(context, options, "retire-ca", parameters).await
 }
 
 /// Every client certificate of this machine with its intermediates. A key in the same file is left out: runs record these.
@@ -277,7 +277,7 @@ mod tests {
         assert_eq!(judged(&new.key), Ok(()));
         let refused = judged(&old.key).unwrap_err();
         assert_eq!(refused.exit, Exit::Refused);
-        assert!(refused.what.ends_with("ca.key cannot sign for new.crt: it is not the key of new"), "{refused:?}");
+        assert!(refused.message.ends_with("ca.key cannot sign for new.crt: it is not the key of new"), "{refused:?}");
     }
 
     #[test]

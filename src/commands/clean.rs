@@ -19,7 +19,7 @@ use crate::op::{self, NoProgress};
 use crate::procedures::maintenance::old_data_dirs::{
     CleanupDecision, ask, decide, find_put_back, mark_other_histories,
 };
-use crate::session::calls::{fetch_backup_list, on_host};
+use crate::session::calls::{fetch_backup_list, host_call};
 use crate::session::confirm::confirm;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, misplaced};
@@ -173,13 +173,13 @@ async fn examine(
         ask(&all, transport, QUERY_TIMEOUT, true),
         observe(cluster, transport, settings.query_timeout(), Depth::Thorough),
         fetch_backup_list(transport, QUERY_TIMEOUT),
-        misplaced::units(settings, &cluster.hosts, transport)
+        misplaced::inspect_services(settings, &cluster.hosts, transport)
     );
     // If two names lead to one host, its only data directory would count as two.
-    if let Some(found) = misplaced::among(settings, &cluster.hosts, &observed, &units).first() {
-        return Err(misplaced::failure(&cluster.name, found));
+    if let Some(found) = misplaced::filter_misplaced(settings, &cluster.hosts, &observed, &units).first() {
+        return Err(misplaced::misplaced_error(&cluster.name, found));
     }
-    let backup_list = listed.map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let backup_list = listed.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     for (host, error) in found.iter().filter_map(|(host, state)| Some((host, state.as_ref().err()?))) {
         if aloud {
             context.ui.warn(&format!("cannot check {host}: {}", error.message));
@@ -201,7 +201,7 @@ async fn delete(context: &Context, transport: &RealTransport, going: &[&CleanupD
         on.entry(&fate.host).or_default().push(fate.data_dir.path.clone());
     }
     let removals = on.into_iter().map(async |(host, paths)| {
-        let call = on_host(host, op::RemoveOldDataDirs { paths }, REMOVAL);
+        let call = host_call(host, op::RemoveOldDataDirs { paths }, REMOVAL);
         transport.perform(&call, &NoProgress).await
     });
     let failures: Vec<String> =

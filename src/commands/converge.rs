@@ -8,7 +8,7 @@ use crate::cluster::observed::{MemberState, Observed};
 use crate::cluster::upgrade::WantedVersion;
 use crate::cluster::version::Version;
 use crate::observe::{Depth, observe};
-use crate::session::act::{act_on, given};
+use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, choose};
@@ -37,7 +37,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     let version = args.to.or(settings.want_version);
     let mut members = args.members.or(settings.want_members);
     let is_declared = members.is_some() || version.is_some();
-    if !is_declared && (args.act.only_shows() || args.act.yes || !can_ask()) {
+    if !is_declared && (args.act.is_dry_run() || args.act.yes || !can_ask()) {
         return Err(undeclared(&settings));
     }
     let install = args.install.parameters()?;
@@ -51,7 +51,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     }
     let transport = context.connect(&settings).await?;
     if !is_declared {
-        let now = choose::members(&settings, &transport).await.model().voter_count();
+        let now = choose::observe_members(&settings, &transport).await.model().voter_count();
         members = Some(size(context, args, &settings, now).await?);
     }
     let take_backup = ("take_backup", json!(!args.no_backup));
@@ -60,12 +60,13 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     if let Some(wanted) = version
         && let Some(down) = direction(&settings, &transport, wanted).await
     {
-        let mut parameters = given([("to", json!(wanted.to_string())), ("down", json!(down)), take_backup.clone()]);
+        let mut parameters =
+            non_empty_parameters([("to", json!(wanted.to_string())), ("down", json!(down)), take_backup.clone()]);
         parameters.extend(install);
         todo.push(("upgrade", parameters));
     }
     if let Some(members) = members {
-        todo.push(("converge", given([("members", json!(members)), take_backup])));
+        todo.push(("converge", non_empty_parameters([("members", json!(members)), take_backup])));
     }
     if todo.is_empty() {
         context.ui.info("All members already run this version; nothing to do.");
@@ -74,15 +75,15 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     let is_drift_check = args.act.plan && !args.act.manual;
     let mut todo = todo.into_iter().peekable();
     while let Some((runbook, parameters)) = todo.next() {
-        let plan = match act_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await {
+        let plan = match plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await {
             Err(refused) if is_drift_check && refused.exit == Exit::Refused => {
-                let observed = choose::members(&settings, &transport).await;
+                let observed = choose::observe_members(&settings, &transport).await;
                 let found = differences(&observed, members, version);
                 return Err(not_as_declared(&settings.cluster.name, &found, refused));
             }
             ended => ended?,
         };
-        if args.act.only_shows() && plan.changes_anything() {
+        if args.act.is_dry_run() && plan.changes_anything() {
             // What would follow depends on this plan.
             if todo.peek().is_some() {
                 context.ui.info("The cluster is resized in a separate plan after the version change.");
@@ -116,7 +117,7 @@ async fn size(context: &Context, args: &ConvergeArgs, settings: &Settings, now: 
         })
         .collect();
     let question = format!("How many members should {} have?", cluster.name);
-    let place = choose::one(context, &args.act, &question, &shown, undeclared(settings)).await?;
+    let place = choose::select_one(context, &args.act, &question, &shown, undeclared(settings)).await?;
     Ok(u32::try_from(sizes[place]).unwrap_or_default())
 }
 
@@ -160,8 +161,8 @@ fn not_as_declared(cluster: &str, found: &[String], refused: Failure) -> Failure
         return refused;
     }
     let what = format!("{cluster} differs from the declared state and cannot converge now");
-    let causes = found.iter().cloned().chain([refused.what]).chain(refused.causes).collect();
-    Failure { exit: Exit::Differs, what, causes, ..refused }
+    let causes = found.iter().cloned().chain([refused.message]).chain(refused.causes).collect();
+    Failure { exit: Exit::Differs, message: what, causes, ..refused }
 }
 
 /// Whether the version is older than that of a member. `None`: all have it.

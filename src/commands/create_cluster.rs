@@ -11,7 +11,7 @@ use crate::base::duration::Span;
 use crate::cluster::discover::service_records;
 use crate::cluster::host::{Discovery, TlsFiles};
 use crate::procedures::membership::checks::dns::{differing, impossible_record, needed};
-use crate::session::act::{act_on, given};
+use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -45,8 +45,11 @@ const LONGEST: Duration = Duration::from_secs(5);
 
 pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Failure> {
     let mut settings = context.settings().await?;
-    let mut parameters =
-        given([("hosts", json!(args.hosts)), ("domain", json!(args.srv)), ("domain_name", json!(args.srv_name))]);
+    let mut parameters = non_empty_parameters([
+        ("hosts", json!(args.hosts)),
+        ("domain", json!(args.srv)),
+        ("domain_name", json!(args.srv_name)),
+    ]);
     if let Some(domain) = &args.srv {
         let discovery = Discovery { domain: domain.clone(), name: args.srv_name.clone() };
         check_records(context, &settings, &args.hosts, &discovery).await?;
@@ -67,7 +70,7 @@ pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Fa
             .hint("etcdops create-cluster --tls creates a CA and certificates for the hosts"));
     }
     let transport = context.connect(&settings).await?;
-    act_on(context, &args.act, &settings, &transport, ("create-cluster", &parameters)).await?;
+    plan_and_run_on(context, &args.act, &settings, &transport, ("create-cluster", &parameters)).await?;
     Ok(Exit::Done)
 }
 
@@ -87,7 +90,7 @@ async fn check_records(
     let lines = needed(discovery, &peer_urls);
     context.ui.info(&format!("Required DNS records:\n  {}", lines.join("\n  ")));
     let records = discovery.record_name("server", peer_urls.iter().any(|url| url.starts_with("https:")));
-    let resolver = context.surroundings().resolver()?;
+    let resolver = context.process_env().resolver()?;
     let found = tokio::time::timeout(LONGEST, service_records(&records, resolver, LONGEST)).await;
     let reason = match found {
         Ok(Ok(found)) => differing(&records, &found, &peer_urls),

@@ -93,6 +93,6 @@ fn check_destination(path: &Path) -> Result<(), Failure> {
 fn save(path: &Path, samples: &Samples, report: &Report) -> Result<(), Failure> {
     let (plain, _) = Ui::captured(OutputOptions::default(), Screen::plain(80));
     let screen = diagnosis_view::screen(&plain, report);
-    let packed = archive::pack(samples, report, &screen).map_err(|error| Failure::of(Exit::Refused, &error))?;
-    write_private(path, &packed).map_err(|error| Failure::of(Exit::Refused, &error))
+    let packed = archive::pack(samples, report, &screen).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+    write_private(path, &packed).map_err(|error| Failure::from_error(Exit::Refused, &error))
 }

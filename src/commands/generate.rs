@@ -34,7 +34,7 @@ pub fn run(what: &GenerateCommand, root: clap::Command) -> Result<Exit, Failure>
         GenerateCommand::Man { folder: dir } => (dir, pages(root)),
     };
     for (name, content) in files {
-        write_public(&dir.join(name), &content).map_err(|error| Failure::of(Exit::Refused, &error))?;
+        write_public(&dir.join(name), &content).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     }
     Ok(Exit::Done)
 }

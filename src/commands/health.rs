@@ -106,7 +106,7 @@ enum Mode {
 
 /// The same as `health`, and the problems that it shows.
 pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<Problem>), Failure> {
-    let (settings, transport) = context.connected().await?;
+    let (settings, transport) = context.load_and_connect().await?;
     let timeout = settings.query_timeout();
     let mut rounds = Rounds::default();
     let (evidence, health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::Once).await;

@@ -133,9 +133,11 @@ pub(super) async fn save(context: &Context, settings: &Settings, transport: &Rea
                 return Ok(name);
             }
             Err(error) if error.fault == Fault::DiskFull || error.is_local() => {
-                return Err(Failure::of(Exit::Refused, &error).hint("check the backup store: etcdops config check"));
+                return Err(
+                    Failure::from_error(Exit::Refused, &error).hint("check the backup store: etcdops config check")
+                );
             }
-            Err(error) => failure = Failure::of(Exit::Refused, &error),
+            Err(error) => failure = Failure::from_error(Exit::Refused, &error),
         }
     }
     Err(failure.hint(format!(

@@ -61,9 +61,9 @@ impl From<DiscoveryError> for Failure {
     fn from(error: DiscoveryError) -> Self {
         match error {
             DiscoveryError::Draft(reason) => refused(reason),
-            DiscoveryError::Tls(error) => Self::of(Exit::Usage, &error),
+            DiscoveryError::Tls(error) => Self::from_error(Exit::Usage, &error),
             DiscoveryError::Host(error) => error.into(),
-            DiscoveryError::File(error) => Self::of(Exit::Refused, &error),
+            DiscoveryError::File(error) => Self::from_error(Exit::Refused, &error),
         }
     }
 }

@@ -63,7 +63,8 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
     let timeout = settings.query_timeout();
     let mut stream = LogStream::since(context.now(), args.since);
     let reads = async {
-        let checked = misplaced::unknown_services(context, &settings, &transport, (&hosts, !args.hosts.is_empty()));
+        let checked =
+            misplaced::find_unknown_services(context, &settings, &transport, (&hosts, !args.hosts.is_empty()));
         let first = async { tokio::join!(query(context, &transport, &hosts, args, timeout, &stream), checked) };
         let (responses, unknown) = tokio::select! {
             found = first => found,
@@ -84,7 +85,7 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
     if args.follow {
         tokio::select! {
             ended = reads => ended?,
-            () = signals::stop() => {}
+            () = signals::wait_for_shutdown() => {}
         }
     } else {
         reads.await?;

@@ -2,7 +2,7 @@
 
 use crate::cluster::proxy::USE_MEMBERS;
 use crate::observe::{Depth, observe};
-use crate::session::remembered::remember;
+use crate::session::remembered::save_observed;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::{Format, health_view};
 
@@ -21,7 +21,7 @@ pub async fn run(context: &Context) -> Result<Exit, Failure> {
     } else {
         ui.data(&health_view::members_text(ui, &observed));
     }
-    remember(context, &settings, &observed);
+    save_observed(context, &settings, &observed);
     if observed.member_list_known {
         return Ok(Exit::Done);
     }

@@ -10,7 +10,7 @@ use crate::observe;
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{CallError, Fault, Observation, Query};
 use crate::procedures::health::unfenced;
-use crate::session::act::{act_on, given};
+use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, choose, new_host, shared_runs};
@@ -91,17 +91,17 @@ pub async fn add(context: &Context, args: &AddMemberArgs) -> Result<Exit, Failur
     if cluster.settings.cluster.host(&host).is_none() && new_host::can_offer(&cluster.settings, &args.change.act) {
         let members: Vec<Member> =
             cluster.members().await.members.into_iter().filter_map(|state| state.member).collect();
-        if new_host::offer(context, &cluster.settings, &host, &members).await? {
+        if new_host::offer_to_add(context, &cluster.settings, &host, &members).await? {
             cluster = ConnectedCluster::of(context, &args.change).await?;
         }
     }
-    cluster.change("add-member", given([("host", json!(host))])).await
+    cluster.change("add-member", non_empty_parameters([("host", json!(host))])).await
 }
 
 pub async fn remove(context: &Context, args: &RemoveArgs) -> Result<Exit, Failure> {
     let cluster = ConnectedCluster::of(context, &args.change).await?;
     let member = cluster.member_or_ask(args.member.as_ref(), "Member to remove", |_| true).await?;
-    cluster.change("remove-member", given([("member", json!(member))])).await
+    cluster.change("remove-member", non_empty_parameters([("member", json!(member))])).await
 }
 
 pub async fn replace(context: &Context, args: &ReplaceMemberArgs) -> Result<Exit, Failure> {
@@ -111,7 +111,7 @@ pub async fn replace(context: &Context, args: &ReplaceMemberArgs) -> Result<Exit
         None => cluster.choose_other_host(&member).await?,
         host => host.clone(),
     };
-    cluster.change("replace-member", given([("member", json!(member)), ("host", json!(host))])).await
+    cluster.change("replace-member", non_empty_parameters([("member", json!(member)), ("host", json!(host))])).await
 }
 
 pub async fn promote(context: &Context, args: &PromoteArgs) -> Result<Exit, Failure> {
@@ -123,13 +123,13 @@ pub async fn promote(context: &Context, args: &PromoteArgs) -> Result<Exit, Fail
         return Err(Failure::usage("nothing to promote: no member is a learner").hint("etcdops members"));
     }
     let member = cluster.member_or_ask(named, "Learner to promote", learner).await?;
-    cluster.change("promote-member", given([("member", json!(member))])).await
+    cluster.change("promote-member", non_empty_parameters([("member", json!(member))])).await
 }
 
 pub async fn update(context: &Context, args: &UpdateArgs) -> Result<Exit, Failure> {
     let cluster = ConnectedCluster::of(context, &args.change).await?;
     let member = cluster.member_or_ask(args.member.as_ref(), "Member to update", |_| true).await?;
-    let parameters = given([("member", json!(member)), ("peer_url", json!(args.peer_url))]);
+    let parameters = non_empty_parameters([("member", json!(member)), ("peer_url", json!(args.peer_url))]);
     cluster.change("update-member", parameters).await
 }
 
@@ -143,7 +143,7 @@ struct ConnectedCluster<'a> {
 
 impl<'a> ConnectedCluster<'a> {
     async fn of(context: &'a Context, options: &'a ChangeOptions) -> Result<Self, Failure> {
-        let (settings, transport) = context.connected().await?;
+        let (settings, transport) = context.load_and_connect().await?;
         Ok(Self { context, options, settings, transport })
     }
 
@@ -153,12 +153,12 @@ impl<'a> ConnectedCluster<'a> {
             parameters.insert("take_backup".to_owned(), json!(false));
         }
         let act = ActOptions { write_inventory: options.write_inventory, ..options.act.clone() };
-        act_on(context, &act, settings, transport, (runbook, &parameters)).await?;
+        plan_and_run_on(context, &act, settings, transport, (runbook, &parameters)).await?;
         Ok(Exit::Done)
     }
 
     async fn members(&self) -> Observed {
-        choose::members(&self.settings, &self.transport).await
+        choose::observe_members(&self.settings, &self.transport).await
     }
 
     async fn member_or_ask(
@@ -169,14 +169,16 @@ impl<'a> ConnectedCluster<'a> {
     ) -> Result<String, Failure> {
         match named {
             Some(named) => Ok(named.clone()),
-            None => choose::member(self.context, &self.options.act, &self.members().await, question, wanted).await,
+            None => {
+                choose::select_member(self.context, &self.options.act, &self.members().await, question, wanted).await
+            }
         }
     }
 
     /// Asks for another host if the old member's host does not respond or is unknown. `None`: that host can be used, or
     /// no other can be chosen; the plan then has the advice.
     async fn choose_other_host(&self, member: &str) -> Result<Option<String>, Failure> {
-        let may_ask = !self.options.act.yes && !self.options.act.only_shows();
+        let may_ask = !self.options.act.yes && !self.options.act.is_dry_run();
         let observed = self.members().await;
         let found = member_lookup::find(&observed.members, member).ok().flatten();
         let Some(state) = found.filter(|_| observed.quorum_verified) else {
@@ -212,7 +214,8 @@ impl<'a> ConnectedCluster<'a> {
             let there = |state: &MemberState| state.member.is_some() && state.host.as_deref() == Some(name);
             observed.members.iter().any(there)
         };
-        let runs = shared_runs::known(self.context, (&self.settings.cluster, observed), &[], &self.transport).await;
+        let runs =
+            shared_runs::load_known_runs(self.context, (&self.settings.cluster, observed), &[], &self.transport).await;
         let dead = unfenced::dead_hosts(&runs);
         let free = self.settings.cluster.hosts.iter().filter(|host| !carries(&host.name) && !dead.contains(&host.name));
         free.map(|host| (host.name.clone(), "spare".to_owned())).collect()
@@ -222,7 +225,7 @@ impl<'a> ConnectedCluster<'a> {
     async fn choose_free_host(&self) -> Result<String, Failure> {
         let observed = self.members().await;
         if !observed.member_list_known {
-            return Err(choose::unlisted());
+            return Err(choose::no_member_list_error());
         }
         let free = self.free_hosts(&observed).await;
         if free.is_empty() {
@@ -233,7 +236,7 @@ impl<'a> ConnectedCluster<'a> {
         let missing = Failure::usage("missing argument: HOST")
             .cause(format!("Spare hosts: {}", names.join(", ")))
             .hint(format!("etcdops add-member {}", names[0]));
-        let place = choose::one(self.context, &self.options.act, HOST_QUESTION, &free, missing).await?;
+        let place = choose::select_one(self.context, &self.options.act, HOST_QUESTION, &free, missing).await?;
         Ok(free[place].0.clone())
     }
 
@@ -245,7 +248,7 @@ impl<'a> ConnectedCluster<'a> {
         }
         match Prompt::new(&self.context.ui).choose(HOST_QUESTION, &free).await {
             Ok(Some(place)) => Ok(Some(free[place].0.clone())),
-            Ok(None) => Err(choose::declined()),
+            Ok(None) => Err(choose::declined_error()),
             Err(_) => Ok(None),
         }
     }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::engine::runbook::command::{COMMANDS, CommandArgument, RunbookCommand};
 use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
-use crate::session::act::{act, given};
+use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::{Context, Exit, Failure, choose};
 use crate::ui::Format;
@@ -34,10 +34,10 @@ pub async fn run(context: &Context, typed: &PlainCommand) -> Result<Exit, Failur
     let mut parameters = typed.parameters.clone();
     for (name, parameter) in &command.parameters {
         if needs_hosts(parameter) && !parameters.contains_key(name) {
-            parameters.insert(name.clone(), json!(choose::hosts(context, options, &command.header.name).await?));
+            parameters.insert(name.clone(), json!(choose::select_hosts(context, options, &command.header.name).await?));
         }
     }
-    act(context, &ActOptions { is_named: true, ..options.clone() }, command.runbook, parameters).await
+    plan_and_run(context, &ActOptions { is_named: true, ..options.clone() }, command.runbook, parameters).await
 }
 
 /// The operator chooses them from a list if the command line has none.
@@ -142,7 +142,7 @@ impl FromArgMatches for PlainCommand {
         let names = command.header.arguments.iter().map(|argument| argument.parameter.as_str());
         Ok(Self {
             command,
-            parameters: given(names.map(|name| (name, value(matches, name, &command.parameters[name])))),
+            parameters: non_empty_parameters(names.map(|name| (name, value(matches, name, &command.parameters[name])))),
             act: if command.header.read_only { ActOptions::default() } else { ActOptions::from_arg_matches(matches)? },
         })
     }

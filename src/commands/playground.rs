@@ -237,5 +237,5 @@ fn failure(error: &PlaygroundError) -> Failure {
         error if error.after_changes() => Exit::Failed,
         _ => Exit::Refused,
     };
-    Failure::of(exit, error).maybe_hint(error.hint())
+    Failure::from_error(exit, error).maybe_hint(error.hint())
 }

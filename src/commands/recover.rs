@@ -22,7 +22,7 @@ use self::survey::Survey;
 use crate::base::duration::Span;
 use crate::connect::RealTransport;
 use crate::procedures::recovery::method::{Flag, Method};
-use crate::session::act::{act_on, given};
+use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -130,12 +130,12 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
     let without_password = args.disable_auth.then(|| context.without_password());
     let context = without_password.as_ref().unwrap_or(context);
     loop {
-        let (settings, transport) = &context.connected().await?;
+        let (settings, transport) = &context.load_and_connect().await?;
         args.check_without(&settings.cluster)?;
         let restorer = &Restorer { context, options, settings, transport, without: &args.without };
         match carry_out(restorer, args, method.clone(), None).await {
-            Err(failure) if failure.needs_new_plan && !options.yes && !options.only_shows() && can_ask() => {
-                context.ui.warn(&format!("{}. {}", failure.what, failure.causes.join(" ")));
+            Err(failure) if failure.needs_new_plan && !options.yes && !options.is_dry_run() && can_ask() => {
+                context.ui.warn(&format!("{}. {}", failure.message, failure.causes.join(" ")));
                 context.ui.talk("\nPlanning again from the present state.\n");
             }
             Err(failure) => return Err(Box::pin(reassess::advise(restorer, &method, failure)).await),
@@ -156,7 +156,7 @@ struct Restorer<'a> {
 
 impl Restorer<'_> {
     async fn act(&self, runbook: &str, parameters: &Parameters) -> Result<Exit, Failure> {
-        act_on(self.context, self.options, self.settings, self.transport, (runbook, parameters)).await?;
+        plan_and_run_on(self.context, self.options, self.settings, self.transport, (runbook, parameters)).await?;
         Ok(Exit::Done)
     }
 }
@@ -185,12 +185,12 @@ async fn carry_out(
         Method::Start => restorer.act("recover-start", &Parameters::new()).await,
         Method::PutBack { hosts, of_cluster } => {
             let hosts = (!hosts.is_empty()).then(|| hosts.join(","));
-            parameters.extend(given([("hosts", json!(hosts)), ("of_cluster", json!(of_cluster))]));
+            parameters.extend(non_empty_parameters([("hosts", json!(hosts)), ("of_cluster", json!(of_cluster))]));
             restorer.act("recover-put-back", &parameters).await
         }
         Method::Survivor(host) => {
             let onto = args.hosts(&restorer.settings.cluster, &[])?;
-            parameters.extend(given([("survivor", json!(host)), ("onto", json!(onto))]));
+            parameters.extend(non_empty_parameters([("survivor", json!(host)), ("onto", json!(onto))]));
             restorer.act("recover-from-survivor", &parameters).await
         }
         Method::SurvivorThenRestore(host) => {

@@ -76,7 +76,7 @@ fn build_argv(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
     let mut argv = vec!["rehearse".to_owned()];
     for (flag, path) in [("--etcd", &args.etcd), ("--folder", &args.folder)] {
         if let Some(path) = path {
-            argv.extend([flag.to_owned(), timer::absolute(path)?]);
+            argv.extend([flag.to_owned(), timer::absolute_utf8_path(path)?]);
         }
     }
     Ok(argv)
@@ -125,7 +125,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
     let place = Workspace::make(&chosen.parent).await?;
     let ended = tokio::select! {
         ended = drill::run(context, settings, chosen, &place) => Some(ended),
-        () = signals::stop() => None,
+        () = signals::wait_for_shutdown() => None,
     };
     let cleared = place.remove().await;
     let Some(ended) = ended else {

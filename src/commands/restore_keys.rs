@@ -17,11 +17,11 @@ use crate::etcd_files::StoredBackup;
 use crate::op::CallError;
 use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::procedures::keys::restore::KeyRestorer;
-use crate::session::act::{ConfirmMode, carry_out, given, make_plan, show};
+use crate::session::act::{ConfirmMode, confirm_and_execute, make_plan, non_empty_parameters, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::closing::Inventory;
-use crate::session::inventory_change::Update;
-use crate::session::restored_keys::write_action;
+use crate::session::closing::InventoryUpdate;
+use crate::session::inventory_change::UpdateMode;
+use crate::session::restored_keys::find_restore_action;
 use crate::session::{Context, Exit, Failure, run_retention};
 use crate::ui::text;
 
@@ -79,7 +79,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     let transport = context.connect(&settings).await?;
     let (source, runbook, parameters) = match record {
         Some(record) => {
-            let parameters = given([("of", json!(record.manifest.name)), take_backup]);
+            let parameters = non_empty_parameters([("of", json!(record.manifest.name)), take_backup]);
             (Some(record), "undo-restore-keys", parameters)
         }
         None => {
@@ -103,10 +103,11 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     let what = (runbook, &parameters);
     let plan = make_plan(context, &args.act, &settings, &transport, what).await?;
     ui.status(None);
-    show(context, &args.act, &plan, &transport).await?;
-    let only_shown = args.act.only_shows();
+    show_plan(context, &args.act, &plan, &transport).await?;
+    let only_shown = args.act.is_dry_run();
     if !ui.is_json() {
-        differences(context, restorer, &plan, only_shown).map_err(|error| Failure::of(Exit::Refused, &error))?;
+        differences(context, restorer, &plan, only_shown)
+            .map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     }
     if only_shown {
         // A plan in a file is carried out later.
@@ -115,8 +116,10 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         }
         return Ok(Exit::Done);
     }
-    let inventory = Inventory { settings: &settings, update: Update::Suggest };
-    let ended = carry_out(context, ConfirmMode::of(args.act.yes), &plan, &transport, begin_run, inventory).await;
+    let inventory = InventoryUpdate { settings: &settings, update: UpdateMode::Suggest };
+    let ended =
+        confirm_and_execute(context, ConfirmMode::from_yes_flag(args.act.yes), &plan, &transport, begin_run, inventory)
+            .await;
     run_retention::prune(context, &settings);
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);
     if ended.as_ref().is_err_and(is_over) {
@@ -166,7 +169,7 @@ fn undo_record(backup_store: &BackupStore, run: &str) -> Result<StoredBackup, Fa
     let records = backup_store.undoable();
     let runs: Vec<RunId> = records.iter().filter_map(|record| record.manifest.name.parse().ok()).collect();
     let name = match resolve(run, &runs) {
-        Err(error @ RunIdError::Ambiguous { .. }) => return Err(Failure::of(Exit::Usage, &error)),
+        Err(error @ RunIdError::Ambiguous { .. }) => return Err(Failure::from_error(Exit::Usage, &error)),
         resolved => resolved.ok().map(RunId::as_str),
     };
     records.into_iter().find(|record| Some(record.manifest.name.as_str()) == name).ok_or_else(|| {
@@ -181,7 +184,7 @@ fn undo_record(backup_store: &BackupStore, run: &str) -> Result<StoredBackup, Fa
 }
 
 fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) -> Parameters {
-    given([
+    non_empty_parameters([
         (if is_path(backup) { "file" } else { "backup" }, json!(backup)),
         ("revision", json!(args.revision)),
         ("change", json!(args.change)),
@@ -199,7 +202,7 @@ fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) 
 /// The keys, with `+` for new ones, `~` for another value, `-` for those that are deleted.
 fn differences(context: &Context, restorer: KeyRestorer<'_>, plan: &Plan, is_result: bool) -> Result<(), CallError> {
     let ui = &context.ui;
-    let list = write_action(plan).and_then(|action| action.with["list"].as_str());
+    let list = find_restore_action(plan).and_then(|action| action.with["list"].as_str());
     let listed = list.map(|list| restorer.listed(&plan.run, list)).transpose()?;
     let Some(mut listed) = listed.flatten() else {
         return Ok(());

@@ -13,8 +13,8 @@ use crate::engine::run::state::State;
 use crate::engine::run::store::StoredRun;
 use crate::engine::run::{left_behind, operator};
 use crate::session::adopt;
-use crate::session::closing::{Inventory, conclude};
-use crate::session::inventory_change::Update;
+use crate::session::closing::{InventoryUpdate, report_outcome};
+use crate::session::inventory_change::UpdateMode;
 use crate::session::{Context, Exit, Failure, act, inventory_change, pins, secrets};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -41,9 +41,10 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
             context.ui.info(&format!("Run {} is already done. Nothing to resume.", stored.id));
         }
         if args.write_inventory {
-            let settings = context.settings_of(&stored.plan.cluster).await?;
+            let settings = context.settings_for_run(&stored.plan.cluster).await?;
             let transport = context.connect(&settings).await?;
-            inventory_change::after(context, &settings, &transport, &stored.plan, Update::WriteOnly).await?;
+            inventory_change::update_after_run(context, &settings, &transport, &stored.plan, UpdateMode::WriteOnly)
+                .await?;
         }
         return Ok(Exit::Done);
     }
@@ -53,19 +54,20 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
         );
     }
     adopt::refuse_if_running(stored)?;
-    let settings = context.settings_of(&stored.plan.cluster).await?;
-    act::take_commands(&mut stored.plan, &settings)?;
+    let settings = context.settings_for_run(&stored.plan.cluster).await?;
+    act::fill_inventory_commands(&mut stored.plan, &settings)?;
     let transport = context.connect(&settings).await?;
     // The inventory may have been corrected since, because the run lacked something.
     let planned = std::mem::replace(&mut stored.plan.cluster, settings.cluster.clone());
     let stored = &run.stored;
     if from.is_none()
-        && let Some(later) = adopt::ended_elsewhere(&run, &transport).await?
+        && let Some(later) = adopt::find_remote_completion(&run, &transport).await?
     {
         pins::release(context, &stored.plan).await;
         context.ui.info(&adopt::describe_remote_completion(&later));
         if args.write_inventory {
-            inventory_change::after(context, &settings, &transport, &later.plan, Update::WriteOnly).await?;
+            inventory_change::update_after_run(context, &settings, &transport, &later.plan, UpdateMode::WriteOnly)
+                .await?;
         }
         return Ok(Exit::Done);
     }
@@ -85,24 +87,26 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     }
     secrets::load_for_plan(context, &stored.plan, from.is_some()).await?;
     context.ensure_keys_for_plan(&settings, &transport, stored).await?;
-    let confirmation = act::obtain_confirmation(context, act::ConfirmMode::of(args.yes), &stored.plan, &state).await?;
+    let confirmation =
+        act::obtain_confirmation(context, act::ConfirmMode::from_yes_flag(args.yes), &stored.plan, &state).await?;
     // Checked again: the operator may have taken minutes to answer.
     adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
-    let journal = run.open()?;
+    let journal = run.open_journal()?;
     let interrupt = crate::session::signals::listen(&context.ui);
     pins::add(context, &stored.plan).await;
     let run_context = RunContext {
         transport: &transport,
         journal: Box::new(journal),
-        renderer: act::renderer(context, &stored.events, &stored.id),
+        renderer: act::create_renderer(context, &stored.events, &stored.id),
         interrupt: &interrupt,
         operator: operator::current_operator(),
     };
     let records: Result<Vec<Record>, _> = stored.events.iter().cloned().map(Record::from_event).collect();
-    let records = records.map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let records = records.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     let ending = begin::resume_run(&confirmation, &records, from, run_context).await;
-    let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
-    conclude(context, &stored.plan, &transport, ending, inventory).await?;
+    let inventory =
+        InventoryUpdate { settings: &settings, update: UpdateMode::from_flags(args.write_inventory, args.yes) };
+    report_outcome(context, &stored.plan, &transport, ending, inventory).await?;
     Ok(Exit::Done)
 }
 

@@ -10,10 +10,10 @@ use crate::base::quote::quote;
 use crate::engine::plan::types::{FORMAT, Plan};
 use crate::engine::run::begin::begin_saved_plan;
 use crate::engine::run::other_run::EarlierRun;
-use crate::session::act::{self, act};
+use crate::session::act::{self, plan_and_run};
 use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::closing::Inventory;
-use crate::session::inventory_change::Update;
+use crate::session::closing::InventoryUpdate;
+use crate::session::inventory_change::UpdateMode;
 use crate::session::{Context, Exit, Failure, choose, run_retention};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -44,16 +44,16 @@ pub struct ApplyArgs {
 
 pub async fn run(context: &Context, args: &RunArgs) -> Result<Exit, Failure> {
     let parameters = parameters(&args.parameters)?;
-    let runbook = choose::runbook(context, &args.act, args.runbook.as_deref()).await?;
+    let runbook = choose::select_runbook(context, &args.act, args.runbook.as_deref()).await?;
     let options = ActOptions { write_inventory: args.write_inventory, is_named: true, ..args.act.clone() };
-    act(context, &options, &runbook, parameters).await
+    plan_and_run(context, &options, &runbook, parameters).await
 }
 
 /// The same as `run --plan`.
 pub async fn plan(context: &Context, args: &RunArgs) -> Result<Exit, Failure> {
     let options = ActOptions { plan: true, is_named: true, ..args.act.clone() };
-    let runbook = choose::runbook(context, &options, args.runbook.as_deref()).await?;
-    act(context, &options, &runbook, parameters(&args.parameters)?).await
+    let runbook = choose::select_runbook(context, &options, args.runbook.as_deref()).await?;
+    plan_and_run(context, &options, &runbook, parameters(&args.parameters)?).await
 }
 
 fn parameters(given: &[String]) -> Result<Parameters, Failure> {
@@ -90,8 +90,8 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
         return Err(Failure::usage(format!("the plan is for cluster {}", plan.cluster.name))
             .hint(format!("omit --cluster: etcdops apply {}", quote(&args.file.to_string_lossy()))));
     }
-    let settings = context.settings_of(&plan.cluster).await?;
-    act::take_commands(&mut plan, &settings)?;
+    let settings = context.settings_for_run(&plan.cluster).await?;
+    act::fill_inventory_commands(&mut plan, &settings)?;
     let transport = context.connect(&settings).await?;
     let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());
     let hosts: Vec<&str> = hosts.filter(|host| !plan.dead.iter().any(|dead| dead == host)).collect();
@@ -101,9 +101,17 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
     if !context.ui.is_json() {
         act::show_before_confirmation(context, &plan, (&[], None), args.yes);
     }
-    let inventory = Inventory { settings: &settings, update: Update::of(args.write_inventory, args.yes) };
-    let ended =
-        act::carry_out(context, act::ConfirmMode::of(args.yes), &plan, &transport, begin_saved_plan, inventory).await;
+    let inventory =
+        InventoryUpdate { settings: &settings, update: UpdateMode::from_flags(args.write_inventory, args.yes) };
+    let ended = act::confirm_and_execute(
+        context,
+        act::ConfirmMode::from_yes_flag(args.yes),
+        &plan,
+        &transport,
+        begin_saved_plan,
+        inventory,
+    )
+    .await;
     run_retention::prune(context, &settings);
     ended?;
     Ok(Exit::Done)

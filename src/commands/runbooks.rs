@@ -14,7 +14,7 @@ use crate::engine::runbook::parse::parse_runbook;
 use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
 use crate::engine::runbook::{reference, topics};
-use crate::session::act::catalogue;
+use crate::session::act::open_catalogue;
 use crate::session::{Context, Exit, Failure, dirs};
 use crate::ui::runbook_view::RunbookRow;
 use crate::ui::text;
@@ -53,7 +53,7 @@ pub enum RunbooksCommand {
 pub fn run(context: &Context, what: &RunbooksCommand) -> Result<Exit, Failure> {
     match what {
         RunbooksCommand::List => {
-            let rows: Vec<RunbookRow> = catalogue()?.entries().map(RunbookRow::of).collect();
+            let rows: Vec<RunbookRow> = open_catalogue()?.entries().map(RunbookRow::of).collect();
             context.ui.runbooks(&rows);
             Ok(Exit::Done)
         }
@@ -80,7 +80,7 @@ impl From<CatalogueError> for Failure {
                     None => failure.hint("list all runbooks with: etcdops runbooks list"),
                 }
             }
-            CatalogueError::Broken { name, text } => Self::usage(format!("runbook `{name}` is invalid")).exhibit(text),
+            CatalogueError::Broken { name, text } => Self::usage(format!("runbook `{name}` is invalid")).snippet(text),
             CatalogueError::Part { ref name } => Self::usage(error.to_string())
                 .hint(format!("include it in a runbook. To see its parameters: etcdops runbooks show {name}")),
             CatalogueError::Unreadable { .. } => Self::usage(error.to_string()),
@@ -89,7 +89,7 @@ impl From<CatalogueError> for Failure {
 }
 
 fn show(context: &Context, name_or_path: &str) -> Result<Exit, Failure> {
-    let mut catalogue = catalogue()?;
+    let mut catalogue = open_catalogue()?;
     let name = catalogue.find_including_parts(name_or_path)?.name.clone();
     let document = catalogue.load(&name)?;
     let entry = catalogue.entry(&name)?;
@@ -101,7 +101,7 @@ fn show(context: &Context, name_or_path: &str) -> Result<Exit, Failure> {
 }
 
 fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
-    let mut catalogue = catalogue()?;
+    let mut catalogue = open_catalogue()?;
     let mut names = Vec::new();
     for name_or_path in requested {
         names.push(catalogue.find_including_parts(name_or_path)?.name.clone());
@@ -195,7 +195,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
             Failure::usage(format!("{} already exists", path.display())).hint("edit it, or choose another name")
         );
     }
-    let mut catalogue = catalogue()?;
+    let mut catalogue = open_catalogue()?;
     let body = match from {
         Some(name_or_path) => strip_header(&catalogue.find(name_or_path)?.source.text),
         None => TEMPLATE.to_owned(),
@@ -204,7 +204,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
     create_private_dir(&dir)
         .and_then(|()| write_private(&dir.join(SCHEMA), schema_text().as_bytes()))
         .and_then(|()| write_private(&path, text.as_bytes()))
-        .map_err(|error| Failure::of(Exit::Usage, &error))?;
+        .map_err(|error| Failure::from_error(Exit::Usage, &error))?;
     ui.data(&path.display().to_string());
     if crate::engine::runbook::embedded::EMBEDDED.iter().any(|(known, _)| *known == name) {
         ui.warn(&format!("this file overrides the built-in runbook `{name}`"));

@@ -75,7 +75,7 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
             if *follow && can_follow(context, &stored) {
                 return follow::until_its_end(context, stored, *plan).await;
             }
-            show(context, &crate::session::current_run::latest(context, stored).await, *plan);
+            show(context, &crate::session::current_run::fetch_latest_record(context, stored).await, *plan);
             Ok(Exit::Done)
         }
         RunsCommand::Report { run, form, to } => report(context, run.as_deref(), *form, to.as_deref()).await,
@@ -89,13 +89,14 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     // Hosts may know more about these runs.
     let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
     let open: Vec<Option<StoredRun>> =
-        rows.iter().map(|row| crate::session::current_run::is_open(row).then(|| load(row)).flatten()).collect();
-    let connections = crate::session::current_run::Connections::of(context, open.iter().flatten()).await;
+        rows.iter().map(|row| crate::session::current_run::may_be_outdated(row).then(|| load(row)).flatten()).collect();
+    let connections = crate::session::current_run::Connections::for_runs(context, open.iter().flatten()).await;
     let rows = rows.into_iter().zip(&open).map(async |(row, stored)| match stored {
         Some(stored) => connections.row(stored).await,
         None => row,
     });
-    let (mut rows, known): (Vec<RunRow>, _) = tokio::join!(join_all(rows), shared_runs::of_selected(context));
+    let (mut rows, known): (Vec<RunRow>, _) =
+        tokio::join!(join_all(rows), shared_runs::load_selected_cluster_runs(context));
     for run in known.all().iter().filter(|run| run.source_host.is_some()) {
         let row = RunRow { from: run.source_host.clone(), ..runs_view::summarized(&run.summary) };
         if rows.iter().all(|own| own.id != row.id) {
@@ -126,7 +127,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
 
 /// Without `to`, the report goes to a file if stdout is a terminal, otherwise to stdout.
 async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Option<&Path>) -> Result<Exit, Failure> {
-    let stored = crate::session::current_run::latest(context, find_anywhere(context, run).await?).await;
+    let stored = crate::session::current_run::fetch_latest_record(context, find_anywhere(context, run).await?).await;
     let page = report::render(&stored, form);
     if to.is_none() && !context.ui.shows_data() {
         context.ui.raw(page.as_bytes());
@@ -138,7 +139,7 @@ async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Opti
         return Err(Failure::refused(format!("cannot write the report: {} already exists", file.display()))
             .hint(format!("etcdops runs report {} --to FILE", stored.id)));
     }
-    write_private(file, page.as_bytes()).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    write_private(file, page.as_bytes()).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     context.ui.info(&format!("Wrote {}", file.display()));
     Ok(Exit::Done)
 }
@@ -196,12 +197,12 @@ async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<StoredRu
         Ok(stored) => return Ok(stored),
         Err(missing) => missing,
     };
-    let runs = shared_runs::of_selected(context).await;
-    let found = name.map_or_else(|| runs.all().first(), |name| shared_runs::named(&runs, name));
+    let runs = shared_runs::load_selected_cluster_runs(context).await;
+    let found = name.map_or_else(|| runs.all().first(), |name| shared_runs::find_remote_run(&runs, name));
     let Some((run, host)) = found.and_then(|run| Some((&run.summary.run, run.source_host.as_ref()?))) else {
         return Err(missing);
     };
-    let (settings, transport) = context.without_password().connected().await?;
+    let (settings, transport) = context.without_password().load_and_connect().await?;
     let copy = adopt::find_run(context, (run, host), &settings.cluster, &transport).await?;
     copy.map(|copy| copy.stored).ok_or(missing)
 }
@@ -218,5 +219,5 @@ fn find(store: &Store, run: Option<&str>) -> Result<StoredRun, Failure> {
 }
 
 fn wrong(error: &StoreError) -> Failure {
-    Failure::of(Exit::Usage, error)
+    Failure::from_error(Exit::Usage, error)
 }

@@ -12,7 +12,7 @@ use crate::observe::{Depth, observe};
 use crate::op::{self, CallError};
 use crate::procedures::settings::change::{Change, flag_name};
 use crate::procedures::settings::effective::{self, Effective, Inspected};
-use crate::session::act::{act, given};
+use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::ActOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::ask_host;
@@ -75,7 +75,7 @@ async fn change(context: &Context, set: &[String], unset: &[String], options: &C
         return Err(Failure::new(exit, what).maybe_hint(rejection.hint));
     }
     let parameters = [("set", json!(set)), ("unset", json!(unset)), ("start_timeout", json!(options.start_timeout))];
-    act(context, &options.act, "change-settings", given(parameters)).await
+    plan_and_run(context, &options.act, "change-settings", non_empty_parameters(parameters)).await
 }
 
 async fn show(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure> {

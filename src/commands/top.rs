@@ -93,7 +93,7 @@ async fn snapshot(context: &Context, settings: &Settings) -> Result<DirDraft, Fa
     let near = near.unwrap_or_else(std::env::temp_dir);
     draft::remove_stale_drafts(&near);
     let dir = DirDraft::begin(&near, &format!("top-{}", RunId::new(context.now())));
-    let dir = dir.map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let dir = dir.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     let path = dir.dir().join(FILE).display().to_string();
     let mut failure = Failure::usage(format!("{} has no endpoints", settings.cluster.name)).hint("etcdops config show");
     for endpoint in &settings.cluster.endpoints {

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use serde_json::json;
 
-use crate::session::act::{act, given};
+use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::{Context, Exit, Failure};
 
@@ -42,14 +42,18 @@ impl InstallOptions {
         // Hosts and records know no current directory.
         let binaries = self.binaries.as_ref().map(std::path::absolute).transpose();
         let binaries = binaries.map_err(|error| Failure::usage(error.to_string()))?;
-        Ok(given([("binaries", json!(binaries)), ("package", json!(self.package)), ("command", json!(self.command))]))
+        Ok(non_empty_parameters([
+            ("binaries", json!(binaries)),
+            ("package", json!(self.package)),
+            ("command", json!(self.command)),
+        ]))
     }
 }
 
 /// `down`: to an older version.
 pub async fn run(context: &Context, args: &UpgradeArgs, down: bool) -> Result<Exit, Failure> {
     let take_backup = ("take_backup", json!(!args.no_backup));
-    let mut parameters = given([("to", json!(args.to)), ("down", json!(down)), take_backup]);
+    let mut parameters = non_empty_parameters([("to", json!(args.to)), ("down", json!(down)), take_backup]);
     parameters.extend(args.install.parameters()?);
-    act(context, &args.act, "upgrade", parameters).await
+    plan_and_run(context, &args.act, "upgrade", parameters).await
 }

@@ -14,7 +14,7 @@ use crate::op;
 use crate::transport::Transport;
 
 /// Appends the last record to the journal, and to its copies on all hosts but the dead ones.
-pub(crate) async fn record(
+pub(crate) async fn record_abandonment(
     context: &Context,
     stored: &StoredRun,
     journal: &mut FileJournal,
@@ -26,9 +26,9 @@ pub(crate) async fn record(
         at: context.now(),
         kind: EventKind::Abandoned { operator: operator::current_operator() },
     };
-    let wrong = |error| Failure::of(Exit::Refused, &error);
-    let record = Record::from_event(event).map_err(wrong)?;
-    journal.append(&record).map_err(wrong)?;
+    let to_failure = |error| Failure::from_error(Exit::Refused, &error);
+    let record = Record::from_event(event).map_err(to_failure)?;
+    journal.append(&record).map_err(to_failure)?;
     let state = State::from_events(&stored.plan, stored.events.iter().chain([&*record]));
     let (run, text, summary) =
         (stored.id.clone(), format!("{}\n", record.line()), summary::summarize_run(&stored.plan, &state));

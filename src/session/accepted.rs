@@ -15,12 +15,12 @@ use crate::procedures::backup::store::{BackupStore, STORE_TIMEOUT};
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Decides whether a loss that no run explains is intended.
-pub(crate) struct Intended<'a> {
+pub(crate) struct IntendedLosses<'a> {
     settings: &'a Settings,
     accepted: OnceCell<Option<LastKnown>>,
 }
 
-impl<'a> Intended<'a> {
+impl<'a> IntendedLosses<'a> {
     pub(crate) fn new(settings: &'a Settings) -> Self {
         Self { settings, accepted: OnceCell::new() }
     }
@@ -30,7 +30,7 @@ impl<'a> Intended<'a> {
         if !self.settings.knows_hosts {
             return true;
         }
-        let accepted = self.accepted.get_or_init(|| read(&self.settings.cluster));
+        let accepted = self.accepted.get_or_init(|| read_accepted_state(&self.settings.cluster));
         accepted.as_ref().is_some_and(|accepted| is_accepted(accepted, current, before, lost))
     }
 }
@@ -39,12 +39,12 @@ fn shared_store(cluster: &ClusterConfig) -> Option<BackupStore> {
     cluster.backups.group.as_ref().and_then(|_| BackupStore::of(cluster))
 }
 
-fn read(cluster: &ClusterConfig) -> Option<LastKnown> {
+fn read_accepted_state(cluster: &ClusterConfig) -> Option<LastKnown> {
     LastKnown::parse(&shared_store(cluster)?.unless_hung(READ_TIMEOUT, BackupStore::accepted_state).ok()??)
 }
 
 /// Publishes the record to other accounts, if the backup store is shared.
-pub(crate) fn share(context: &Context, cluster: &ClusterConfig, record: &LastKnown) {
+pub(crate) fn share_accepted_state(context: &Context, cluster: &ClusterConfig, record: &LastKnown) {
     let Some(store) = shared_store(cluster) else { return };
     let text = serde_json::to_vec_pretty(record).unwrap_or_default();
     let written = store.unless_hung(STORE_TIMEOUT, move |store| store.set_accepted_state(&text));

@@ -8,11 +8,11 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use serde_json::Value;
 
 use super::act_options::{ActOptions, Parameters};
-use super::closing::{Inventory, conclude};
-use super::confirm::no_terminal;
-use super::inventory_change::Update;
-use super::manual::{manual, units};
-use super::refusal::{check_names, refusals_failure};
+use super::closing::{InventoryUpdate, report_outcome};
+use super::confirm::no_terminal_error;
+use super::inventory_change::UpdateMode;
+use super::manual::{inspect_overridden_services, manual_commands};
+use super::refusal::{check_names, failure_from_refusals};
 use super::remembered::last_known;
 use super::settings::Settings;
 use super::takeover::Takeover;
@@ -44,49 +44,49 @@ use crate::ui::plan_view::{self, View};
 use crate::ui::prompt::Prompt;
 
 /// The largest width of a short plan, however wide the terminal is.
-const WIDEST: usize = 120;
+const MAX_PLAN_WIDTH: usize = 120;
 
 /// Drops nulls and empty lists, so that the runbook's defaults apply.
-pub(crate) fn given<'n>(all: impl IntoIterator<Item = (&'n str, Value)>) -> Parameters {
+pub(crate) fn non_empty_parameters<'n>(all: impl IntoIterator<Item = (&'n str, Value)>) -> Parameters {
     let is_given = |value: &Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
     all.into_iter().filter(|(_, value)| is_given(value)).map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// Plans a runbook, asks for confirmation, and runs it.
-pub async fn act(
+pub async fn plan_and_run(
     context: &Context,
     options: &ActOptions,
     runbook: &str,
     parameters: Parameters,
 ) -> Result<Exit, Failure> {
-    let (settings, transport) = context.connected().await?;
-    act_on(context, options, &settings, &transport, (runbook, &parameters)).await?;
+    let (settings, transport) = context.load_and_connect().await?;
+    plan_and_run_on(context, options, &settings, &transport, (runbook, &parameters)).await?;
     Ok(Exit::Done)
 }
 
 /// Like [`plan_and_run`], with an existing connection. Returns the plan, even if it was only shown or saved.
-pub(crate) async fn act_on(
+pub(crate) async fn plan_and_run_on(
     context: &Context,
     options: &ActOptions,
     settings: &Settings,
     transport: &dyn Transport,
-    what: (&str, &Parameters),
+    invocation: (&str, &Parameters),
 ) -> Result<Box<Plan>, Failure> {
     context.ui.status(Some("Checking the cluster and planning"));
-    let plan = make_plan(context, options, settings, transport, what).await?;
+    let plan = make_plan(context, options, settings, transport, invocation).await?;
     // With `--yes` there is no prompt, so acquiring the lock fails soon enough.
-    let is_asked = options.only_shows() || !options.yes && !options.is_confirmed;
+    let is_asked = options.is_dry_run() || !options.yes && !options.is_confirmed;
     let lock =
         if is_asked { marked_runs::check_lock(context, &plan, options.takes_over, transport).await } else { Ok(()) };
     context.ui.status(None);
-    if !options.only_shows() {
+    if !options.is_dry_run() {
         lock.clone()?;
     }
-    show(context, options, &plan, transport).await?;
-    if !options.only_shows() {
+    show_plan(context, options, &plan, transport).await?;
+    if !options.is_dry_run() {
         run_plan(context, options, settings, transport, &plan).await?;
     } else if let Err(refusal) = lock.and_then(|()| check_store(&plan)) {
-        context.ui.warn(&format!("this plan cannot run now: {}", refusal.what));
+        context.ui.warn(&format!("this plan cannot run now: {}", refusal.message));
         refusal.hint.inspect(|hint| context.ui.hint(hint));
     }
     Ok(plan)
@@ -100,18 +100,27 @@ pub(crate) async fn run_plan(
     transport: &dyn Transport,
     plan: &Plan,
 ) -> Result<(), Failure> {
-    let update = if options.is_followed { Update::Later } else { Update::of(options.write_inventory, options.yes) };
+    let update = if options.is_followed {
+        UpdateMode::Later
+    } else {
+        UpdateMode::from_flags(options.write_inventory, options.yes)
+    };
     let mut is_confirmed = options.is_confirmed;
     if !find_takeover(context, options, plan, transport).await?.is_empty() {
         check_store(plan)?;
-        confirm(context, options.yes || is_confirmed, plan).await?;
+        confirm_plan(context, options.yes || is_confirmed, plan).await?;
         is_confirmed = true;
         // Somebody may have resumed the run while the operator was reading the plan.
         marked_runs::check_lock(context, plan, true, transport).await?;
         Box::pin(find_takeover(context, options, plan, transport).await?.complete(context, plan, transport)).await?;
     }
-    let mode = if is_confirmed && !options.yes { ConfirmMode::Earlier } else { ConfirmMode::of(options.yes) };
-    let ended = carry_out(context, mode, plan, transport, begin_run, Inventory { settings, update }).await;
+    let mode = if is_confirmed && !options.yes {
+        ConfirmMode::AlreadyConfirmed
+    } else {
+        ConfirmMode::from_yes_flag(options.yes)
+    };
+    let ended =
+        confirm_and_execute(context, mode, plan, transport, begin_run, InventoryUpdate { settings, update }).await;
     run_retention::prune(context, settings);
     ended
 }
@@ -126,8 +135,8 @@ async fn find_takeover(
 }
 
 /// Asks for confirmation of a plan without running it.
-pub(crate) async fn confirm(context: &Context, yes: bool, plan: &Plan) -> Result<(), Failure> {
-    obtain_confirmation(context, ConfirmMode::of(yes), plan, &State::default()).await.map(drop)
+pub(crate) async fn confirm_plan(context: &Context, yes: bool, plan: &Plan) -> Result<(), Failure> {
+    obtain_confirmation(context, ConfirmMode::from_yes_flag(yes), plan, &State::default()).await.map(drop)
 }
 
 /// How a plan is confirmed.
@@ -135,20 +144,20 @@ pub(crate) async fn confirm(context: &Context, yes: bool, plan: &Plan) -> Result
 pub(crate) enum ConfirmMode {
     Prompt,
     /// `--yes`.
-    Flag,
+    AssumeYes,
     /// See [`ActOptions::is_confirmed`].
-    Earlier,
+    AlreadyConfirmed,
 }
 
 impl ConfirmMode {
-    pub(crate) fn of(yes: bool) -> Self {
-        if yes { Self::Flag } else { Self::Prompt }
+    pub(crate) fn from_yes_flag(yes: bool) -> Self {
+        if yes { Self::AssumeYes } else { Self::Prompt }
     }
 }
 
-struct Agreed;
+struct AlwaysYes;
 
-impl Prompter for Agreed {
+impl Prompter for AlwaysYes {
     fn ask<'a>(&'a self, _: &'a Question) -> BoxFuture<'a, OperatorAnswer> {
         Box::pin(std::future::ready(OperatorAnswer::Yes))
     }
@@ -161,10 +170,10 @@ pub(crate) async fn make_plan(
     transport: &dyn Transport,
     (runbook, parameters): (&str, &Parameters),
 ) -> Result<Box<Plan>, Failure> {
-    let mut catalogue = catalogue()?;
+    let mut catalogue = open_catalogue()?;
     let name = catalogue.find(runbook)?.name.clone();
     let selected = if options.is_named { name.clone() } else { catalogue.select_for_command(&name, parameters) };
-    let document = load(context, &catalogue, &selected)?;
+    let document = load_runbook(context, &catalogue, &selected)?;
     let parameters = &secrets::load_for_runbook(context, &document, parameters).await?;
     let loaded = RefCell::new(BTreeSet::from([selected]));
     let includes = |name: &str| {
@@ -188,28 +197,28 @@ pub(crate) async fn make_plan(
     if selects_backup(&document, parameters) {
         super::other_stores::refuse_if_newer(context, settings).await?;
     }
-    let caught_up = Box::pin(catch_up::record(context, settings, &options.dead, transport));
+    let caught_up = Box::pin(catch_up::refresh_state(context, settings, &options.dead, transport));
     let (mut prepared, caught_up) = tokio::join!(prepare_plan(&request, transport), caught_up);
     caught_up.check_cluster(settings, options)?;
     let placement = caught_up.placement.clone();
-    let again = async || {
+    let replan = async || {
         let remembered = &Remembered { placement: placement.clone(), ..last_known(&settings.cluster.name) };
         prepare_plan(&Request { remembered, ..request }, transport).await
     };
     if caught_up.is_changed() {
-        prepared = again().await;
+        prepared = replan().await;
     }
     if let Ok(plan) = &prepared
         && Box::pin(caught_up.finds_difference(context, plan, transport)).await
     {
-        prepared = again().await;
+        prepared = replan().await;
     }
     let overrides: Vec<String> = loaded.take().iter().filter_map(|name| catalogue.describe_use(name)).collect();
     let refusals = match prepared {
         Ok(mut plan) => {
             check_agreed_loss(options, &plan)?;
             // A plan without changes runs without being shown.
-            if !overrides.is_empty() && !plan.changes_anything() && !options.only_shows() {
+            if !overrides.is_empty() && !plan.changes_anything() && !options.is_dry_run() {
                 context.ui.info(&overrides.join("\n"));
             }
             let takeover = find_takeover(context, options, &plan, transport).await?.list_warnings(&plan);
@@ -218,11 +227,13 @@ pub(crate) async fn make_plan(
         }
         Err(refusals) => refusals,
     };
-    let mut failure = refusals_failure(&name, &refusals);
+    let mut failure = failure_from_refusals(&name, &refusals);
     failure.causes.extend(overrides);
     if refusals.iter().any(|refusal| refusal.detail.lacks_backup) {
         let unknown = (&settings.cluster, &Observed::default());
-        failure.causes.extend(backup_elsewhere(&shared_runs::known(context, unknown, &options.dead, transport).await));
+        failure
+            .causes
+            .extend(backup_elsewhere(&shared_runs::load_known_runs(context, unknown, &options.dead, transport).await));
     }
     Err(failure)
 }
@@ -245,11 +256,11 @@ fn selects_backup(runbook: &crate::engine::runbook::types::Runbook, given: &Para
 }
 
 /// Embedded runbooks, and the user's own.
-pub(crate) fn catalogue() -> Result<Catalogue, Failure> {
+pub(crate) fn open_catalogue() -> Result<Catalogue, Failure> {
     Ok(Catalogue::open(&dirs::runbooks())?)
 }
 
-fn load(
+fn load_runbook(
     context: &Context,
     catalogue: &Catalogue,
     name: &str,
@@ -258,7 +269,7 @@ fn load(
     let (colour, columns) = (context.ui.screen.color_talk, context.ui.screen.talk_columns);
     let shown = |found: &[yaml::Diagnostic]| {
         Failure::usage(format!("runbook {name} is invalid"))
-            .exhibit(yaml::render(found, &entry.source, colour, columns))
+            .snippet(yaml::render(found, &entry.source, colour, columns))
             .hint(format!("etcdops runbooks check {name}"))
     };
     let document = entry.document.as_ref().map_err(|found| shown(found))?;
@@ -270,7 +281,7 @@ fn load(
 }
 
 /// Shows the plan, and saves it if that is requested.
-pub(crate) async fn show(
+pub(crate) async fn show_plan(
     context: &Context,
     options: &ActOptions,
     plan: &Plan,
@@ -279,7 +290,7 @@ pub(crate) async fn show(
     let ui = &context.ui;
     let json = || serde_json::to_string_pretty(plan).map_err(|error| Failure::bug(error.to_string()));
     if let Some(path) = &options.plan_out {
-        write_private(path, json()?.as_bytes()).map_err(|error| Failure::of(Exit::Usage, &error))?;
+        write_private(path, json()?.as_bytes()).map_err(|error| Failure::from_error(Exit::Usage, &error))?;
         let file = quote(&path.to_string_lossy());
         let apply = format!("Saved the plan to {}. To run it: etcdops apply {file}", path.display());
         ui.info(&ui.with_cluster_flags(&apply));
@@ -287,26 +298,26 @@ pub(crate) async fn show(
     let print = |view: &View<'_>| ui.data(&ui.with_cluster_flags(&plan_view::render(plan, view)));
     let view = || View::new(ui.screen.prose_width(), ui.paint());
     if options.manual {
-        let units = units(plan, transport).await;
-        let commands = |step: &PlannedStep, call: &PlannedCall| manual(plan, step, call, &units);
+        let units = inspect_overridden_services(plan, transport).await;
+        let commands = |step: &PlannedStep, call: &PlannedCall| manual_commands(plan, step, call, &units);
         print(&View { commands: Some(&commands), ..view() });
     } else if ui.is_json() {
-        if options.only_shows() {
+        if options.is_dry_run() {
             ui.data(&json()?);
         }
     } else if options.plan && ui.manner.verbose > 0 {
         print(&view());
     } else if options.plan {
-        let view = View::new(ui.screen.prose_width().min(WIDEST), ui.paint());
+        let view = View::new(ui.screen.prose_width().min(MAX_PLAN_WIDTH), ui.paint());
         ui.data(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, false)));
-    } else if plan.changes_anything() && !options.only_shows() && !options.is_previewed {
+    } else if plan.changes_anything() && !options.is_dry_run() && !options.is_previewed {
         show_before_confirmation(context, plan, (&[], None), options.yes || options.is_confirmed);
     }
     Ok(())
 }
 
 /// Adds the inventory's own commands to a plan: its file does not contain them.
-pub(crate) fn take_commands(plan: &mut Plan, settings: &Settings) -> Result<(), Failure> {
+pub(crate) fn fill_inventory_commands(plan: &mut Plan, settings: &Settings) -> Result<(), Failure> {
     plan.cluster.take_commands(&settings.cluster).map_err(|reason| {
         Failure::refused(reason)
             .cause("a saved plan takes these commands from the inventory; nothing was changed")
@@ -327,9 +338,9 @@ pub(crate) fn show_before_confirmation(
         return;
     }
     if ui.manner.verbose > 0 {
-        ui.talk(&full_plan(context, plan, done));
+        ui.talk(&render_full_plan(context, plan, done));
     } else {
-        let view = View { done, now, ..View::new(ui.screen.talk_width().min(WIDEST), ui.paint_talk()) };
+        let view = View { done, now, ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_talk()) };
         ui.talk(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, !yes)));
     }
     // A prompt brings its own empty line.
@@ -339,21 +350,21 @@ pub(crate) fn show_before_confirmation(
 }
 
 /// The full plan, for stderr.
-fn full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
+fn render_full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
     let view = View { done, ..View::new(context.ui.screen.talk_width(), context.ui.paint_talk()) };
     context.ui.with_cluster_flags(&plan_view::render(plan, &view))
 }
 
 /// The function that starts a run: [`begin`], or its counterpart for a saved plan.
-type Begin = for<'a> fn(&'a Confirmation<'a>, RunContext<'a>) -> LocalBoxFuture<'a, RunResult>;
+type BeginFn = for<'a> fn(&'a Confirmation<'a>, RunContext<'a>) -> LocalBoxFuture<'a, RunResult>;
 
-pub(crate) async fn carry_out(
+pub(crate) async fn confirm_and_execute(
     context: &Context,
     mode: ConfirmMode,
     plan: &Plan,
     transport: &dyn Transport,
-    begin: Begin,
-    inventory: Inventory<'_>,
+    begin: BeginFn,
+    inventory: InventoryUpdate<'_>,
 ) -> Result<(), Failure> {
     check_store(plan)?;
     secrets::load_for_plan(context, plan, false).await?;
@@ -362,18 +373,18 @@ pub(crate) async fn carry_out(
     // A saved plan that was refused can be retried with a fresh journal.
     let refused = store.load(&plan.run).ok().filter(|earlier| earlier.state.ended == Some(RunOutcome::Refused));
     let (known, record) = refused.map_or((0, None), |earlier| (earlier.bytes, Some("")));
-    let journal = store.open(&plan.run, known, record).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let journal = store.open(&plan.run, known, record).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     let interrupt = super::signals::listen(&context.ui);
     super::pins::add(context, plan).await;
     let run_context = RunContext {
         transport,
         journal: Box::new(journal),
-        renderer: renderer(context, &[], &plan.run),
+        renderer: create_renderer(context, &[], &plan.run),
         interrupt: &interrupt,
         operator: operator::current_operator(),
     };
     let ending = begin(&confirmation, run_context).await;
-    conclude(context, plan, transport, ending, inventory).await
+    report_outcome(context, plan, transport, ending, inventory).await
 }
 
 /// Refuses a plan that takes a backup if this account cannot add one to the backup store.
@@ -387,7 +398,7 @@ fn check_store(plan: &Plan) -> Result<(), Failure> {
 
 /// Creates the renderer that shows a run in this terminal and to other processes. `earlier` holds a resumed run's past
 /// events, which are not shown again.
-pub(crate) fn renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box<dyn Renderer> {
+pub(crate) fn create_renderer(context: &Context, earlier: &[Event], run: &RunId) -> Box<dyn Renderer> {
     let dir = context.runs().run_dir(run);
     Box::new(ProgressWriter::new(live::renderer(&context.ui, earlier), &dir))
 }
@@ -399,7 +410,7 @@ pub(crate) async fn obtain_confirmation<'p>(
     plan: &'p Plan,
     state: &State,
 ) -> Result<Confirmation<'p>, Failure> {
-    let mut asking = Prompt::new(&context.ui);
+    let mut prompt = Prompt::new(&context.ui);
     if mode == ConfirmMode::Prompt {
         let steps = plan.steps.iter().map(|step| &step.path);
         let done: Vec<String> = steps.filter(|path| state.is_done(path)).cloned().collect();
@@ -407,18 +418,19 @@ pub(crate) async fn obtain_confirmation<'p>(
         if context.ui.is_json() && !confirmation::list_questions(plan, state).is_empty() {
             show_before_confirmation(context, plan, (&done, None), false);
         }
-        asking = asking.with_plan(full_plan(context, plan, &done));
+        prompt = prompt.with_plan(render_full_plan(context, plan, &done));
     }
-    let asking: &dyn Prompter = if mode == ConfirmMode::Earlier { &Agreed } else { &asking };
-    let confirmation = confirmation::confirm_plan(plan, state, asking, mode == ConfirmMode::Flag).await.map_err(
-        |error| match error {
-            ConfirmationError::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
-            ConfirmationError::TimedOut(_) => {
-                Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed")
+    let prompt: &dyn Prompter = if mode == ConfirmMode::AlreadyConfirmed { &AlwaysYes } else { &prompt };
+    let confirmation =
+        confirmation::confirm_plan(plan, state, prompt, mode == ConfirmMode::AssumeYes).await.map_err(|error| {
+            match error {
+                ConfirmationError::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
+                ConfirmationError::TimedOut(_) => {
+                    Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed")
+                }
+                ConfirmationError::NoTerminal => no_terminal_error("nothing was changed"),
             }
-            ConfirmationError::NoTerminal => no_terminal("nothing was changed"),
-        },
-    )?;
+        })?;
     if mode == ConfirmMode::Prompt && !confirmation::list_questions(plan, state).is_empty() {
         context.ui.talk("");
     }

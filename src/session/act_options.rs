@@ -58,7 +58,7 @@ impl ActOptions {
     }
 
     /// Whether the plan is only shown or saved.
-    pub fn only_shows(&self) -> bool {
+    pub fn is_dry_run(&self) -> bool {
         self.plan || self.manual || self.plan_out.is_some()
     }
 }

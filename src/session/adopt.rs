@@ -18,25 +18,25 @@ pub(crate) struct AdoptedRun {
     /// The host's copy that will replace the local journal, if any.
     host_journal: Option<String>,
     /// The length of the local journal in bytes when it was read.
-    known: u64,
+    local_len: u64,
 }
 
 impl AdoptedRun {
-    pub(crate) fn own(stored: StoredRun) -> Self {
-        Self { known: stored.bytes, stored, host_journal: None }
+    pub(crate) fn from_local(stored: StoredRun) -> Self {
+        Self { local_len: stored.bytes, stored, host_journal: None }
     }
 
     /// Stores the journal locally and locks it. Fails if the local journal has grown since it was read, which can
     /// happen during a prompt.
-    pub(crate) fn open(&self) -> Result<FileJournal, Failure> {
+    pub(crate) fn open_journal(&self) -> Result<FileJournal, Failure> {
         Store::new(dirs::runs())
-            .open(&self.stored.id, self.known, self.host_journal.as_deref())
-            .map_err(|error| Failure::of(Exit::Refused, &error).cause("nothing was changed"))
+            .open(&self.stored.id, self.local_len, self.host_journal.as_deref())
+            .map_err(|error| Failure::from_error(Exit::Refused, &error).cause("nothing was changed"))
     }
 }
 
 /// A run from another bastion needs its full ID, because only that bastion can resolve abbreviations.
-pub(crate) fn parse_full_name(name: &str) -> Result<RunId, Failure> {
+pub(crate) fn parse_full_run_id(name: &str) -> Result<RunId, Failure> {
     name.parse().map_err(|_| {
         Failure::usage(format!("`{name}` is not a full run ID"))
             .hint("to see the IDs of unfinished runs: etcdops health")
@@ -52,13 +52,13 @@ pub(crate) async fn find_run(
     transport: &dyn Transport,
 ) -> Result<Option<AdoptedRun>, Failure> {
     let store = context.runs();
-    let local = store.read_journal(run).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let local = store.read_journal(run).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     if local.is_some()
         && let Ok(stored) = store.load(run)
     {
         refuse_if_running(&stored)?;
     }
-    let wrong = |error| Failure::of(Exit::Refused, &error);
+    let to_failure = |error| Failure::from_error(Exit::Refused, &error);
     // The named host must respond. It has no journal if it was unreachable when the run began, so fall back to other
     // hosts.
     let named = read_host_journal(host, run, transport).await?;
@@ -69,7 +69,7 @@ pub(crate) async fn find_run(
     let Some((host, _)) = found.first() else {
         // A run sets its markers before it copies its journal to the hosts.
         return match local {
-            Some(_) => Ok(Some(AdoptedRun::own(store.load(run).map_err(wrong)?))),
+            Some(_) => Ok(Some(AdoptedRun::from_local(store.load(run).map_err(to_failure)?))),
             None => Ok(None),
         };
     };
@@ -81,12 +81,14 @@ pub(crate) async fn find_run(
     }
     match local.as_deref().map(|local| journal_copies::compare_journals(local, best)) {
         None | Some(Relation::Behind) => Ok(Some(AdoptedRun {
-            stored: restrict_to_inventory(Store::parse_journal(best).map_err(wrong)?, cluster)?,
+            stored: restrict_to_inventory(Store::parse_journal(best).map_err(to_failure)?, cluster)?,
             host_journal: Some(best.to_owned()),
-            known: local.map_or(0, |local| local.len() as u64),
+            local_len: local.map_or(0, |local| local.len() as u64),
         })),
-        Some(Relation::Same | Relation::Ahead) => Ok(Some(AdoptedRun::own(store.load(run).map_err(wrong)?))),
-        Some(Relation::Diverged(common)) => Err(diverged(run, host, common)),
+        Some(Relation::Same | Relation::Ahead) => {
+            Ok(Some(AdoptedRun::from_local(store.load(run).map_err(to_failure)?)))
+        }
+        Some(Relation::Diverged(common)) => Err(diverged_journal_error(run, host, common)),
     }
 }
 
@@ -120,9 +122,9 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
     let stored = &run.stored;
     let own = match &run.host_journal {
         Some(text) => Some(text.clone()),
-        None => {
-            Store::new(dirs::runs()).read_journal(&stored.id).map_err(|error| Failure::of(Exit::Refused, &error))?
-        }
+        None => Store::new(dirs::runs())
+            .read_journal(&stored.id)
+            .map_err(|error| Failure::from_error(Exit::Refused, &error))?,
     };
     let own = own.unwrap_or_default();
     for (host, copy) in read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await {
@@ -139,7 +141,7 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
                 .cause("nothing was changed")
                 .hint(format!("once no other process is running it: etcdops resume {} --from {host}", stored.id)));
             }
-            Relation::Diverged(common) => return Err(diverged(&stored.id, &host, common)),
+            Relation::Diverged(common) => return Err(diverged_journal_error(&stored.id, &host, common)),
         }
     }
     Ok(())
@@ -147,11 +149,14 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
 
 /// Returns the hosts' record if another bastion has finished or abandoned the run. Fails if another bastion has resumed
 /// it without finishing.
-pub(crate) async fn ended_elsewhere(run: &AdoptedRun, transport: &dyn Transport) -> Result<Option<StoredRun>, Failure> {
+pub(crate) async fn find_remote_completion(
+    run: &AdoptedRun,
+    transport: &dyn Transport,
+) -> Result<Option<StoredRun>, Failure> {
     let Err(refused) = refuse_if_continued_elsewhere(run, transport).await else {
         return Ok(None);
     };
-    let later = newer_record(&run.stored, transport).await;
+    let later = fetch_newer_record(&run.stored, transport).await;
     let is_over = |later: &StoredRun| later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
     later.filter(is_over).map(Some).ok_or(refused)
 }
@@ -165,7 +170,7 @@ pub(crate) fn describe_remote_completion(later: &StoredRun) -> String {
     format!("Run {} is already done. {who} finished it from another machine.", later.id)
 }
 
-fn diverged(run: &RunId, host: &str, common: usize) -> Failure {
+fn diverged_journal_error(run: &RunId, host: &str, common: usize) -> Failure {
     let own = Store::new(dirs::runs()).journal_path(run);
     let own = own.display();
     Failure::refused(format!(
@@ -194,10 +199,10 @@ pub(crate) fn refuse_if_running(stored: &StoredRun) -> Result<(), Failure> {
 pub(super) async fn read_host_journals(
     cluster: &ClusterConfig,
     run: &RunId,
-    but: Option<&str>,
+    except: Option<&str>,
     transport: &dyn Transport,
 ) -> Vec<(String, String)> {
-    let hosts = cluster.hosts.iter().filter(|host| Some(host.name.as_str()) != but);
+    let hosts = cluster.hosts.iter().filter(|host| Some(host.name.as_str()) != except);
     let asked =
         hosts.map(|host| async move { (host.name.clone(), read_host_journal(&host.name, run, transport).await) });
     let responses = futures_util::future::join_all(asked).await;
@@ -210,7 +215,7 @@ async fn read_host_journal(host: &str, run: &RunId, transport: &dyn Transport) -
 }
 
 /// The record that hosts have of the run, if another bastion has continued it. It replaces the one on this machine if the run has ended.
-pub(crate) async fn newer_record(stored: &StoredRun, transport: &dyn Transport) -> Option<StoredRun> {
+pub(crate) async fn fetch_newer_record(stored: &StoredRun, transport: &dyn Transport) -> Option<StoredRun> {
     let store = Store::new(dirs::runs());
     let own = store.read_journal(&stored.id).ok()??;
     let found = adopt::read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await;
@@ -224,11 +229,11 @@ pub(crate) async fn newer_record(stored: &StoredRun, transport: &dyn Transport) 
     let longest = longer.max_by_key(|copy| copy.len())?;
     let later = Store::parse_journal(longest).ok()?;
     let is_over = later.state.abandoned || later.state.ended == Some(RunOutcome::Done);
-    let goes_on = journal_copies::compare_journals(&own, longest) == Relation::Behind;
-    if !is_over && !goes_on {
+    let extends_local = journal_copies::compare_journals(&own, longest) == Relation::Behind;
+    if !is_over && !extends_local {
         return None;
     }
-    if is_over && goes_on {
+    if is_over && extends_local {
         // If this fails, the hosts are asked again the next time.
         let _kept = store.open(&stored.id, stored.bytes, Some(longest));
     }

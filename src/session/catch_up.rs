@@ -15,7 +15,7 @@ use crate::procedures::recovery::assess::Footprint;
 use crate::transport::Transport;
 
 /// The result of [`refresh_state`].
-pub(super) struct CaughtUp {
+pub(super) struct RefreshedState {
     is_changed: bool,
     evidence: Evidence,
     /// Empty if the cluster serves as it was last seen.
@@ -23,12 +23,12 @@ pub(super) struct CaughtUp {
 }
 
 /// Applies other accounts' runs to the last known state, and compares the members' hashes if that is cheap.
-pub(super) async fn record(
+pub(super) async fn refresh_state(
     context: &Context,
     settings: &Settings,
     dead: &[String],
     transport: &dyn Transport,
-) -> CaughtUp {
+) -> RefreshedState {
     let cluster = &settings.cluster;
     let mut evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Brief).await;
     let (observed, current) = (&evidence.observed, evidence.current_state(cluster, context.now()));
@@ -37,8 +37,8 @@ pub(super) async fn record(
     let (mut is_changed, mut placement) = (false, Placement::default());
     let is_unclear = !observed.quorum_verified || !spare_hosts_serving(cluster, observed).is_empty();
     if (is_outdated || is_unclear) && settings.knows_hosts {
-        let runs = shared_runs::known(context, (cluster, observed), dead, transport).await;
-        is_changed = remembered::catch_up(context, settings, &current, &runs);
+        let runs = shared_runs::load_known_runs(context, (cluster, observed), dead, transport).await;
+        is_changed = remembered::apply_known_runs(context, settings, &current, &runs);
         placement = runs.placement();
         let footprint = Footprint { cluster, known: &last_known(&cluster.name) };
         let has_new_hosts =
@@ -50,10 +50,10 @@ pub(super) async fn record(
     }
     let limits = (cluster.call_timeout, LargeDatabasePolicy::AfterRestart);
     is_changed |= finds_new_difference(&mut evidence, cluster, transport, limits).await;
-    CaughtUp { is_changed, evidence, placement }
+    RefreshedState { is_changed, evidence, placement }
 }
 
-impl CaughtUp {
+impl RefreshedState {
     pub(super) fn check_cluster(&self, settings: &Settings, options: &ActOptions) -> Result<(), Failure> {
         misplaced::refuse_other_cluster(settings, options, &self.evidence.observed, &self.placement)
     }
@@ -66,8 +66,8 @@ impl CaughtUp {
     /// Compares a database of any size if the plan removes a running voter, which may be the only one with some data.
     /// Returns whether that has found a difference.
     pub(super) async fn finds_difference(mut self, context: &Context, plan: &Plan, transport: &dyn Transport) -> bool {
-        let is_left_out = matches!(self.evidence.routine_comparison.take(), Some(Err(_)));
-        if !is_left_out || !plan.calls().any(|(_, call)| removes_running_voter(plan, call)) {
+        let was_skipped = matches!(self.evidence.routine_comparison.take(), Some(Err(_)));
+        if !was_skipped || !plan.calls().any(|(_, call)| removes_running_voter(plan, call)) {
             return false;
         }
         let limits = (plan.cluster.call_timeout, LargeDatabasePolicy::Always);

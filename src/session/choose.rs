@@ -1,6 +1,6 @@
 //! Prompts for missing arguments. Never prompts with `--plan` or `--yes`, or without a terminal.
 
-use super::act::catalogue;
+use super::act::open_catalogue;
 use super::act_options::ActOptions;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
@@ -12,40 +12,40 @@ use crate::transport::Transport;
 use crate::ui::prompt::Prompt;
 use crate::ui::runbook_view::short;
 
-pub(crate) fn declined() -> Failure {
+pub(crate) fn declined_error() -> Failure {
     Failure::new(Exit::Declined, "declined; nothing was changed")
 }
 
-pub(crate) fn unlisted() -> Failure {
+pub(crate) fn no_member_list_error() -> Failure {
     Failure::refused("cannot list the members; nothing was changed").hint("etcdops health")
 }
 
 /// Prompts for one of the `(name, description)` choices, and returns its index. Fails with `missing` if prompting is
 /// not possible.
-pub(crate) async fn one(
+pub(crate) async fn select_one(
     context: &Context,
     options: &ActOptions,
     question: &str,
-    shown: &[(String, String)],
+    choices: &[(String, String)],
     missing: Failure,
 ) -> Result<usize, Failure> {
-    if options.only_shows() || options.yes {
+    if options.is_dry_run() || options.yes {
         return Err(missing);
     }
-    match Prompt::new(&context.ui).choose(question, shown).await {
-        Ok(Some(place)) => Ok(place),
-        Ok(None) => Err(declined()),
+    match Prompt::new(&context.ui).choose(question, choices).await {
+        Ok(Some(index)) => Ok(index),
+        Ok(None) => Err(declined_error()),
         Err(_) => Err(missing),
     }
 }
 
-pub(crate) async fn members(settings: &Settings, transport: &dyn Transport) -> Observed {
+pub(crate) async fn observe_members(settings: &Settings, transport: &dyn Transport) -> Observed {
     observe(&settings.cluster, transport, settings.cluster.call_timeout, Depth::Brief).await
 }
 
 /// Prompts for a member that matches `wanted`, listing unhealthy members first. A single match is selected without a
 /// prompt.
-pub(crate) async fn member(
+pub(crate) async fn select_member(
     context: &Context,
     options: &ActOptions,
     observed: &Observed,
@@ -53,76 +53,80 @@ pub(crate) async fn member(
     wanted: impl Fn(&MemberState) -> bool,
 ) -> Result<String, Failure> {
     if !observed.member_list_known {
-        return Err(unlisted());
+        return Err(no_member_list_error());
     }
-    let rows = rows(observed, wanted);
+    let rows = member_choices(observed, wanted);
     match rows.as_slice() {
         [] => return Err(Failure::usage("no matching member found").hint("etcdops members")),
         [(only, _)] => return Ok(only.to_string()),
         _ => {}
     }
-    let shown: Vec<(String, String)> = rows.iter().map(|(_, row)| row.clone()).collect();
-    let names: Vec<&str> = shown.iter().map(|(name, _)| name.as_str()).collect();
+    let choices: Vec<(String, String)> = rows.iter().map(|(_, row)| row.clone()).collect();
+    let names: Vec<&str> = choices.iter().map(|(name, _)| name.as_str()).collect();
     let missing = Failure::usage("missing argument: MEMBER")
         .cause(format!("Members: {}", names.join(", ")))
         .hint("etcdops members");
     // By ID: another member may have the same name.
-    let place = one(context, options, question, &shown, missing).await?;
-    Ok(rows[place].0.to_string())
+    let index = select_one(context, options, question, &choices, missing).await?;
+    Ok(rows[index].0.to_string())
 }
 
 /// Asks for one host of the inventory, or all of them.
-pub(crate) async fn hosts(context: &Context, options: &ActOptions, verb: &str) -> Result<Vec<String>, Failure> {
+pub(crate) async fn select_hosts(context: &Context, options: &ActOptions, verb: &str) -> Result<Vec<String>, Failure> {
     let settings = context.settings().await?;
     let names: Vec<String> = settings.cluster.hosts.iter().map(|host| host.name.clone()).collect();
     let missing = Failure::usage(format!("missing argument: `{verb}` needs a HOST"))
         .cause(format!("Hosts of {}: {}", settings.cluster.name, names.join(", ")))
         .hint(format!("etcdops {verb} {}", names.first().map_or("HOST", String::as_str)));
-    if options.only_shows() || options.yes || !crate::ui::can_ask() {
+    if options.is_dry_run() || options.yes || !crate::ui::can_ask() {
         return Err(missing);
     }
     let transport = context.connect(&settings).await?;
-    let observed = members(&settings, &transport).await;
-    let state = |name: &str| observed.on_host(name).map_or_else(|| "no member".to_owned(), standing);
-    let mut shown: Vec<(String, String)> = names.iter().map(|name| (name.clone(), state(name))).collect();
+    let observed = observe_members(&settings, &transport).await;
+    let state = |name: &str| observed.on_host(name).map_or_else(|| "no member".to_owned(), describe_health);
+    let mut choices: Vec<(String, String)> = names.iter().map(|name| (name.clone(), state(name))).collect();
     // First the hosts on which the command has an effect.
     let is_healthy = |row: &(String, String)| {
         observed.on_host(&row.0).is_some_and(|row_state| row_state.standing == Standing::Healthy)
     };
-    shown.sort_by_key(|row| is_healthy(row) == (verb == "start"));
-    if shown.len() > 1 {
-        shown.push(("all".to_owned(), "one at a time".to_owned()));
+    choices.sort_by_key(|row| is_healthy(row) == (verb == "start"));
+    if choices.len() > 1 {
+        choices.push(("all".to_owned(), "one at a time".to_owned()));
     }
     let question = format!("Host to {verb}");
-    let place = one(context, options, &question, &shown, missing).await?;
-    Ok(if place == names.len() { names } else { vec![shown[place].0.clone()] })
+    let index = select_one(context, options, &question, &choices, missing).await?;
+    Ok(if index == names.len() { names } else { vec![choices[index].0.clone()] })
 }
 
 /// Returns `given`, or prompts for a runbook.
-pub(crate) async fn runbook(context: &Context, options: &ActOptions, given: Option<&str>) -> Result<String, Failure> {
+pub(crate) async fn select_runbook(
+    context: &Context,
+    options: &ActOptions,
+    given: Option<&str>,
+) -> Result<String, Failure> {
     if let Some(given) = given {
         return Ok(given.to_owned());
     }
-    let catalogue = catalogue()?;
+    let catalogue = open_catalogue()?;
     let title = |entry: &crate::engine::runbook::catalogue::CatalogueEntry| {
         let title = entry.document.as_ref().map(|document| document.runbook.title.clone());
         title.map_or_else(|_| "invalid".to_owned(), |title| short(&title))
     };
-    let shown: Vec<(String, String)> = catalogue.entries().map(|entry| (entry.name.clone(), title(entry))).collect();
+    let choices: Vec<(String, String)> = catalogue.entries().map(|entry| (entry.name.clone(), title(entry))).collect();
     let missing = Failure::usage("missing argument: RUNBOOK").hint("etcdops runbooks list");
-    let place = one(context, options, "Runbook", &shown, missing).await?;
-    Ok(shown[place].0.clone())
+    let index = select_one(context, options, "Runbook", &choices, missing).await?;
+    Ok(choices[index].0.clone())
 }
 
 /// The ID, name and state of each member. Unhealthy members come first, so that one of them is the default.
-fn rows(observed: &Observed, wanted: impl Fn(&MemberState) -> bool) -> Vec<(Id, (String, String))> {
+fn member_choices(observed: &Observed, wanted: impl Fn(&MemberState) -> bool) -> Vec<(Id, (String, String))> {
     let mut members: Vec<&MemberState> =
         observed.members.iter().filter(|row_state| row_state.member.is_some() && wanted(row_state)).collect();
     members.sort_by_key(|row_state| row_state.standing == Standing::Healthy);
     members
         .iter()
         .filter_map(|row_state| {
-            Some((row_state.member.as_ref()?.id, (unambiguous_name(observed, row_state)?, standing(row_state))))
+            Some((row_state.member.as_ref()?.id, (unambiguous_name(observed, row_state)?, describe_health(row_state))))
         })
         .collect()
 }
@@ -131,11 +135,11 @@ fn rows(observed: &Observed, wanted: impl Fn(&MemberState) -> bool) -> Vec<(Id, 
 fn unambiguous_name(observed: &Observed, row_state: &MemberState) -> Option<String> {
     let member = row_state.member.as_ref()?;
     let name = row_state.host.as_ref().unwrap_or(&member.name);
-    let alone = matches!(member_lookup::find(&observed.members, name), Ok(Some(_)));
-    Some(if alone { name.clone() } else { member.id.to_string() })
+    let is_unique = matches!(member_lookup::find(&observed.members, name), Ok(Some(_)));
+    Some(if is_unique { name.clone() } else { member.id.to_string() })
 }
 
-fn standing(row_state: &MemberState) -> String {
+fn describe_health(row_state: &MemberState) -> String {
     let state = match row_state.standing {
         Standing::Healthy => "healthy",
         Standing::Unhealthy => "unhealthy",

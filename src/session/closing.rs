@@ -1,8 +1,8 @@
 //! Reports the end of a run: its result and next steps, or its error and the state of the cluster.
 
-use super::accepted::Intended;
+use super::accepted::IntendedLosses;
 use super::settings::Settings;
-use super::shared_runs::OwnRuns;
+use super::shared_runs::LocalRuns;
 use super::{Context, Exit, Failure, inventory_change};
 use crate::base::duration::Span;
 use crate::cluster::observed::{Observed, Standing};
@@ -18,63 +18,68 @@ use crate::ui::Ui;
 use crate::ui::closing::{self, Closing};
 
 /// The timeout of the health check after a run.
-const BRIEF: Span = Span::seconds(2);
+const CLUSTER_CHECK_TIMEOUT: Span = Span::seconds(2);
 
 /// The timeout of the checks on hosts after a run.
-const ON_HOSTS: Span = Span::seconds(5);
+const HOST_CHECK_TIMEOUT: Span = Span::seconds(5);
 
 /// How long the health check waits for members that respond but are not healthy yet.
 const SETTLE_SECONDS: u32 = 3;
 
 /// The inventory that a run may have made out of date.
 #[derive(Clone, Copy)]
-pub(crate) struct Inventory<'a> {
+pub(crate) struct InventoryUpdate<'a> {
     pub settings: &'a Settings,
-    pub update: inventory_change::Update,
+    pub update: inventory_change::UpdateMode,
 }
 
 /// Prints the closing screen of a successful run, or returns the failure of any other run.
-pub(crate) async fn conclude(
+pub(crate) async fn report_outcome(
     context: &Context,
     plan: &Plan,
     transport: &dyn Transport,
     ending: RunResult,
-    inventory: Inventory<'_>,
+    inventory: InventoryUpdate<'_>,
 ) -> Result<(), Failure> {
     let ui = &context.ui;
     if ending.is_auto_abandoned || matches!(ending.outcome, RunOutcome::Done | RunOutcome::Refused) {
         super::pins::remove_ended(context, plan).await;
     }
     let is_checked = plan.locks_hosts() && ending.outcome != RunOutcome::Refused;
-    let is_in_a_hurry = ending.outcome != RunOutcome::Done && super::signals::listen(ui).is_abort_requested();
-    let observed = if is_checked && !is_in_a_hurry {
+    let must_stop_now = ending.outcome != RunOutcome::Done && super::signals::listen(ui).is_abort_requested();
+    let observed = if is_checked && !must_stop_now {
         ui.status(Some("Checking the cluster"));
         Some(match ending.outcome {
-            outcome if outcome == RunOutcome::Done || ending.is_auto_abandoned => observe_after(plan, transport).await,
-            _ => observe(&plan.cluster, transport, BRIEF, Depth::Brief).await,
+            outcome if outcome == RunOutcome::Done || ending.is_auto_abandoned => {
+                observe_after_run(plan, transport).await
+            }
+            _ => observe(&plan.cluster, transport, CLUSTER_CHECK_TIMEOUT, Depth::Brief).await,
         })
     } else {
         None
     };
     ui.status(None);
     if ending.outcome != RunOutcome::Done {
-        return Err(failure(ending, observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed))));
+        return Err(failure_from_ending(
+            ending,
+            observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed)),
+        ));
     }
     super::shared_runs::share_settled_hosts(context, plan, transport).await;
     if let Some(observed) = &observed {
-        super::remembered::after_run(context, plan, observed, transport).await;
+        super::remembered::save_after_run(context, plan, observed, transport).await;
     }
-    if let Some(failure) = super::restored_keys::skipped_keys(plan) {
+    if let Some(failure) = super::restored_keys::finish_key_restore(plan) {
         return Err(failure);
     }
-    if inventory.update == inventory_change::Update::Later {
+    if inventory.update == inventory_change::UpdateMode::Later {
         // The last run of the command reports the result.
         return Ok(());
     }
     let events = context.runs().load(&plan.run).map(|stored| stored.events).unwrap_or_default();
     let at_risk = match &observed {
         Some(observed) if summary::is_healthy(observed) => {
-            hidden_risk((context, inventory.settings), plan, observed, transport).await
+            find_hidden_risk((context, inventory.settings), plan, observed, transport).await
         }
         _ => None,
     };
@@ -98,7 +103,8 @@ pub(crate) async fn conclude(
     } else if let Some(observed) = &observed {
         warn_if_unhealthy(ui, observed, health.as_deref().filter(|_| !is_full));
     }
-    let updated = inventory_change::after(context, inventory.settings, transport, plan, inventory.update).await;
+    let updated =
+        inventory_change::update_after_run(context, inventory.settings, transport, plan, inventory.update).await;
     let mut amended = plan.clone();
     if let Ok(Some(step)) = &updated {
         amended.summary.next_steps.insert(0, step.clone());
@@ -115,10 +121,10 @@ pub(crate) async fn conclude(
 }
 
 /// Checks the cluster after a run. Members that the run started get a few seconds to join the others.
-pub async fn observe_after(plan: &Plan, transport: &dyn Transport) -> Observed {
+pub async fn observe_after_run(plan: &Plan, transport: &dyn Transport) -> Observed {
     let mut retries = if plan.calls().any(|(_, call)| call.starts_member()) { SETTLE_SECONDS } else { 0 };
     loop {
-        let observed = observe(&plan.cluster, transport, BRIEF, Depth::Brief).await;
+        let observed = observe(&plan.cluster, transport, CLUSTER_CHECK_TIMEOUT, Depth::Brief).await;
         let is_settling = observed.members.iter().all(|state| state.standing != Standing::Unreachable);
         if retries == 0 || !is_settling || summary::is_healthy(&observed) {
             return observed;
@@ -129,7 +135,7 @@ pub async fn observe_after(plan: &Plan, transport: &dyn Transport) -> Observed {
 }
 
 /// The headline of `health`, if the hosts or the last known state show a fault that the running members do not notice.
-async fn hidden_risk(
+async fn find_hidden_risk(
     (context, settings): (&Context, &Settings),
     plan: &Plan,
     observed: &Observed,
@@ -138,14 +144,14 @@ async fn hidden_risk(
     let current = CurrentState { cluster: &plan.cluster, observed, keys: None, now: context.now() };
     let before = super::remembered::last_record(&plan.cluster.name)
         .filter(|before| !current.unresolved_losses(before).is_empty());
-    let runs = before.as_ref().map(|_| OwnRuns::read(context).of(&plan.cluster));
-    let intended = Intended::new(settings);
+    let runs = before.as_ref().map(|_| LocalRuns::read(context).for_cluster(&plan.cluster));
+    let intended = IntendedLosses::new(settings);
     let request = Request {
         dead: &plan.dead,
         before: before.as_ref(),
         runs: runs.as_ref(),
         is_explained: &|current, before, lost| intended.covers(current, before, lost),
-        ..Request::new(ON_HOSTS, Depth::Brief)
+        ..Request::new(HOST_CHECK_TIMEOUT, Depth::Brief)
     };
     let found = examine(&plan.cluster, transport, request).await;
     (risk::is_at_risk(&found.health) || found.health.alert.is_some()).then(|| {
@@ -175,7 +181,7 @@ fn warn_if_unhealthy(ui: &Ui, observed: &Observed, health: Option<&str>) {
 }
 
 /// The error of a run that did not succeed. `cluster` is the cluster's name and its state afterwards.
-pub fn failure(ending: RunResult, cluster: Option<(&str, &Observed)>) -> Failure {
+pub fn failure_from_ending(ending: RunResult, cluster: Option<(&str, &Observed)>) -> Failure {
     let exit = match ending.outcome {
         _ if ending.bug => Exit::Bug,
         RunOutcome::Done | RunOutcome::DoneUncleanly | RunOutcome::Failed => Exit::Failed,
@@ -183,7 +189,7 @@ pub fn failure(ending: RunResult, cluster: Option<(&str, &Observed)>) -> Failure
         RunOutcome::Stopped => Exit::Stopped,
         RunOutcome::Refused => Exit::Refused,
     };
-    let state = cluster.filter(|_| !ending.broke_promise).map(|(name, observed)| service(name, observed));
+    let state = cluster.filter(|_| !ending.broke_promise).map(|(name, observed)| describe_availability(name, observed));
     let hint = (!ending.hints.is_empty()).then(|| ending.hints.join("\n"));
     let causes = ending.causes.into_iter().chain(state);
     causes
@@ -195,7 +201,7 @@ pub fn failure(ending: RunResult, cluster: Option<(&str, &Observed)>) -> Failure
 }
 
 /// Whether clients are still served.
-fn service(cluster: &str, observed: &Observed) -> String {
+fn describe_availability(cluster: &str, observed: &Observed) -> String {
     let model = observed.model();
     match model.tolerates().filter(|_| observed.member_list_known && !summary::is_unverified(observed)) {
         Some(spare) => {
@@ -247,7 +253,9 @@ mod tests {
 
     #[test]
     fn a_failure_says_whether_the_cluster_serves() {
-        let causes = |up: &[bool]| failure(RunResult::new(RunOutcome::Failed, "x"), Some(("c", &observed(up)))).causes;
+        let causes = |up: &[bool]| {
+            failure_from_ending(RunResult::new(RunOutcome::Failed, "x"), Some(("c", &observed(up)))).causes
+        };
         assert_eq!(causes(&[true, true, false]), ["c is still serving: 2 of 3 voters up, can lose 0."]);
         assert!(causes(&[true, false, false])[0].starts_with("c has no quorum"));
     }
@@ -255,7 +263,7 @@ mod tests {
     #[test]
     fn a_bug_exits_with_70() {
         let failed = RunResult::new(RunOutcome::Failed, "no such condition");
-        assert_eq!(failure(RunResult { bug: true, ..failed.clone() }, None).exit.code(), 70);
-        assert_eq!(failure(failed, None).exit.code(), 1);
+        assert_eq!(failure_from_ending(RunResult { bug: true, ..failed.clone() }, None).exit.code(), 70);
+        assert_eq!(failure_from_ending(failed, None).exit.code(), 1);
     }
 }

@@ -10,30 +10,35 @@ pub(crate) async fn confirm_yes_no(
     text: String,
     detail: Vec<String>,
     yes: bool,
-    undone: &str,
+    abort_note: &str,
 ) -> Result<(), Failure> {
     let kind = QuestionKind::YesNo;
-    confirm(context, &Question { text, detail, kind }, yes, undone).await
+    confirm(context, &Question { text, detail, kind }, yes, abort_note).await
 }
 
 /// Prompts unless `yes` is set. If the operator declines, the error includes `abort_note`, such as "nothing was
 /// changed".
-pub(crate) async fn confirm(context: &Context, question: &Question, yes: bool, undone: &str) -> Result<(), Failure> {
+pub(crate) async fn confirm(
+    context: &Context,
+    question: &Question,
+    yes: bool,
+    abort_note: &str,
+) -> Result<(), Failure> {
     if yes {
         return Ok(());
     }
     match Prompt::new(&context.ui).ask(question).await {
         OperatorAnswer::Yes => Ok(()),
         OperatorAnswer::No | OperatorAnswer::TimedOut => {
-            Err(Failure::new(Exit::Declined, format!("declined; {undone}")))
+            Err(Failure::new(Exit::Declined, format!("declined; {abort_note}")))
         }
-        OperatorAnswer::NoTerminal => Err(no_terminal(undone)),
+        OperatorAnswer::NoTerminal => Err(no_terminal_error(abort_note)),
     }
 }
 
 /// The error for a confirmation that cannot be asked for.
-pub(super) fn no_terminal(undone: &str) -> Failure {
+pub(super) fn no_terminal_error(abort_note: &str) -> Failure {
     Failure::refused(ConfirmationError::NoTerminal.to_string())
-        .cause(undone)
+        .cause(abort_note)
         .hint("to skip the confirmation, add --yes")
 }

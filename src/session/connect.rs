@@ -17,17 +17,17 @@ pub(crate) struct Secrets {
     pub(crate) sudo_password: Option<Secret<String>>,
 }
 
-fn unusable(error: &TlsError) -> Failure {
-    Failure::of(Exit::Usage, error).hint("to see where this path is set: etcdops config show")
+fn tls_failure(error: &TlsError) -> Failure {
+    Failure::from_error(Exit::Usage, error).hint("to see where this path is set: etcdops config show")
 }
 
 fn with_records(transport: Result<RealTransport, TlsError>) -> Result<RealTransport, Failure> {
-    Ok(transport.map_err(|error| unusable(&error))?.with_records(dirs::records()))
+    Ok(transport.map_err(|error| tls_failure(&error))?.with_records(dirs::records()))
 }
 
 impl Context {
     /// The settings of this command, and the transport to their cluster.
-    pub(crate) async fn connected(&self) -> Result<(Settings, RealTransport), Failure> {
+    pub(crate) async fn load_and_connect(&self) -> Result<(Settings, RealTransport), Failure> {
         let settings = self.settings().await?;
         let transport = self.connect(&settings).await?;
         Ok((settings, transport))
@@ -45,7 +45,7 @@ impl Context {
     }
 
     /// The transport for one of many clusters: never asks for a password, and uses ssh only if the inventory says so.
-    pub(crate) async fn connect_unasked(&self, settings: &Settings) -> Result<RealTransport, Failure> {
+    pub(crate) async fn connect_without_prompts(&self, settings: &Settings) -> Result<RealTransport, Failure> {
         let credentials = settings.credentials(async |_| None).await?;
         let cluster = &settings.cluster;
         let mut routes = cluster.hosts.iter().map(|host| host.route.unwrap_or(cluster.route));

@@ -21,7 +21,12 @@ pub struct Context {
 
 impl Context {
     pub fn new(global: GlobalOptions) -> Self {
-        Self { ui: Ui::about(global.manner(), global.flags()), global, simulation: None, skips_password: false }
+        Self {
+            ui: Ui::about(global.output_options(), global.cluster_flags()),
+            global,
+            simulation: None,
+            skips_password: false,
+        }
     }
 
     /// The same context for a command that must work after the password was lost.

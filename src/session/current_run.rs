@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::{join, join_all};
 
-use super::adopt::newer_record;
+use super::adopt::fetch_newer_record;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::connect::RealTransport;
@@ -19,28 +19,28 @@ use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 
 /// How long listing runs waits for the hosts.
-const BRIEF: Span = Span::seconds(2);
+const HOST_TIMEOUT: Span = Span::seconds(2);
 
 /// Connections to the clusters of the listed runs.
 #[derive(Default)]
 pub(crate) struct Connections(BTreeMap<String, Option<(ClusterConfig, RealTransport)>>);
 
 /// Whether hosts may know more about the run than its record.
-pub(crate) fn is_open(row: &RunRow) -> bool {
+pub(crate) fn may_be_outdated(row: &RunRow) -> bool {
     row.state.resumable() || row.state != RunStanding::Running && !row.left.is_empty()
 }
 
 impl Connections {
     /// Connects to the clusters of runs about which hosts may know more. Never asks for a password.
-    pub(crate) async fn of(context: &Context, runs: impl Iterator<Item = &StoredRun>) -> Self {
+    pub(crate) async fn for_runs(context: &Context, runs: impl Iterator<Item = &StoredRun>) -> Self {
         if context.global.no_ssh {
             return Self::default();
         }
         let mut connections = BTreeMap::new();
-        for stored in runs.filter(|stored| is_open(&runs_view::row(stored))) {
+        for stored in runs.filter(|stored| may_be_outdated(&runs_view::row(stored))) {
             let cluster = &stored.plan.cluster;
             if !connections.contains_key(&cluster.name) {
-                let settings = context.settings_of(cluster).await.ok();
+                let settings = context.settings_for_run(cluster).await.ok();
                 let connection = settings.and_then(|settings| {
                     let transport = RealTransport::of_cluster(&settings.cluster, None, None).ok()?;
                     Some((settings.cluster, transport))
@@ -54,11 +54,12 @@ impl Connections {
     /// Builds a run's row from its record and any host responses that arrive within `HOST_TIMEOUT`.
     pub(crate) async fn row(&self, stored: &StoredRun) -> RunRow {
         let row = runs_view::row(stored);
-        let Some(Some((cluster, transport))) = self.0.get(&stored.plan.cluster.name).filter(|_| is_open(&row)) else {
+        let Some(Some((cluster, transport))) = self.0.get(&stored.plan.cluster.name).filter(|_| may_be_outdated(&row))
+        else {
             return row;
         };
-        let asked = join(newer_record(stored, transport), remaining_leftovers(stored, cluster, transport));
-        match tokio::time::timeout(BRIEF.0, asked).await {
+        let asked = join(fetch_newer_record(stored, transport), remaining_leftovers(stored, cluster, transport));
+        match tokio::time::timeout(HOST_TIMEOUT.0, asked).await {
             Ok((Some(later), _)) => runs_view::row(&later),
             Ok((None, left)) => RunRow { left, ..row },
             Err(_) => row,
@@ -67,31 +68,37 @@ impl Connections {
 }
 
 /// Returns the hosts' record if another bastion has continued the run, or else `stored`. Waits at most `HOST_TIMEOUT`.
-pub(crate) async fn latest(context: &Context, stored: StoredRun) -> StoredRun {
-    let connections = Connections::of(context, std::iter::once(&stored)).await;
+pub(crate) async fn fetch_latest_record(context: &Context, stored: StoredRun) -> StoredRun {
+    let connections = Connections::for_runs(context, std::iter::once(&stored)).await;
     let Some((_, transport)) = connections.0.into_values().flatten().next() else {
         return stored;
     };
-    let asked = newer_record(&stored, &transport);
-    let later = tokio::time::timeout(BRIEF.0, asked).await.ok().flatten();
+    let asked = fetch_newer_record(&stored, &transport);
+    let later = tokio::time::timeout(HOST_TIMEOUT.0, asked).await.ok().flatten();
     later.unwrap_or(stored)
 }
 
 /// Describes the run's leftovers that still exist.
 async fn remaining_leftovers(stored: &StoredRun, cluster: &ClusterConfig, transport: &dyn Transport) -> Vec<String> {
     let all = left_behind::find_leftovers(&stored.plan, &stored.state);
-    let asked = all.iter().map(async |left| is_left(stored, left, cluster, transport).await.then(|| left.text()));
+    let asked =
+        all.iter().map(async |left| is_still_present(stored, left, cluster, transport).await.then(|| left.text()));
     join_all(asked).await.into_iter().flatten().collect()
 }
 
-async fn is_left(stored: &StoredRun, left: &Leftover<'_>, cluster: &ClusterConfig, transport: &dyn Transport) -> bool {
+async fn is_still_present(
+    stored: &StoredRun,
+    left: &Leftover<'_>,
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+) -> bool {
     let (Some(_), Ok(action)) = (&left.call.host, registry::build_action(&left.probe_call.action)) else {
         return true;
     };
     let context = stored.plan.context(left.step, left.probe_call);
     let queries = Observations::required_queries(|observations| action.probe(&context, None, observations));
     let observations =
-        join_all(queries.iter().map(|query| observe::execute_query(query, cluster, transport, BRIEF))).await;
+        join_all(queries.iter().map(|query| observe::execute_query(query, cluster, transport, HOST_TIMEOUT))).await;
     match action.probe(&context, None, &queries.into_iter().zip(observations).collect()) {
         Ok(_) => !left.is_hold,
         Err(NotDone::NotYet(_) | NotDone::Conflict(_)) => left.is_hold,

@@ -12,14 +12,15 @@ use crate::observe::known_runs::KnownRuns;
 use crate::procedures::health::verdict::Health;
 
 /// Runbooks that do no more than start etcd.
-pub(super) const STARTS: [&str; 3] = ["start", "restart", "recover-start"];
+pub(super) const START_RUNBOOKS: [&str; 3] = ["start", "restart", "recover-start"];
 /// After this time another attempt may succeed.
-pub(super) const RECENT: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
+pub(super) const RETRY_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
 
 /// Replaces the advice to start members whose start has just failed.
 pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Health) {
     // A run that was refused has started nothing.
-    let attempts = runs.summaries().filter(|run| run.progress.changes_began && now.duration_since(run.last) < RECENT);
+    let attempts =
+        runs.summaries().filter(|run| run.progress.changes_began && now.duration_since(run.last) < RETRY_AFTER);
     let attempts: Vec<&RunSummary> = attempts.collect();
     for problem in health.problems_mut() {
         if let Some(hint) = advice_after_failure(&problem.hint, &attempts) {
@@ -34,7 +35,7 @@ pub(crate) fn recent_runs(context: &Context, cluster: &str, limit: usize) -> imp
     let runs = store.list().unwrap_or_default().into_iter().take(limit);
     runs.filter_map(move |run| store.load(&run).ok()).filter(move |run| {
         let last = run.events.last().map(|event| event.at);
-        run.plan.cluster.name == cluster && last.is_some_and(|last| context.now().duration_since(last) < RECENT)
+        run.plan.cluster.name == cluster && last.is_some_and(|last| context.now().duration_since(last) < RETRY_AFTER)
     })
 }
 
@@ -48,7 +49,7 @@ fn advice_after_failure(hint: &Hint, attempts: &[&RunSummary]) -> Option<Hint> {
     let hosts = hosts_to_start(hint)?;
     let newest = attempts.iter().find(|attempt| hosts.iter().any(|host| attempt.hosts.contains(host)))?;
     let (at, outcome) = (newest.last, newest.progress.ended?);
-    if outcome == RunOutcome::Done || !STARTS.contains(&newest.runbook.as_str()) {
+    if outcome == RunOutcome::Done || !START_RUNBOOKS.contains(&newest.runbook.as_str()) {
         return None;
     }
     let failed = Hint::when(

@@ -53,12 +53,12 @@ impl Exit {
     }
 
     #[must_use]
-    pub fn and(self, other: Self) -> Self {
-        if other.weight() > self.weight() { other } else { self }
+    pub fn most_severe(self, other: Self) -> Self {
+        if other.severity() > self.severity() { other } else { self }
     }
 
     /// Bugs rank highest, then unfinished changes, then refusals, then health results.
-    const fn weight(self) -> u8 {
+    const fn severity(self) -> u8 {
         match self {
             Self::Bug => 100,
             Self::InDoubt => 90,
@@ -89,13 +89,13 @@ pub enum NoCluster {
 pub struct Failure {
     pub exit: Exit,
     /// What failed and on which host, or which request was refused.
-    pub what: String,
+    pub message: String,
     /// The underlying causes, outermost first and without duplicates.
     pub causes: Vec<String>,
     /// The exact next command, or what to do.
     pub hint: Option<String>,
     /// An annotated source excerpt, printed verbatim before the message.
-    pub exhibit: Option<String>,
+    pub snippet: Option<String>,
     /// Set if the command failed because it has no cluster to work on.
     pub no_cluster: Option<NoCluster>,
     /// The data has changed since the confirmation. Nothing was replaced, so a new plan can follow.
@@ -105,13 +105,13 @@ pub struct Failure {
 }
 
 impl Failure {
-    pub fn new(exit: Exit, what: impl Into<String>) -> Self {
+    pub fn new(exit: Exit, message: impl Into<String>) -> Self {
         Self {
             exit,
-            what: what.into(),
+            message: message.into(),
             causes: Vec::new(),
             hint: None,
-            exhibit: None,
+            snippet: None,
             no_cluster: None,
             needs_new_plan: false,
             unfit_hosts: Box::default(),
@@ -119,27 +119,27 @@ impl Failure {
     }
 
     /// Wrong usage or configuration (2).
-    pub fn usage(what: impl Into<String>) -> Self {
-        Self::new(Exit::Usage, what)
+    pub fn usage(message: impl Into<String>) -> Self {
+        Self::new(Exit::Usage, message)
     }
 
     /// No cluster could be selected (2).
     pub fn no_cluster(reason: NoCluster) -> Self {
-        let what = match reason {
+        let message = match reason {
             NoCluster::NoneConfigured => "no cluster is configured",
             NoCluster::Ambiguous => "no cluster selected: the inventory has more than one",
         };
-        Self { no_cluster: Some(reason), ..Self::usage(what) }
+        Self { no_cluster: Some(reason), ..Self::usage(message) }
     }
 
     /// Refused or unreachable, nothing changed (3).
-    pub fn refused(what: impl Into<String>) -> Self {
-        Self::new(Exit::Refused, what)
+    pub fn refused(message: impl Into<String>) -> Self {
+        Self::new(Exit::Refused, message)
     }
 
     /// An internal error (70).
-    pub fn bug(what: impl Into<String>) -> Self {
-        Self::new(Exit::Bug, what)
+    pub fn bug(message: impl Into<String>) -> Self {
+        Self::new(Exit::Bug, message)
     }
 
     #[must_use]
@@ -163,24 +163,24 @@ impl Failure {
     }
 
     #[must_use]
-    pub fn exhibit(mut self, text: impl Into<String>) -> Self {
-        self.exhibit = Some(text.into());
+    pub fn snippet(mut self, text: impl Into<String>) -> Self {
+        self.snippet = Some(text.into());
         self
     }
 
     /// The message and its causes on one line.
     pub fn one_line(&self) -> String {
-        let parts = std::iter::once(&self.what).chain(&self.causes);
+        let parts = std::iter::once(&self.message).chain(&self.causes);
         parts.map(String::as_str).collect::<Vec<_>>().join(": ")
     }
 
     /// The error with its chain of sources.
-    pub fn of(exit: Exit, error: &dyn std::error::Error) -> Self {
+    pub fn from_error(exit: Exit, error: &dyn std::error::Error) -> Self {
         let mut failure = Self::new(exit, error.to_string());
         let mut source = error.source();
         while let Some(inner) = source {
             let cause = inner.to_string();
-            let last = failure.causes.last().unwrap_or(&failure.what);
+            let last = failure.causes.last().unwrap_or(&failure.message);
             if !last.contains(&cause) {
                 failure.causes.push(cause);
             }
@@ -216,8 +216,8 @@ mod tests {
         let order = [Exit::Bug, Exit::InDoubt, Exit::Failed, Exit::Stopped, Exit::Usage, Exit::NoQuorum, Exit::Done];
         for (place, graver) in order.iter().enumerate() {
             for milder in &order[place..] {
-                assert_eq!(graver.and(*milder), *graver);
-                assert_eq!(milder.and(*graver), *graver);
+                assert_eq!(graver.most_severe(*milder), *graver);
+                assert_eq!(milder.most_severe(*graver), *graver);
             }
         }
     }
@@ -228,8 +228,8 @@ mod tests {
         #[error("cannot read it: {0}")]
         struct Outer(#[source] std::io::Error);
         let error = Outer(std::io::ErrorKind::PermissionDenied.into());
-        let failure = Failure::of(Exit::Usage, &error);
-        assert_eq!((failure.what.as_str(), failure.causes.len()), ("cannot read it: permission denied", 0));
+        let failure = Failure::from_error(Exit::Usage, &error);
+        assert_eq!((failure.message.as_str(), failure.causes.len()), ("cannot read it: permission denied", 0));
     }
 
     #[test]
@@ -237,13 +237,13 @@ mod tests {
         let error = CallError::new(Fault::Timeout, "read the member list", "etcd-1", "no answer within 5s");
         let failure = Failure::from(error);
         assert_eq!(failure.exit, Exit::Refused);
-        assert_eq!(failure.what, "cannot read the member list on etcd-1");
+        assert_eq!(failure.message, "cannot read the member list on etcd-1");
         assert_eq!(failure.causes, ["no answer within 5s"]);
         assert!(failure.hint.is_some());
     }
 
     #[test]
-    fn the_login_of_etcd_is_not_sought_in_a_refusal_of_ssh() {
+    fn ssh_denial_gets_no_etcd_password_hint() {
         let denied = CallError::new(Fault::Auth, "look", "etcd-1", "denied");
         assert!(Failure::from(denied.clone()).hint.unwrap().contains("--password-file"));
         assert_eq!(Failure::from(denied.with_symptom(Symptom::SshDenied)).hint, None);

@@ -25,28 +25,28 @@ use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
 
 /// The timeout is short because the run has just found these hosts unreachable.
-const BRIEF: Span = Span::seconds(2);
+const DEAD_HOST_TIMEOUT: Span = Span::seconds(2);
 
 /// The edits that bring the inventory up to date.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct InventoryChange {
     /// Client URLs that have left the cluster.
-    gone: Vec<String>,
+    removed_urls: Vec<String>,
     /// Client URLs that have joined it.
-    new: Vec<String>,
+    added_urls: Vec<String>,
     /// New voters that are left out because they advertise no https:// client URL.
     without_tls: Vec<String>,
     /// The hosts whose peer URL has changed, with the new URL.
-    peers: Vec<(String, String)>,
+    peer_urls: Vec<(String, String)>,
     /// Hosts that are permanently lost.
-    lost: Vec<String>,
+    lost_hosts: Vec<String>,
     /// Hosts that must stay in the inventory, even without an endpoint.
-    kept: Vec<Host>,
+    kept_hosts: Vec<Host>,
 }
 
 /// How an outdated inventory is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Update {
+pub(crate) enum UpdateMode {
     Write,
     /// The run has ended earlier, so the write is the only task of this command.
     WriteOnly,
@@ -57,9 +57,9 @@ pub(crate) enum Update {
     Later,
 }
 
-impl Update {
+impl UpdateMode {
     /// The mode for `--write-inventory` and `--yes`.
-    pub(crate) fn of(write: bool, yes: bool) -> Self {
+    pub(crate) fn from_flags(write: bool, yes: bool) -> Self {
         if write {
             Self::Write
         } else if yes || !can_ask() {
@@ -80,14 +80,15 @@ fn changes_members(plan: &Plan) -> bool {
 }
 
 /// Brings the inventory in line with the member list after a successful run. Returns the next step if it stays outdated.
-pub(crate) async fn after(
+pub(crate) async fn update_after_run(
     context: &Context,
     settings: &Settings,
     transport: &dyn Transport,
     plan: &Plan,
-    update: Update,
+    update: UpdateMode,
 ) -> Result<Option<NextStep>, Failure> {
-    let (ui, cluster, write) = (&context.ui, &plan.cluster, matches!(update, Update::Write | Update::WriteOnly));
+    let (ui, cluster, write) =
+        (&context.ui, &plan.cluster, matches!(update, UpdateMode::Write | UpdateMode::WriteOnly));
     if !changes_members(plan) {
         if write {
             ui.talk("The run changed no members, so the inventory is unchanged.");
@@ -96,38 +97,42 @@ pub(crate) async fn after(
     }
     let (observed, left) = tokio::join!(
         observe(cluster, transport, cluster.call_timeout, Depth::Brief),
-        shared_runs::ask(cluster, &plan.dead, transport)
+        shared_runs::query_leftovers(cluster, &plan.dead, transport)
     );
     let Some(file) = &settings.file else {
-        return if write { by_hand("the inventory", write, "there is no inventory file") } else { Ok(None) };
+        return if write {
+            require_manual_edit("the inventory", write, "there is no inventory file")
+        } else {
+            Ok(None)
+        };
     };
     if !observed.member_list_known {
-        return by_hand(file, write, "no member returned the member list");
+        return require_manual_edit(file, write, "no member returned the member list");
     }
     let text = match std::fs::read_to_string(file) {
         Ok(text) => text,
-        Err(error) => return by_hand(file, write, &format!("failed to read it: {error}")),
+        Err(error) => return require_manual_edit(file, write, &format!("failed to read it: {error}")),
     };
     let after = observed.model();
     let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
-    let runs = shared_runs::OwnRuns::read(context).of(cluster).with_leftovers(cluster, &observed, &left);
+    let runs = shared_runs::LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &observed, &left);
     let mut unfenced: Vec<String> = unfenced::recorded(&runs).iter().map(|open| open.entry.host.clone()).collect();
     unfenced.retain(|host| after.on_host(host).is_none());
     let change = InventoryChange {
-        lost: lost_hosts(plan, &after, &unfenced, transport).await,
-        kept: kept_hosts(&written, cluster, &after, &unfenced),
-        ..change(cluster, &UrlPolicy::of(&settings.cluster), &written.endpoints, &plan.baseline.model, &after)
+        lost_hosts: lost_hosts(plan, &after, &unfenced, transport).await,
+        kept_hosts: kept_hosts(&written, cluster, &after, &unfenced),
+        ..compute_change(cluster, &UrlPolicy::of(&settings.cluster), &written.endpoints, &plan.baseline.model, &after)
     };
     for member in &change.without_tls {
         ui.warn(&format!("{member} advertises no https:// client URL, so it is not added to the endpoints in {file}"));
     }
-    let edited = match edited(&text, &cluster.name, &change) {
+    let edited = match apply_change(&text, &cluster.name, &change) {
         Ok(edited) => edited,
-        Err(reason) => return by_hand(file, write, &reason),
+        Err(reason) => return require_manual_edit(file, write, &reason),
     };
     if edited == text {
         if write {
-            ui.talk(&nothing_to_write(cluster, file));
+            ui.talk(&describe_skipped_write(cluster, file));
         }
         return Ok(None);
     }
@@ -140,10 +145,10 @@ async fn save(
     plan: &Plan,
     file: &str,
     (text, edited): (&str, &str),
-    update: Update,
+    update: UpdateMode,
 ) -> Result<Option<NextStep>, Failure> {
     let (ui, is_writable) = (&context.ui, can_replace(Path::new(file)));
-    if update != Update::Ask || ui.manner.verbose > 0 || !is_writable {
+    if update != UpdateMode::Ask || ui.manner.verbose > 0 || !is_writable {
         ui.talk(&format!("\n{}", edit::diff(file, text, edited)));
     }
     let (advice, command) = if is_writable {
@@ -152,12 +157,13 @@ async fn save(
         ("The inventory is read-only for you. Apply the diff above", format!("sudoedit {}", quote(file)))
     };
     let next_step = |text: &str| Some(NextStep { text: text.to_owned(), command: Some(command.clone()) });
-    if update == Update::Write && !is_writable {
+    if update == UpdateMode::Write && !is_writable {
         ui.warn(&format!("{file} is read-only and was not updated"));
         return Ok(next_step(advice));
     }
-    if update == Update::Suggest
-        || update == Update::Ask && !(is_writable && confirms(context, &format!("Update {file} to match?")).await)
+    if update == UpdateMode::Suggest
+        || update == UpdateMode::Ask
+            && !(is_writable && confirm_edit(context, &format!("Update {file} to match?")).await)
     {
         return Ok(next_step(advice));
     }
@@ -166,11 +172,11 @@ async fn save(
         return Ok(next_step(&format!("{file} changed meanwhile. Update it")));
     }
     match (replace(Path::new(file), edited.as_bytes()), update) {
-        (Ok(()), Update::Write | Update::WriteOnly) => ui.talk(&format!("Updated {file}.")),
+        (Ok(()), UpdateMode::Write | UpdateMode::WriteOnly) => ui.talk(&format!("Updated {file}.")),
         (Ok(()), _) => {}
-        (Err(error), Update::Write | Update::WriteOnly) => {
+        (Err(error), UpdateMode::Write | UpdateMode::WriteOnly) => {
             let advice = if is_writable { "fix the cause, then run" } else { "apply the diff above" };
-            let failure = Failure::of(Exit::Failed, &error).cause("The run itself succeeded.");
+            let failure = Failure::from_error(Exit::Failed, &error).cause("The run itself succeeded.");
             return Err(failure.hint(format!("{advice}: {command}")));
         }
         (Err(error), _) => {
@@ -182,11 +188,11 @@ async fn save(
 }
 
 /// Asks a question about the inventory. The default is yes. An interrupt or a timeout means no.
-pub(super) async fn confirms(context: &Context, question: &str) -> bool {
-    const TRIES: usize = 3;
+pub(super) async fn confirm_edit(context: &Context, question: &str) -> bool {
+    const MAX_ATTEMPTS: usize = 3;
     let prompt = Prompt::new(&context.ui);
     context.ui.talk("");
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         let Ok(Some(answer)) = prompt.text(&format!("{question} [Y/n] ")).await else { break };
         match answer.trim().to_lowercase().as_str() {
             "" | "y" | "yes" => return true,
@@ -198,7 +204,7 @@ pub(super) async fn confirms(context: &Context, question: &str) -> bool {
 }
 
 /// Why a requested write was not made.
-fn nothing_to_write(cluster: &ClusterConfig, file: &str) -> String {
+fn describe_skipped_write(cluster: &ClusterConfig, file: &str) -> String {
     match &cluster.discovery {
         None => format!("{file} is already up to date."),
         Some(_) => format!("{file} finds the members by DNS. Update the SRV records instead."),
@@ -206,7 +212,7 @@ fn nothing_to_write(cluster: &ClusterConfig, file: &str) -> String {
 }
 
 /// The file cannot be updated automatically. A requested write must not appear successful.
-fn by_hand(file: &str, write: bool, reason: &str) -> Result<Option<NextStep>, Failure> {
+fn require_manual_edit(file: &str, write: bool, reason: &str) -> Result<Option<NextStep>, Failure> {
     let members = etcdops("members").to_string();
     if write {
         let failure = Failure::new(Exit::Failed, format!("cannot update {file}: {reason}"));
@@ -227,49 +233,51 @@ fn kept_hosts(written: &ClusterConfig, planned: &ClusterConfig, after: &Model, u
 }
 
 /// The text of the inventory with all changes.
-fn edited(text: &str, cluster: &str, change: &InventoryChange) -> Result<String, String> {
-    let mut text = edit::endpoints(text, cluster, &change.gone, &change.new)?;
-    for (host, url) in &change.peers {
+fn apply_change(text: &str, cluster: &str, change: &InventoryChange) -> Result<String, String> {
+    let mut text = edit::endpoints(text, cluster, &change.removed_urls, &change.added_urls)?;
+    for (host, url) in &change.peer_urls {
         text = edit::peer_url(&text, cluster, host, url)?;
     }
-    for host in &change.lost {
+    for host in &change.lost_hosts {
         text = edit::without_host(&text, cluster, host)?;
     }
-    if change.kept.is_empty() { Ok(text) } else { edit::with_hosts(&text, cluster, &change.kept) }
+    if change.kept_hosts.is_empty() { Ok(text) } else { edit::with_hosts(&text, cluster, &change.kept_hosts) }
 }
 
 /// The hosts that were declared dead, have no member and are unreachable, except those that still need fencing.
 async fn lost_hosts(plan: &Plan, after: &Model, unfenced: &[String], transport: &dyn Transport) -> Vec<String> {
     let idle = plan.dead.iter().filter(|host| after.on_host(host).is_none() && !unfenced.contains(host));
     let asked = idle.map(async |host| {
-        let observation = execute_query(&Query::service(host), &plan.cluster, transport, BRIEF).await;
+        let observation = execute_query(&Query::service(host), &plan.cluster, transport, DEAD_HOST_TIMEOUT).await;
         matches!(observation, Observation::Failed(_)).then(|| host.clone())
     });
     join_all(asked).await.into_iter().flatten().collect()
 }
 
 /// Every URL by which clients may know a member: the inventory's, and those that it advertises.
-fn urls(cluster: &ClusterConfig, member: &ModelMember) -> Vec<String> {
+fn all_client_urls(cluster: &ClusterConfig, member: &ModelMember) -> Vec<String> {
     let host = member.host.as_deref().and_then(|name| cluster.host(name));
     let written = host.and_then(|host| host.client_url.clone());
     written.into_iter().chain(member.client_urls.clone()).collect()
 }
 
 /// `listed` are the endpoints in the file.
-fn change(
+fn compute_change(
     cluster: &ClusterConfig,
     policy: &UrlPolicy,
     listed: &[String],
     before: &Model,
     after: &Model,
 ) -> InventoryChange {
-    let all =
-        |model: &Model| -> Vec<String> { model.members.iter().flat_map(|member| urls(cluster, member)).collect() };
-    let (was, is) = (all(before), all(after));
+    let all = |model: &Model| -> Vec<String> {
+        model.members.iter().flat_map(|member| all_client_urls(cluster, member)).collect()
+    };
+    let (old_urls, current_urls) = (all(before), all(after));
     // A learner serves no clients, so it is added only after its promotion.
-    let voted: Vec<String> = before.voters().flat_map(|member| urls(cluster, member)).collect();
-    let (mut new, mut without_tls) = (Vec::new(), Vec::new());
-    let is_among = |member: &ModelMember, known: &[String]| urls(cluster, member).iter().any(|url| known.contains(url));
+    let voted: Vec<String> = before.voters().flat_map(|member| all_client_urls(cluster, member)).collect();
+    let (mut added_urls, mut without_tls) = (Vec::new(), Vec::new());
+    let is_among =
+        |member: &ModelMember, known: &[String]| all_client_urls(cluster, member).iter().any(|url| known.contains(url));
     // An earlier run may have added a voter without updating the file. A file that lists only a load balancer lacks no voter.
     let lists_members = before.members.iter().any(|member| is_among(member, listed));
     let is_missing = |member: &ModelMember| lists_members && member.host.is_some() && !is_among(member, listed);
@@ -277,7 +285,7 @@ fn change(
         let host = member.host.as_deref().and_then(|name| cluster.host(name));
         let written = policy.pick(host.and_then(|host| host.client_url.as_ref()));
         match written.or_else(|| policy.pick(&member.client_urls)) {
-            Some(url) => new.push(url.to_owned()),
+            Some(url) => added_urls.push(url.to_owned()),
             None if member.client_urls.is_empty() => {}
             None => without_tls.push(member.name.clone()),
         }
@@ -286,24 +294,24 @@ fn change(
     // might run on any host: then none is removed.
     let all_placed = after.members.iter().all(|member| member.host.is_some());
     let idle = cluster.hosts.iter().filter(|host| all_placed && after.on_host(&host.name).is_none());
-    let mut gone: Vec<String> = was.into_iter().filter(|url| !is.contains(url)).collect();
+    let mut removed_urls: Vec<String> = old_urls.into_iter().filter(|url| !current_urls.contains(url)).collect();
     for url in idle.filter_map(|host| host.client_url.clone()) {
-        if !gone.contains(&url) && !is.contains(&url) {
-            gone.push(url);
+        if !removed_urls.contains(&url) && !current_urls.contains(&url) {
+            removed_urls.push(url);
         }
     }
     InventoryChange {
-        new,
+        added_urls,
         without_tls,
-        gone,
-        lost: Vec::new(),
-        kept: Vec::new(),
-        peers: after.members.iter().filter_map(|member| peer(cluster, member)).collect(),
+        removed_urls,
+        lost_hosts: Vec::new(),
+        kept_hosts: Vec::new(),
+        peer_urls: after.members.iter().filter_map(|member| changed_peer_url(cluster, member)).collect(),
     }
 }
 
 /// The host's peer URL, if the inventory and etcd have different ones.
-fn peer(cluster: &ClusterConfig, member: &ModelMember) -> Option<(String, String)> {
+fn changed_peer_url(cluster: &ClusterConfig, member: &ModelMember) -> Option<(String, String)> {
     let host = cluster.host(member.host.as_deref()?)?;
     let written = host.peer_url.as_deref()?.trim_end_matches('/');
     let [only] = member.peer_urls.as_slice() else {
@@ -314,12 +322,12 @@ fn peer(cluster: &ClusterConfig, member: &ModelMember) -> Option<(String, String
 
 #[cfg(test)]
 mod tests {
-    use super::{InventoryChange, UrlPolicy, edited, nothing_to_write};
+    use super::{InventoryChange, UrlPolicy, apply_change, describe_skipped_write};
     use crate::cluster::host::{ClusterConfig, Discovery, Host};
     use crate::cluster::model::{Model, ModelMember};
 
-    fn change(cluster: &ClusterConfig, before: &Model, after: &Model) -> InventoryChange {
-        super::change(cluster, &UrlPolicy::of(cluster), &[], before, after)
+    fn compute_change(cluster: &ClusterConfig, before: &Model, after: &Model) -> InventoryChange {
+        super::compute_change(cluster, &UrlPolicy::of(cluster), &[], before, after)
     }
 
     fn cluster() -> ClusterConfig {
@@ -338,19 +346,19 @@ mod tests {
     fn all_changes_are_made_together() {
         let text = "clusters:\n  c:\n    endpoints: [http://a:1, http://b:1]\n    hosts:\n      b: {}\n      d: {}\n";
         let change = InventoryChange {
-            gone: vec!["http://b:1".to_owned()],
-            new: vec!["http://d:1".to_owned()],
-            lost: vec!["b".to_owned(), "unlisted".to_owned()],
+            removed_urls: vec!["http://b:1".to_owned()],
+            added_urls: vec!["http://d:1".to_owned()],
+            lost_hosts: vec!["b".to_owned(), "unlisted".to_owned()],
             ..InventoryChange::default()
         };
-        let edited = edited(text, "c", &change).unwrap();
+        let edited = apply_change(text, "c", &change).unwrap();
         assert_eq!(edited, text.replace("//b:", "//d:").replace("      b: {}\n", ""));
     }
 
     #[test]
     fn a_requested_write_that_is_not_needed_is_explained() {
         let mut cluster = cluster();
-        let said = |cluster: &ClusterConfig| nothing_to_write(cluster, "f.yaml");
+        let said = |cluster: &ClusterConfig| describe_skipped_write(cluster, "f.yaml");
         assert_eq!(said(&cluster), "f.yaml is already up to date.");
         cluster.discovery = Some(Discovery { domain: "example.org".to_owned(), name: None });
         assert!(said(&cluster).contains("by DNS"), "{}", said(&cluster));
@@ -373,21 +381,21 @@ mod tests {
 
     #[test]
     fn departed_urls_are_removed_and_new_ones_are_written_as_in_the_inventory() {
-        let found = change(&cluster(), &model(&[1, 2, 3]), &model(&[1, 2, 4]));
-        assert_eq!(found.new, ["http://etcd-4:2379"]);
-        assert_eq!(found.gone, ["http://etcd-3:2379", "http://10.0.0.3:2379"]);
+        let found = compute_change(&cluster(), &model(&[1, 2, 3]), &model(&[1, 2, 4]));
+        assert_eq!(found.added_urls, ["http://etcd-4:2379"]);
+        assert_eq!(found.removed_urls, ["http://etcd-3:2379", "http://10.0.0.3:2379"]);
         let all = model(&[1, 2, 3, 4]);
-        assert_eq!(change(&cluster(), &all, &all), InventoryChange::default());
-        let later = change(&cluster(), &model(&[1, 2]), &model(&[1, 2, 4]));
-        assert_eq!(later.gone, ["http://etcd-3:2379"], "it left in an earlier run");
+        assert_eq!(compute_change(&cluster(), &all, &all), InventoryChange::default());
+        let later = compute_change(&cluster(), &model(&[1, 2]), &model(&[1, 2, 4]));
+        assert_eq!(later.removed_urls, ["http://etcd-3:2379"], "it left in an earlier run");
         let mut learning = model(&[1, 2, 4]);
         learning.members[2].learner = true;
-        assert_eq!(change(&cluster(), &model(&[1, 2]), &learning).new, [""; 0]);
-        assert_eq!(change(&cluster(), &learning, &model(&[1, 2, 4])).new, ["http://etcd-4:2379"]);
+        assert_eq!(compute_change(&cluster(), &model(&[1, 2]), &learning).added_urls, [""; 0]);
+        assert_eq!(compute_change(&cluster(), &learning, &model(&[1, 2, 4])).added_urls, ["http://etcd-4:2379"]);
         let mut moved = model(&[1, 2]);
         moved.members[1].peer_urls = vec!["http://etcd-2:2390".to_owned()];
         assert_eq!(
-            change(&cluster(), &model(&[1, 2]), &moved).peers,
+            compute_change(&cluster(), &model(&[1, 2]), &moved).peer_urls,
             [("etcd-2".to_owned(), "http://etcd-2:2390".to_owned())]
         );
     }
@@ -397,7 +405,14 @@ mod tests {
         let cluster = cluster();
         let new = |listed: &[&str]| {
             let listed: Vec<String> = listed.iter().map(|host| format!("http://{host}:2379")).collect();
-            super::change(&cluster, &UrlPolicy::of(&cluster), &listed, &model(&[1, 2, 3, 4]), &model(&[1, 2, 4])).new
+            super::compute_change(
+                &cluster,
+                &UrlPolicy::of(&cluster),
+                &listed,
+                &model(&[1, 2, 3, 4]),
+                &model(&[1, 2, 4]),
+            )
+            .added_urls
         };
         assert_eq!(new(&["etcd-1", "10.0.0.2", "etcd-3"]), ["http://etcd-4:2379"]);
         assert_eq!(new(&["load-balancer"]), [""; 0]);
@@ -408,9 +423,10 @@ mod tests {
         let text = "clusters:\n  c:\n    endpoints: [http://etcd-1:2379, http://etcd-2:2379, http://etcd-3:2379]\n";
         let written = super::edit::read_cluster(text, "c").unwrap();
         let after = |unfenced: &[String]| {
-            let kept = super::kept_hosts(&written, &cluster(), &model(&[1, 2]), unfenced);
-            let change = InventoryChange { kept, ..change(&cluster(), &model(&[1, 2, 3]), &model(&[1, 2])) };
-            edited(text, "c", &change).unwrap()
+            let kept_hosts = super::kept_hosts(&written, &cluster(), &model(&[1, 2]), unfenced);
+            let change =
+                InventoryChange { kept_hosts, ..compute_change(&cluster(), &model(&[1, 2, 3]), &model(&[1, 2])) };
+            apply_change(text, "c", &change).unwrap()
         };
         let without = text.replace(", http://etcd-3:2379", "");
         assert_eq!(after(&[]), without);
@@ -425,8 +441,8 @@ mod tests {
         after.members[1].client_urls.push("https://10.0.0.2:2379".to_owned());
         // The cluster of a saved plan may have the advertised http:// URLs as those of its hosts.
         for planned in [own.clone(), cluster()] {
-            let found = super::change(&planned, &UrlPolicy::of(&own), &[], &model(&[1]), &after);
-            assert_eq!(found.new, ["https://10.0.0.2:2379"]);
+            let found = super::compute_change(&planned, &UrlPolicy::of(&own), &[], &model(&[1]), &after);
+            assert_eq!(found.added_urls, ["https://10.0.0.2:2379"]);
             assert_eq!(found.without_tls, ["etcd-3"]);
         }
     }

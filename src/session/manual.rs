@@ -14,11 +14,11 @@ use crate::step::Risk;
 use crate::transport::Transport;
 
 /// The service state by host name.
-pub(crate) type Units = BTreeMap<String, ServiceState>;
+pub(crate) type ServiceStates = BTreeMap<String, ServiceState>;
 
 /// Inspects the services whose settings the plan overrides. The manual commands depend on where those settings are
 /// defined.
-pub(super) async fn units(plan: &Plan, transport: &dyn Transport) -> Units {
+pub(super) async fn inspect_overridden_services(plan: &Plan, transport: &dyn Transport) -> ServiceStates {
     let calls = plan.steps.iter().flat_map(|step| &step.calls);
     let calls = calls.filter(|call| call.action.name == "service.override");
     let hosts: Vec<&Host> = calls.filter_map(|call| plan.cluster.host(call.host.as_deref()?)).collect();
@@ -26,42 +26,47 @@ pub(super) async fn units(plan: &Plan, transport: &dyn Transport) -> Units {
 }
 
 /// The commands to type for a call.
-pub(crate) fn manual(plan: &Plan, step: &PlannedStep, call: &PlannedCall, units: &Units) -> Vec<String> {
+pub(crate) fn manual_commands(
+    plan: &Plan,
+    step: &PlannedStep,
+    call: &PlannedCall,
+    units: &ServiceStates,
+) -> Vec<String> {
     let Ok(action) = registry::build_action(&call.action) else {
         return Vec::new();
     };
     let context = plan.context(step, call);
     let unit = call.host.as_ref().and_then(|host| units.get(host));
-    let typed = action.manual_calls(&context);
-    if let Some(line) = leader_move(plan, call) {
+    let calls = action.manual_calls(&context);
+    if let Some(line) = move_leader_command(plan, call) {
         return vec![line];
     }
-    if typed.is_empty() && action.risk() > Risk::ReadOnly {
+    if calls.is_empty() && action.risk() > Risk::ReadOnly {
         // The command depends on the result of an earlier step or query.
         return vec![format!("# {}", plan.replace_member_ids(&action.describe(&context)))];
     }
-    let lines = typed.iter();
+    let lines = calls.iter();
     lines
-        .map(|typed| crate::transport::host::manual(typed, &plan.cluster, unit))
+        .map(|manual_call| crate::transport::host::manual(manual_call, &plan.cluster, unit))
         .filter(|line| !line.is_empty())
         .collect()
 }
 
 /// The command that transfers leadership away from a member. etcd rejects it if that member is no longer the leader.
-fn leader_move(plan: &Plan, call: &PlannedCall) -> Option<String> {
+fn move_leader_command(plan: &Plan, call: &PlannedCall) -> Option<String> {
     let away = call.action.with.get("away_from").filter(|_| call.action.name == "leader.move")?;
     let model = &plan.baseline.model;
     let leaving = model.find(away.as_str()?).ok()??;
     let stays = |host: &Option<String>| !host.as_deref().is_some_and(|host| plan.hosts().contains(&host));
-    let heirs = model.voters().filter(|member| member.up && member.id != leaving.id);
-    let heir = heirs.min_by_key(|member| !stays(&member.host))?;
+    let candidates = model.voters().filter(|member| member.up && member.id != leaving.id);
+    let successor = candidates.min_by_key(|member| !stays(&member.host))?;
     let host = leaving.host.as_deref().and_then(|host| plan.cluster.host(host));
     let endpoint = host.and_then(|host| host.client_url.clone());
     let to = CallTarget::Etcd {
         endpoint: endpoint.or_else(|| UrlPolicy::of(&plan.cluster).pick(&leaving.client_urls).map(str::to_owned))?,
-        op: EtcdOp::MoveLeader { to: heir.id? },
+        op: EtcdOp::MoveLeader { to: successor.id? },
     };
     let call = Call { to, timeout: CALL_TIMEOUT };
-    let typed = crate::transport::host::manual(&call, &plan.cluster, None);
-    Some(format!("{typed}  # only if {} leads", leaving.name))
+    let command = crate::transport::host::manual(&call, &plan.cluster, None);
+    Some(format!("{command}  # only if {} leads", leaving.name))
 }

@@ -1,6 +1,6 @@
 //! Runs that have a marker on a host. An unfinished one blocks all changes, so it is reported before other problems.
 
-use super::shared_runs::{self, OwnRuns};
+use super::shared_runs::{self, LocalRuns};
 use super::{Context, Failure, takeover};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
@@ -19,7 +19,7 @@ use crate::procedures::health::verdict::Health;
 use crate::transport::Transport;
 
 /// The locking commands that are not generated from a runbook header.
-const CHANGES: &[&str] = &[
+const LOCKING_COMMANDS: &[&str] = &[
     "add-member",
     "alarms disarm",
     "certs renew",
@@ -41,14 +41,14 @@ const CHANGES: &[&str] = &[
 ];
 
 /// The commands that are refused while another run locks the hosts. A test checks this list against the CLI.
-pub(crate) fn changes() -> impl Iterator<Item = &'static str> {
+pub(crate) fn locking_commands() -> impl Iterator<Item = &'static str> {
     let plain = COMMANDS.iter().map(|command| &command.header).filter(|header| !header.read_only);
-    CHANGES.iter().copied().chain(plain.map(|header| header.name.as_str()))
+    LOCKING_COMMANDS.iter().copied().chain(plain.map(|header| header.name.as_str()))
 }
 
 /// Whether the hint suggests a command that needs the lock.
 fn is_blocked(hint: &Hint) -> bool {
-    hint.commands().any(|command| changes().any(|name| name == command.name()))
+    hint.commands().any(|command| locking_commands().any(|name| name == command.name()))
 }
 
 /// A run with a marker, and the hosts that have it.
@@ -63,7 +63,7 @@ pub(crate) struct MarkedRun {
 }
 
 /// The runs that have a marker on one of these hosts.
-pub(crate) async fn find(
+pub(crate) async fn find_marked_runs(
     context: &Context,
     left: &[HostLeftovers],
     runs: &KnownRuns,
@@ -83,7 +83,7 @@ pub(crate) async fn find(
         };
         let needed_hosts = known.map(|run| run.summary.needed_hosts.clone()).unwrap_or_default();
         let has_ended = !matches!(other.progress, RunProgress::Running | RunProgress::Elsewhere);
-        let is_failed_recovery = has_ended && known.is_some_and(takeover::is_possible);
+        let is_failed_recovery = has_ended && known.is_some_and(takeover::can_take_over);
         let hosts = hosts.into_iter().map(str::to_owned).collect();
         found.push(MarkedRun { marker: marker.clone(), hosts, other, needed_hosts, is_failed_recovery });
     }
@@ -100,16 +100,17 @@ pub(super) async fn check_lock(
     if !plan.locks_hosts() {
         return Ok(());
     }
-    let left = shared_runs::ask(&plan.cluster, &plan.dead, transport).await;
+    let left = shared_runs::query_leftovers(&plan.cluster, &plan.dead, transport).await;
     if leftovers::markers(&left).is_empty() {
         return Ok(());
     }
-    let runs = OwnRuns::read(context).of(&plan.cluster).with_leftovers(&plan.cluster, &Observed::default(), &left);
-    refuse_if_unfinished(&find(context, &left, &runs, transport).await, takes_over)
+    let runs =
+        LocalRuns::read(context).for_cluster(&plan.cluster).with_leftovers(&plan.cluster, &Observed::default(), &left);
+    refuse_if_unfinished(&find_marked_runs(context, &left, &runs, transport).await, takes_over)
 }
 
 /// The commands for this run, in one line.
-pub(crate) fn commands(runs: &[MarkedRun], run: &RunId) -> Hint {
+pub(crate) fn hint_for_run(runs: &[MarkedRun], run: &RunId) -> Hint {
     let found = runs.iter().find(|marked| marked.other.run == *run);
     found.map_or_else(|| etcdops("runs show").arg(run.to_string()).into(), |marked| marked.other.hint().on_one_line())
 }
@@ -139,7 +140,7 @@ impl MarkedRun {
 }
 
 /// Lists unfinished runs before all other problems, and replaces the hints that they would block.
-pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[MarkedRun]) {
+pub(crate) fn prioritize_unfinished_runs(health: &mut Health, evidence: &Evidence, runs: &[MarkedRun]) {
     let is_over = |marked: &&MarkedRun| marked.other.progress.blocks_nothing();
     // The next run removes stale markers.
     health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
@@ -155,7 +156,7 @@ pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[Marked
     let severity = health.problems().first().map_or(Severity::Warning, |worst| worst.severity.min(Severity::Warning));
     let open = runs.iter().filter(|marked| !is_over(marked)).map(|marked| {
         let mut problem = marked.problem(severity);
-        let missing: Vec<&String> = marked.needed_hosts.iter().filter(|host| is_missing(evidence, host)).collect();
+        let missing: Vec<&String> = marked.needed_hosts.iter().filter(|host| is_host_down(evidence, host)).collect();
         if unfinished(&marked) && !missing.is_empty() {
             problem.hint = Hint::text(format!("Bring {} back first.", and_list(&missing))).line(problem.hint);
         }
@@ -172,7 +173,7 @@ pub(crate) fn put_first(health: &mut Health, evidence: &Evidence, runs: &[Marked
 }
 
 /// Whether the host has a member, and responds neither to etcd requests nor to SSH.
-fn is_missing(evidence: &Evidence, host: &str) -> bool {
+fn is_host_down(evidence: &Evidence, host: &str) -> bool {
     let state = evidence.observed.on_host(host);
     state.is_some_and(|state| state.member.is_some() && state.standing == Standing::Unreachable)
         && matches!(evidence.services.get(host), Some(Err(error)) if error.is_unreachable())
@@ -234,13 +235,13 @@ mod tests {
             report: [problem("stop"), problem("logs")].into_iter().collect(),
             ..Health::default()
         };
-        put_first(&mut health, &Evidence::default(), &[marked(progress)]);
+        prioritize_unfinished_runs(&mut health, &Evidence::default(), &[marked(progress)]);
         assert!(health.problems().is_sorted_by_key(|problem| problem.severity), "{health:?}");
         health.problems().into_iter().map(|problem| problem.hint.to_string()).collect()
     }
 
     #[test]
-    fn an_unfinished_run_is_named_before_cures_that_it_would_block() {
+    fn unfinished_run_is_reported_before_blocked_hints() {
         let holds = vec!["not reverted: etcd-3: etcd is stopped and fenced".to_owned()];
         for severity in [Severity::Critical, Severity::Warning, Severity::Notice] {
             let hints = hints(severity, RunProgress::Unfinished(holds.clone()));
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn only_whole_commands_are_blocked() {
+    fn blocking_matches_exact_command_names() {
         for hint in [
             etcdops("stop") + "; then look again",
             Hint::when("if it is gone", etcdops("certs replace-ca")),
@@ -270,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_is_over_needs_no_resume_and_blocks_no_cure() {
+    fn finished_run_blocks_no_hints() {
         let hints = hints(Severity::Warning, RunProgress::Finished);
         assert_eq!(hints, ["etcdops stop etcd-1", "etcdops logs etcd-1", "etcdops runs abandon 2026-11-20-1304-k3f9"]);
         let hints = self::hints(Severity::Warning, RunProgress::Resumable);

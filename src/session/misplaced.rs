@@ -2,7 +2,7 @@
 //! no new plan.
 
 use super::act_options::ActOptions;
-use super::manual::Units;
+use super::manual::ServiceStates;
 use super::remembered::last_known;
 use super::settings::Settings;
 use super::{Context, Failure};
@@ -18,30 +18,35 @@ use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::transport::Transport;
 
 /// Inspects `hosts` and returns the misplaced ones. Unreachable hosts are skipped.
-pub(crate) async fn find(
+pub(crate) async fn find_misplaced(
     settings: &Settings,
     hosts: &[Host],
     observed: &Observed,
     transport: &dyn Transport,
 ) -> Vec<Misplaced> {
-    among(settings, hosts, observed, &units(settings, hosts, transport).await)
+    filter_misplaced(settings, hosts, observed, &inspect_services(settings, hosts, transport).await)
 }
 
 /// Returns the service state of each reachable host.
-pub(crate) async fn units(settings: &Settings, hosts: &[Host], transport: &dyn Transport) -> Units {
+pub(crate) async fn inspect_services(settings: &Settings, hosts: &[Host], transport: &dyn Transport) -> ServiceStates {
     let asked: Vec<&Host> = hosts.iter().collect();
     ask_for_units(&asked, transport, settings.query_timeout().0).await.into_iter().collect()
 }
 
 /// Like [`find_misplaced`], with services that were already inspected.
-pub(crate) fn among(settings: &Settings, hosts: &[Host], observed: &Observed, units: &Units) -> Vec<Misplaced> {
+pub(crate) fn filter_misplaced(
+    settings: &Settings,
+    hosts: &[Host],
+    observed: &Observed,
+    units: &ServiceStates,
+) -> Vec<Misplaced> {
     let before = Remembered::default();
     let homes = Homes::new(&settings.cluster, observed, &before);
     let unit = |host: &str| units.get(host);
     hosts.iter().filter_map(|host| homes.misplaced(host, &unit)).collect()
 }
 
-pub(crate) fn failure(cluster: &str, found: &Misplaced) -> Failure {
+pub(crate) fn misplaced_error(cluster: &str, found: &Misplaced) -> Failure {
     Failure::refused(format!("{}: changes for {} would affect another etcd", found.text, found.host))
         .cause("nothing was changed")
         .hint(found.advice(cluster))
@@ -80,7 +85,7 @@ pub(crate) struct UnknownService {
 }
 
 impl UnknownService {
-    pub(crate) fn of(found: &Misplaced, cluster: &str) -> Self {
+    pub(crate) fn from_misplaced(found: &Misplaced, cluster: &str) -> Self {
         Self {
             host: found.host.clone(),
             reason: found.text.clone(),
@@ -92,21 +97,21 @@ impl UnknownService {
 
 /// Finds the hosts whose etcd service cannot be identified. A host that points to another host's etcd only causes a
 /// warning. `are_named` means that the operator selected these hosts explicitly.
-pub(crate) async fn unknown_services(
+pub(crate) async fn find_unknown_services(
     context: &Context,
     settings: &Settings,
     transport: &dyn Transport,
     (hosts, are_named): (&[Host], bool),
 ) -> Vec<UnknownService> {
-    let units = units(settings, hosts, transport).await;
+    let units = inspect_services(settings, hosts, transport).await;
     let cluster = &settings.cluster.name;
     let mut unknown = Vec::new();
-    for found in among(settings, hosts, &Observed::default(), &units) {
+    for found in filter_misplaced(settings, hosts, &Observed::default(), &units) {
         if found.wrong == Wrong::Ssh || found.stop_outside.is_some() {
             context.ui.warn(&found.text);
             context.ui.hint(&found.remedy(cluster, "; "));
         } else {
-            unknown.push(UnknownService::of(&found, cluster));
+            unknown.push(UnknownService::from_misplaced(&found, cluster));
         }
     }
     let has_others = !are_named && units.values().any(|service| service.exists);

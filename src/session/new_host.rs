@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::act_options::ActOptions;
-use super::inventory_change::confirms;
+use super::inventory_change::confirm_edit;
 use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::cluster::host::Host;
@@ -15,50 +15,54 @@ use crate::ui::prompt::Prompt;
 pub(crate) fn can_offer(settings: &Settings, options: &ActOptions) -> bool {
     settings.file.as_ref().is_some_and(|file| crate::base::files::can_replace(Path::new(file)))
         && !options.yes
-        && !options.only_shows()
+        && !options.is_dry_run()
         && can_ask()
 }
 
 /// Asks for the name of a host, and offers to add it. Returns whether it was added.
-pub(crate) async fn ask(context: &Context, settings: &Settings, members: &[Member]) -> Result<bool, Failure> {
+pub(crate) async fn prompt_for_host(
+    context: &Context,
+    settings: &Settings,
+    members: &[Member],
+) -> Result<bool, Failure> {
     let answer = Prompt::new(&context.ui).text("Name of a new host (Enter to continue without): ").await;
     match answer.ok().flatten().as_deref().map(str::trim) {
-        None => Err(super::choose::declined()),
+        None => Err(super::choose::declined_error()),
         Some("") => Ok(false),
         Some(name) if settings.cluster.host(name).is_some() => {
             context.ui.warn(&format!("{name} is in the inventory already, but cannot take a member"));
             context.ui.hint(&format!("to see why: etcdops add-member {name} --plan"));
             Ok(false)
         }
-        Some(name) => offer(context, settings, name, members).await,
+        Some(name) => offer_to_add(context, settings, name, members).await,
     }
 }
 
 /// Offers to add a host whose peer URL has the scheme and port of the members'. Returns whether it was added.
-pub(crate) async fn offer(
+pub(crate) async fn offer_to_add(
     context: &Context,
     settings: &Settings,
     name: &str,
     members: &[Member],
 ) -> Result<bool, Failure> {
-    let like = members.iter().flat_map(|member| &member.peer_urls).next();
-    let (Some(file), Some(like)) = (&settings.file, like) else { return Ok(false) };
+    let template = members.iter().flat_map(|member| &member.peer_urls).next();
+    let (Some(file), Some(template)) = (&settings.file, template) else { return Ok(false) };
     let refused =
         |reason: String| Failure::usage(format!("cannot add {name} to {file}: {reason}")).cause("nothing was changed");
-    let peer_url = on_host(like, name).ok_or_else(|| refused("it is not a valid host name".to_owned()))?;
-    if !confirms(context, &format!("Add {name} to {file}, with peer URL {peer_url}?")).await {
+    let peer_url = replace_url_host(template, name).ok_or_else(|| refused("it is not a valid host name".to_owned()))?;
+    if !confirm_edit(context, &format!("Add {name} to {file}, with peer URL {peer_url}?")).await {
         return Ok(false);
     }
     let text = std::fs::read_to_string(file).map_err(|error| refused(error.to_string()))?;
     let host = Host { peer_url: Some(peer_url), ..Host::named(name) };
     let edited = edit::with_hosts(&text, &settings.cluster.name, &[host]).map_err(refused)?;
     crate::base::files::replace(Path::new(file), edited.as_bytes())
-        .map_err(|error| Failure::of(Exit::Usage, &error))?;
+        .map_err(|error| Failure::from_error(Exit::Usage, &error))?;
     Ok(true)
 }
 
 /// Returns `None` if `host` is not a valid host name or the URL is malformed.
-fn on_host(url: &str, host: &str) -> Option<String> {
+fn replace_url_host(url: &str, host: &str) -> Option<String> {
     let (scheme, port) = (url.split_once("://")?.0, url.trim_end_matches('/').rsplit_once(':')?.1);
     let is_name = host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) && !host.starts_with('-');
     is_name.then(|| format!("{scheme}://{host}:{port}"))

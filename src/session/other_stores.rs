@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::remembered::last_known;
-use super::settings::{Settings, Surroundings, load_others};
+use super::settings::{ProcessEnv, Settings, load_others};
 use super::{Context, Failure};
 use crate::base::clock::rfc3339;
 use crate::base::quote::quote;
@@ -21,7 +21,7 @@ struct OtherStore {
 }
 
 /// Also returns the errors of the inventories that cannot be read.
-fn find_stores(surroundings: &Surroundings, settings: &Settings) -> (Vec<OtherStore>, Vec<Failure>) {
+fn find_stores(surroundings: &ProcessEnv, settings: &Settings) -> (Vec<OtherStore>, Vec<Failure>) {
     let (own, mut stores, mut failures) = (&settings.cluster, Vec::new(), Vec::new());
     if own.name == crate::playground::layout::CLUSTER
         && settings.file.as_ref().map(PathBuf::from) == surroundings.playground
@@ -53,7 +53,7 @@ fn find_stores(surroundings: &Surroundings, settings: &Settings) -> (Vec<OtherSt
 
 /// Warns if the inventory was found by default, and hides an entry of the same cluster with other backups.
 pub(super) fn warn_of_hidden_inventory(context: &Context, settings: &Settings) {
-    let surroundings = context.surroundings();
+    let surroundings = context.process_env();
     let is_named = context.global.config.is_some() || surroundings.environment.get("ETCDOPS_CONFIG").is_some();
     let Some(used) = settings.file.as_ref().filter(|_| !is_named && !context.ui.manner.quiet) else { return };
     for other in find_stores(&surroundings, settings).0 {
@@ -87,12 +87,12 @@ async fn list_backups(cluster: &ClusterConfig) -> (BackupList, Vec<String>) {
 
 /// Finds the newest backup in another store, if it is newer than all of the selected inventory's backups. Warns about
 /// stores that cannot be searched.
-async fn find_hidden(context: &Context, settings: &Settings) -> Option<(OtherStore, StoredBackup)> {
+async fn find_hidden_backup(context: &Context, settings: &Settings) -> Option<(OtherStore, StoredBackup)> {
     let cluster = &settings.cluster;
     let warn = |reason: &str| context.ui.warn(&format!("newer backups may exist elsewhere: {reason}"));
-    let (stores, failures) = find_stores(&context.surroundings(), settings);
+    let (stores, failures) = find_stores(&context.process_env(), settings);
     for failure in failures {
-        warn(&failure.what);
+        warn(&failure.message);
     }
     let mut listed = Vec::new();
     for other in stores {
@@ -142,7 +142,7 @@ impl OtherStore {
 
 /// For commands that only read the newest backup, or that let the operator choose.
 pub(crate) async fn warn_of_newer(context: &Context, settings: &Settings) {
-    if let Some((other, backup)) = Box::pin(find_hidden(context, settings)).await {
+    if let Some((other, backup)) = Box::pin(find_hidden_backup(context, settings)).await {
         context.ui.warn(&other.describe(&backup));
         context.ui.hint(&other.hint(&backup));
     }
@@ -150,7 +150,7 @@ pub(crate) async fn warn_of_newer(context: &Context, settings: &Settings) {
 
 /// For commands that restore a backup which the operator has not named.
 pub(crate) async fn refuse_if_newer(context: &Context, settings: &Settings) -> Result<(), Failure> {
-    let Some((other, backup)) = Box::pin(find_hidden(context, settings)).await else { return Ok(()) };
+    let Some((other, backup)) = Box::pin(find_hidden_backup(context, settings)).await else { return Ok(()) };
     Err(Failure::refused(format!("cannot select a backup: {}", other.describe(&backup)))
         .cause("nothing was changed")
         .hint(format!("{}\nor name an older backup: etcdops recover --from-backup NAME", other.hint(&backup))))

@@ -22,7 +22,7 @@ use crate::ui::can_ask;
 use crate::ui::prompt::Prompt;
 
 /// The number of files that may be tried.
-const TRIES: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
 impl Context {
     /// Prompts for a key if the backup cannot be decrypted. Does nothing without a terminal, because planning then
@@ -31,19 +31,19 @@ impl Context {
         &self,
         settings: &Settings,
         transport: &RealTransport,
-        kept: Option<&StoredBackup>,
+        backup: Option<&StoredBackup>,
     ) -> Result<(), Failure> {
-        let (Some(backup_store), Some(kept)) = (transport.backup_store(), kept) else {
+        let (Some(backup_store), Some(backup)) = (transport.backup_store(), backup) else {
             return Ok(());
         };
-        let missing = || match block_in_place(|| backup_store.can_decrypt(kept)) {
+        let decrypt_error = || match block_in_place(|| backup_store.can_decrypt(backup)) {
             Err(error) if error.fault == Fault::Auth => Some(error.message),
             _ => None,
         };
         if !can_ask() {
             return Ok(());
         }
-        self.find_key(settings, &format!("backup {}", kept.manifest.name), &missing).await
+        self.find_key(settings, &format!("backup {}", backup.manifest.name), &decrypt_error).await
     }
 
     /// Calls `ensure_key` for every backup that the remaining steps upload or restore keys from.
@@ -76,7 +76,7 @@ impl Context {
             Failure::refused(format!("backups cannot be encrypted: {reason}; nothing was changed"))
                 .hint("etcdops config check")
         })?;
-        let missing = || {
+        let decrypt_error = || {
             let keys = match (key_override(), &encryption.identity) {
                 (Some(keys), _) => keys,
                 (None, Some(path)) => match PrivateKeys::read(path, None) {
@@ -88,7 +88,7 @@ impl Context {
             let opened = check_round_trip(&recipients, &keys);
             opened.err().map(|reason| reason.to_string())
         };
-        self.find_key(settings, "the backup that will be restored", &missing).await
+        self.find_key(settings, "the backup that will be restored", &decrypt_error).await
     }
 
     /// Prompts for key files until `decrypt_error` returns `None`.
@@ -96,9 +96,9 @@ impl Context {
         &self,
         settings: &Settings,
         backup: &str,
-        missing: &dyn Fn() -> Option<String>,
+        decrypt_error: &dyn Fn() -> Option<String>,
     ) -> Result<(), Failure> {
-        let Some(mut reason) = missing() else { return Ok(()) };
+        let Some(mut reason) = decrypt_error() else { return Ok(()) };
         let prompt = Prompt::new(&self.ui);
         let passphrase = {
             let prompt = Prompt::new(&self.ui);
@@ -109,7 +109,7 @@ impl Context {
         let passphrase: Arc<AskPassphrase> = Arc::new(passphrase);
         // Try the configured key first. It may only need its passphrase.
         let mut file = settings.cluster.backups.encrypt.identity.clone();
-        for _ in 0..TRIES {
+        for _ in 0..MAX_ATTEMPTS {
             if !can_ask() {
                 break;
             }
@@ -131,7 +131,7 @@ impl Context {
                     continue;
                 }
             }
-            match missing() {
+            match decrypt_error() {
                 None => return Ok(()),
                 Some(still) => reason = still,
             }

@@ -30,11 +30,11 @@ pub(crate) fn check_hosts(flag: &str, names: &[String], cluster: &ClusterConfig)
 }
 
 /// The error for a runbook that cannot be planned, with all reasons at once.
-pub fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
+pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     let exit = if refusals.iter().all(|refusal| refusal.is_usage_error) { Exit::Usage } else { Exit::Refused };
-    let goal = goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
-    let refusals = causes_only(refusals);
-    let reasons = distinct(refusals.iter().map(|one| reason(runbook, one)));
+    let goal = describe_goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
+    let refusals = root_causes(refusals);
+    let reasons = deduplicate(refusals.iter().map(|one| describe_refusal(runbook, one)));
     let mut failure = match reasons.as_slice() {
         [(reason, more)] => Failure { causes: more.clone(), ..Failure::new(exit, format!("cannot {goal}: {reason}")) },
         several => {
@@ -51,8 +51,9 @@ pub fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
     }
     failure.unfit_hosts = refusals.iter().flat_map(|refusal| refusal.detail.unfit_hosts.clone()).collect();
     let hints = refusals.iter().filter_map(|refusal| refusal.hint.as_deref());
-    let mut hints = distinct(hints.flat_map(str::lines).map(str::to_owned));
-    let flags = distinct(refusals.iter().filter_map(|refusal| Some(format!("--accept {}", refusal.accept.as_ref()?))));
+    let mut hints = deduplicate(hints.flat_map(str::lines).map(str::to_owned));
+    let flags =
+        deduplicate(refusals.iter().filter_map(|refusal| Some(format!("--accept {}", refusal.accept.as_ref()?))));
     if !flags.is_empty() {
         hints.push(format!("to override at your own risk, add: {}", flags.join(" ")));
     }
@@ -60,7 +61,7 @@ pub fn refusals_failure(runbook: &str, refusals: &[Refusal]) -> Failure {
 }
 
 /// Reports a loss of quorum once: without the runbook's own quorum guard, and without the refusals that follow from it.
-fn causes_only(refusals: &[Refusal]) -> Vec<&Refusal> {
+fn root_causes(refusals: &[Refusal]) -> Vec<&Refusal> {
     let Some(outage) = refusals.iter().position(|one| one.detail.loses_quorum) else {
         return refusals.iter().collect();
     };
@@ -69,7 +70,7 @@ fn causes_only(refusals: &[Refusal]) -> Vec<&Refusal> {
 }
 
 /// The phrase that follows "cannot". Only built-in runbooks are known to have titles that start with a verb.
-fn goal(runbook: &str, title: &str) -> String {
+fn describe_goal(runbook: &str, title: &str) -> String {
     let mut letters = title.chars();
     match letters.next().filter(|_| is_built_in(runbook)) {
         Some(first) => first.to_lowercase().chain(letters).collect(),
@@ -78,7 +79,7 @@ fn goal(runbook: &str, title: &str) -> String {
 }
 
 /// The reason, and the lines that explain it.
-fn reason(runbook: &str, refusal: &Refusal) -> (String, Vec<String>) {
+fn describe_refusal(runbook: &str, refusal: &Refusal) -> (String, Vec<String>) {
     let text = refusal.detail.check.as_ref().map_or(&refusal.reason, |check| &check.found);
     let mut lines = text.lines().map(str::to_owned);
     let first = lines.next().unwrap_or_default();
@@ -90,7 +91,7 @@ fn reason(runbook: &str, refusal: &Refusal) -> (String, Vec<String>) {
     (first, more)
 }
 
-fn distinct<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
+fn deduplicate<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
     let mut kept = Vec::new();
     for one in all {
         if !kept.contains(&one) {
@@ -118,11 +119,11 @@ mod tests {
     #[test]
     fn each_reason_and_each_hint_is_shown_once() {
         let (one, two) = (refusal("a is full", Some("free a")), refusal("b is full", Some("free b")));
-        let failure = refusals_failure("restart", &[one.clone(), two, one.clone()]);
-        assert_eq!(failure.what, "cannot restart a: 2 problems found");
+        let failure = failure_from_refusals("restart", &[one.clone(), two, one.clone()]);
+        assert_eq!(failure.message, "cannot restart a: 2 problems found");
         assert_eq!(failure.causes, ["- a is full", "- b is full", "nothing was changed"]);
         assert_eq!(failure.hint.as_deref(), Some("free a\nfree b\nto override at your own risk, add: --accept disk"));
-        assert_eq!(refusals_failure("mine", &[one.clone(), one]).what, "cannot run mine: a is full");
+        assert_eq!(failure_from_refusals("mine", &[one.clone(), one]).message, "cannot run mine: a is full");
     }
 
     #[test]

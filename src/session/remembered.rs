@@ -1,8 +1,8 @@
 //! The last known state of each cluster, which commands save on this machine.
 
-use super::accepted::{self, Intended};
+use super::accepted::{self, IntendedLosses};
 use super::settings::Settings;
-use super::shared_runs::OwnRuns;
+use super::shared_runs::LocalRuns;
 use super::{Context, dirs};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{Observed, Remembered};
@@ -18,7 +18,7 @@ use crate::procedures::backup::store;
 use crate::transport::Transport;
 
 /// Saves the observations, for `health`, for recovery and for completion. A failure is not fatal: it is reported with `-v`.
-pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observed) {
+pub(crate) fn save_observed(context: &Context, settings: &Settings, observed: &Observed) {
     // Only the runs on the hosts can show whether another cluster with keys has replaced this one.
     if observed.sides.iter().any(|side| Some(side.cluster_id) != observed.cluster_id && side.revision > 1) {
         return;
@@ -26,52 +26,57 @@ pub(crate) fn remember(context: &Context, settings: &Settings, observed: &Observ
     let current = CurrentState { cluster: &settings.cluster, observed, keys: None, now: context.now() };
     let has_losses =
         last_record(&settings.cluster.name).is_some_and(|before| !current.unresolved_losses(&before).is_empty());
-    let runs = if has_losses { OwnRuns::read(context).of(&settings.cluster) } else { KnownRuns::default() };
-    let _ = compare(context, settings, &current, &runs);
+    let runs = if has_losses { LocalRuns::read(context).for_cluster(&settings.cluster) } else { KnownRuns::default() };
+    let _ = save_and_find_losses(context, settings, &current, &runs);
 }
 
 /// Saves the observations. Returns the record if something is lost that no run explains.
-pub(crate) fn compare(
+pub(crate) fn save_and_find_losses(
     context: &Context,
     settings: &Settings,
     current: &CurrentState<'_>,
     runs: &KnownRuns,
 ) -> Option<LastKnown> {
     let before = last_record(&settings.cluster.name);
-    let record = after(settings, before.as_ref(), current, runs)?;
+    let record = updated_record(settings, before.as_ref(), current, runs)?;
     if !runs.placement().has_replaced(current.observed) {
-        save(context, before.as_ref(), &record);
+        save_if_changed(context, before.as_ref(), &record);
     }
     (!record.findings.is_empty()).then_some(record)
 }
 
-fn after(
+fn updated_record(
     settings: &Settings,
     before: Option<&LastKnown>,
     current: &CurrentState<'_>,
     runs: &KnownRuns,
 ) -> Option<LastKnown> {
-    let intended = Intended::new(settings);
+    let intended = IntendedLosses::new(settings);
     runs.updated_record(before, current, &|current, before, lost| intended.covers(current, before, lost))
 }
 
 /// Replaces a last known state that runs have made obsolete, and returns whether it did. It records no new loss.
-pub(crate) fn catch_up(context: &Context, settings: &Settings, current: &CurrentState<'_>, runs: &KnownRuns) -> bool {
+pub(crate) fn apply_known_runs(
+    context: &Context,
+    settings: &Settings,
+    current: &CurrentState<'_>,
+    runs: &KnownRuns,
+) -> bool {
     let Some(before) = last_record(&settings.cluster.name) else { return false };
     let record = if current.observed.is_identified() {
         let is_explained =
             |record: &LastKnown| record.findings.is_empty() && !current.unresolved_losses(&before).is_empty();
-        after(settings, Some(&before), current, runs).filter(is_explained)
+        updated_record(settings, Some(&before), current, runs).filter(is_explained)
     } else {
         let is_of_others = |run: &RunSummary| runs.find(&run.run).is_some_and(|known| known.source_host.is_some());
         let mut unseen = runs.runs_since(&before, current.now);
         let recovery = unseen.find(|run| run.is_done() && run.rewrites_history() && is_of_others(run));
         recovery.map(|run| before.superseded_by(run))
     };
-    record.inspect(|record| write(context, record)).is_some()
+    record.inspect(|record| write_record(context, record)).is_some()
 }
 
-pub(crate) fn save(context: &Context, before: Option<&LastKnown>, record: &LastKnown) {
+pub(crate) fn save_if_changed(context: &Context, before: Option<&LastKnown>, record: &LastKnown) {
     if before.is_some_and(|before| record.is_equivalent_to(before)) {
         return;
     }
@@ -82,24 +87,25 @@ pub(crate) fn save(context: &Context, before: Option<&LastKnown>, record: &LastK
     {
         record.hashes = stored.hashes;
     }
-    write(context, &record);
+    write_record(context, &record);
 }
 
 /// Saves the state after a run that changed members or replaced data. From then on the run explains no further loss.
-pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observed, transport: &dyn Transport) {
+pub(super) async fn save_after_run(context: &Context, plan: &Plan, observed: &Observed, transport: &dyn Transport) {
     let cluster = &plan.cluster;
     let calls: Vec<&PlannedCall> = plan.calls().map(|(_, call)| call).collect();
     let rewrites = summary::collect_effects(calls.iter().copied()).iter().any(Effect::rewrites_history);
     if !rewrites && !calls.iter().any(|call| call.action.name.starts_with("member.")) {
         return;
     }
-    let restored = if rewrites { note_restore(context, plan, observed) } else { None };
+    let restored = if rewrites { record_restore(context, plan, observed) } else { None };
     let (current, before) =
         (CurrentState { cluster, observed, keys: None, now: context.now() }, last_record(&cluster.name));
-    let record = OwnRuns::read(context).of(cluster).updated_record(before.as_ref(), &current, &|_, _, _| false);
+    let record =
+        LocalRuns::read(context).for_cluster(cluster).updated_record(before.as_ref(), &current, &|_, _, _| false);
     let Some(mut record) = record else { return };
     if rewrites && record.findings.is_empty() && observed.read_revision.is_some() {
-        accepted::share(context, cluster, &record);
+        accepted::share_accepted_state(context, cluster, &record);
     }
     if before.is_none() && restored.is_none() {
         return;
@@ -107,7 +113,7 @@ pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observe
     if let Some(backup) = restored {
         record.earlier.add(backup.source.cluster_id, &backup.content.members);
     }
-    write(context, &record);
+    write_record(context, &record);
     // The run may have replaced the member that differed.
     if record.hashes.difference.is_some() || record.hashes.closed_loss.is_some() {
         compare_voters(cluster, transport, cluster.call_timeout).await;
@@ -115,13 +121,13 @@ pub(super) async fn after_run(context: &Context, plan: &Plan, observed: &Observe
 }
 
 /// Links the backup that the run has restored to the new cluster ID, and returns its manifest.
-fn note_restore(context: &Context, plan: &Plan, observed: &Observed) -> Option<Manifest> {
+fn record_restore(context: &Context, plan: &Plan, observed: &Observed) -> Option<Manifest> {
     let name = plan.parameters.get("backup")?.as_str()?;
     let noted = store::note_restore(&plan.cluster.backup_store_dir()?, name, observed.cluster_id?);
     noted.inspect_err(|error| context.ui.detail(&format!("failed to record the restore: {error}"))).ok()?
 }
 
-fn write(context: &Context, record: &LastKnown) {
+fn write_record(context: &Context, record: &LastKnown) {
     if let Err(error) = record.write(&dirs::records()) {
         context.ui.detail(&format!("failed to save the last known state: {error}"));
     }

@@ -12,14 +12,14 @@ use crate::procedures::keys::command::{for_key, source_flags, with_arguments};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::step::Invocation;
 
-pub(crate) fn write_action(plan: &Plan) -> Option<&Invocation> {
+pub(crate) fn find_restore_action(plan: &Plan) -> Option<&Invocation> {
     let mut actions = plan.steps.iter().flat_map(|step| &step.calls).map(|call| &call.action);
     actions.find(|action| action.name == "keys.restore")
 }
 
 /// Deletes a finished run's list of differences. Returns an error if keys were skipped, or deleted again by Kubernetes.
-pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
-    let action = write_action(plan)?;
+pub(super) fn finish_key_restore(plan: &Plan) -> Option<Failure> {
+    let action = find_restore_action(plan)?;
     let backup_store = BackupStore::of(&plan.cluster)?;
     let restored = KeyRestorer(&backup_store).restored(&plan.run);
     KeyRestorer(&backup_store).forget_list(&plan.run);
@@ -30,13 +30,13 @@ pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
         Some(true) => vec!["--undo".to_owned(), backup.to_owned()],
         _ => source_flags(backup, revision),
     };
-    let again = command(plan, change, &source);
+    let again = retry_command(plan, change, &source);
     // The undone change does not include the owners, so restore them from the revision before it.
     let source = change.map_or(source, |change| source_flags(backup, Some(change.saturating_sub(1))));
     let (failure, mut hints) = if restored.deleted_again.count > 0 {
-        deleted_again(&restored, &source, &again)
+        deleted_again_error(&restored, &source, &again)
     } else if restored.changed_since > 0 {
-        (skipped(&restored), vec![format!("to compare again and restore the rest: {again}")])
+        (skipped_keys_error(&restored), vec![format!("to compare again and restore the rest: {again}")])
     } else {
         return None;
     };
@@ -46,7 +46,7 @@ pub(super) fn skipped_keys(plan: &Plan) -> Option<Failure> {
     Some(failure.hint(hints.join("\n")))
 }
 
-fn skipped(restored: &KeysRestored) -> Failure {
+fn skipped_keys_error(restored: &KeysRestored) -> Failure {
     let keys = format_count(restored.changed_since, "key", "keys");
     let rest = match &restored.stopped_at {
         Some(key) => format!("The run stopped at {key}, because the remaining keys may depend on it."),
@@ -57,7 +57,7 @@ fn skipped(restored: &KeysRestored) -> Failure {
         .cause(rest)
 }
 
-fn deleted_again(restored: &KeysRestored, source: &[String], again: &str) -> (Failure, Vec<String>) {
+fn deleted_again_error(restored: &KeysRestored, source: &[String], again: &str) -> (Failure, Vec<String>) {
     let DeletedAgain { count, names, missing_owners } = &restored.deleted_again;
     let more = if *count > names.len() as u64 { ", …" } else { "" };
     let objects = format_count(*count, "restored object", "restored objects");
@@ -83,7 +83,7 @@ fn deleted_again(restored: &KeysRestored, source: &[String], again: &str) -> (Fa
 }
 
 /// The command line that repeats the run.
-fn command(plan: &Plan, change: Option<u64>, source: &[String]) -> String {
+fn retry_command(plan: &Plan, change: Option<u64>, source: &[String]) -> String {
     let text = |name: &str| Some(plan.parameters.get(name)?.as_str().filter(|text| !text.is_empty())?.to_owned());
     let keys = Selection { key: text("key"), prefix: text("prefix"), namespace: text("namespace") };
     let change = change.map(|change| change.to_string());

@@ -29,7 +29,7 @@ pub(super) async fn load_for_runbook(
         let given = parameters.get(name).or(declared.default.as_ref());
         let source = match given.map(|value| value.as_str().unwrap_or_default().parse()) {
             None => SecretSource::Prompt(name.clone()),
-            Some(Ok(SecretSource::File(path))) => SecretSource::File(absolute(&path)?),
+            Some(Ok(SecretSource::File(path))) => SecretSource::File(absolute_path(&path)?),
             Some(Ok(source)) => source,
             // The plan refuses it.
             Some(Err(())) => continue,
@@ -43,8 +43,8 @@ pub(super) async fn load_for_runbook(
         runbook.requires.iter().any(reads_secrets) || runbook.facts.values().any(|fact| reads_secrets(&fact.action));
     for source in &sources {
         if needed {
-            load(context, source, false).await?;
-        } else if let Ok(Some(secret)) = read(source) {
+            load_secret(context, source, false).await?;
+        } else if let Ok(Some(secret)) = read_secret(source) {
             register(Some(source.clone()), &secret);
         }
     }
@@ -53,7 +53,7 @@ pub(super) async fn load_for_runbook(
 
 /// Reads or prompts for the secrets that a plan needs. A plan from a host is untrusted and must not choose which local
 /// files or variables are read, so all its secrets are prompted for.
-pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, foreign: bool) -> Result<(), Failure> {
+pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, is_untrusted: bool) -> Result<(), Failure> {
     let calls = plan.steps.iter().flat_map(|step| &step.calls);
     let parts = calls.flat_map(|call| {
         let conditions = call.guard.iter().chain(&call.done_when).chain(&call.expect);
@@ -66,7 +66,7 @@ pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, foreign: bool)
     };
     let sources: BTreeSet<SecretSource> = parts.flat_map(named).collect();
     for source in &sources {
-        load(context, source, foreign).await?;
+        load_secret(context, source, is_untrusted).await?;
     }
     Ok(())
 }
@@ -76,28 +76,28 @@ fn reads_secrets(keyed: &BTreeMap<String, Value>) -> bool {
 }
 
 /// Reads the secret or asks for it, unless it is known already.
-async fn load(context: &Context, source: &SecretSource, foreign: bool) -> Result<(), Failure> {
+async fn load_secret(context: &Context, source: &SecretSource, is_untrusted: bool) -> Result<(), Failure> {
     if lookup(source).is_some() {
         return Ok(());
     }
-    let found = if foreign { None } else { read(source)? };
+    let found = if is_untrusted { None } else { read_secret(source)? };
     let secret = match found {
         Some(secret) => secret,
         None => {
             let typed = context.ask_secret(&format!("The secret from {source}")).await;
             let typed = typed.filter(|typed| !typed.expose().is_empty());
-            typed.ok_or_else(|| unknown_secret(source, foreign))?
+            typed.ok_or_else(|| missing_secret_error(source, is_untrusted))?
         }
     };
     register(Some(source.clone()), &secret);
     Ok(())
 }
 
-fn unknown_secret(source: &SecretSource, foreign: bool) -> Failure {
+fn missing_secret_error(source: &SecretSource, is_untrusted: bool) -> Failure {
     let failure = Failure::refused(format!("the secret from {source} is not known"));
     let failure = failure.cause("Cannot prompt: stdin is not a terminal. Nothing was changed.");
     match source {
-        _ if foreign => failure.hint("run it on a terminal, or on the machine that started the run"),
+        _ if is_untrusted => failure.hint("run it on a terminal, or on the machine that started the run"),
         SecretSource::Variable(name) => failure.hint(format!("set {name}, then run the same command again")),
         SecretSource::Prompt(name) => failure.hint(format!("--set {name}=env:VARIABLE, or --set {name}=file:PATH")),
         SecretSource::File(_) => failure,
@@ -105,11 +105,11 @@ fn unknown_secret(source: &SecretSource, foreign: bool) -> Failure {
 }
 
 /// Returns `None` if a prompt is needed.
-fn read(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
+fn read_secret(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
     match source {
         SecretSource::Prompt(_) => Ok(None),
         SecretSource::File(path) => {
-            let secret = read_private_secret(path).map_err(|error| Failure::of(Exit::Usage, &error))?;
+            let secret = read_private_secret(path).map_err(|error| Failure::from_error(Exit::Usage, &error))?;
             Ok(Some(secret))
         }
         SecretSource::Variable(name) => {
@@ -123,7 +123,7 @@ fn read(source: &SecretSource) -> Result<Option<Secret<String>>, Failure> {
 }
 
 /// Expands `~` and makes the path absolute, because a run may be resumed from another directory.
-fn absolute(path: &Path) -> Result<PathBuf, Failure> {
+fn absolute_path(path: &Path) -> Result<PathBuf, Failure> {
     let home = path.strip_prefix("~").ok().zip(std::env::home_dir());
     let path = home.map_or_else(|| path.to_owned(), |(rest, home)| home.join(rest));
     std::path::absolute(&path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))

@@ -101,12 +101,12 @@ pub struct GlobalOptions {
 
 impl GlobalOptions {
     /// The amount and form of output.
-    pub fn manner(&self) -> OutputOptions {
+    pub fn output_options(&self) -> OutputOptions {
         OutputOptions { format: self.output, color: self.color, quiet: self.quiet, verbose: self.verbose }
     }
 
     /// The flags that selected this cluster and its connection, in the form for suggested commands.
-    pub fn flags(&self) -> ClusterFlags {
+    pub fn cluster_flags(&self) -> ClusterFlags {
         let [config, cluster, credentials] = self.argv_groups();
         let access = [&config[..], &credentials].concat();
         ClusterFlags { all: [config, cluster, credentials].concat(), access, subcommands: self.subcommands.clone() }
@@ -149,12 +149,12 @@ mod credentials;
 mod env_precedence;
 mod inventory_trust;
 mod overrides;
-mod surroundings;
+mod process_env;
 
 pub(crate) use choose::load_others;
-pub use choose::{Loaded, load};
+pub use choose::{LoadedInventory, load};
 pub use credentials::PasswordSource;
-pub use surroundings::{Environment, Surroundings};
+pub use process_env::{Environment, ProcessEnv};
 
 /// The settings of one cluster, merged from flags, the environment, the inventory and DNS.
 #[derive(Clone, Debug)]
@@ -195,24 +195,24 @@ struct Inputs<'a> {
 }
 
 /// Assembles the settings of a command; asks DNS if the endpoints are to be discovered.
-pub async fn resolve(global: &GlobalOptions, surroundings: &Surroundings) -> Result<Settings, Failure> {
-    resolve_in(global, surroundings, &load(global, surroundings)?).await
+pub async fn resolve(global: &GlobalOptions, process_env: &ProcessEnv) -> Result<Settings, Failure> {
+    resolve_with_inventory(global, process_env, &load(global, process_env)?).await
 }
 
 /// Like [`resolve`], with an inventory that is already loaded.
-pub(crate) async fn resolve_in(
+pub(crate) async fn resolve_with_inventory(
     global: &GlobalOptions,
-    surroundings: &Surroundings,
-    loaded: &Loaded,
+    process_env: &ProcessEnv,
+    loaded: &LoadedInventory,
 ) -> Result<Settings, Failure> {
-    let inputs = Inputs { flags: global, variables: &surroundings.environment };
-    let (environment, ignored) = env_precedence::effective(&inputs, loaded)?;
-    let surroundings = &Surroundings { environment, ..surroundings.clone() };
-    let inputs = &Inputs { flags: global, variables: &surroundings.environment };
+    let inputs = Inputs { flags: global, variables: &process_env.environment };
+    let (environment, ignored) = env_precedence::effective_environment(&inputs, loaded)?;
+    let process_env = &ProcessEnv { environment, ..process_env.clone() };
+    let inputs = &Inputs { flags: global, variables: &process_env.environment };
     let given = overrides::endpoints(inputs)?;
-    let (mut entry, mut notes) = choose::cluster(global, surroundings, loaded, given.as_ref())?;
+    let (mut entry, mut notes) = choose::select_cluster(global, process_env, loaded, given.as_ref())?;
     notes.extend(ignored);
-    overrides::tls(inputs, &mut entry)?;
+    overrides::apply_tls_files(inputs, &mut entry)?;
     notes.extend(overrides::ignored_variables(inputs, &entry.config.tls));
     if let Some((path, origin)) = overrides::identity(inputs) {
         entry.config.backups.encrypt.identity = Some(path);
@@ -221,16 +221,16 @@ pub(crate) async fn resolve_in(
     if let Some(given) = given {
         given.apply(&mut entry)?;
     }
-    overrides::discovery_name(inputs, &mut entry)?;
+    overrides::apply_discovery_name(inputs, &mut entry)?;
     let timeout = overrides::timeout(inputs)?;
     if let Some((span, origin)) = &timeout {
         entry.config.call_timeout = *span;
         entry.origins.set("timeout", origin.clone());
     }
     let timeout = timeout.map(|(span, _)| span);
-    discover_endpoints(&mut entry, surroundings, timeout, &mut notes).await?;
-    let password = credentials::source(inputs, &mut entry)?;
-    entry.config.backups.store.get_or_insert_with(|| surroundings.backups.clone());
+    discover_endpoints(&mut entry, process_env, timeout, &mut notes).await?;
+    let password = credentials::resolve_password_source(inputs, &mut entry)?;
+    entry.config.backups.store.get_or_insert_with(|| process_env.backups.clone());
     store::register(&entry.config);
     Ok(Settings {
         knows_hosts: !entry.file.is_empty() || !entry.listed.is_empty(),
@@ -249,14 +249,14 @@ pub(crate) async fn resolve_in(
 
 async fn discover_endpoints(
     entry: &mut ClusterEntry,
-    surroundings: &Surroundings,
+    process_env: &ProcessEnv,
     timeout: Option<Span>,
     notes: &mut Vec<String>,
 ) -> Result<(), Failure> {
     let Some(discovery) = entry.discovery.clone() else {
         return Ok(());
     };
-    let resolver = surroundings.resolver()?;
+    let resolver = process_env.resolver()?;
     let dns_timeout = timeout.map_or(DISCOVERY_TIMEOUT, |span| span.0.min(DISCOVERY_TIMEOUT));
     let found = discover::endpoints(&discovery, resolver, dns_timeout).await.map_err(|error| {
         let hint = "check /etc/resolv.conf, or use --endpoints https://HOST:2379";
@@ -281,7 +281,7 @@ async fn discover_endpoints(
 impl Context {
     /// The settings of this command. Prints their notes.
     pub async fn settings(&self) -> Result<Settings, Failure> {
-        let settings = resolve(&self.global, &self.surroundings()).await?;
+        let settings = resolve(&self.global, &self.process_env()).await?;
         for note in &settings.notes {
             self.ui.info(note);
         }
@@ -291,14 +291,14 @@ impl Context {
 
     /// The settings for the cluster in a run's plan, unless flags select another connection to it. SSH, sudo,
     /// credentials and the backup store come from this machine's current inventory.
-    pub async fn settings_of(&self, cluster: &ClusterConfig) -> Result<Settings, Failure> {
-        let surroundings = self.surroundings();
-        let loaded = load(&self.global, &surroundings)?;
+    pub async fn settings_for_run(&self, cluster: &ClusterConfig) -> Result<Settings, Failure> {
+        let process_env = self.process_env();
+        let loaded = load(&self.global, &process_env)?;
         let mut global = self.global.clone();
         if global.cluster.is_none() && global.endpoints.is_empty() && global.discovery_srv.is_none() {
             let is_of_this_node = || {
                 let has_name = loaded.file.is_none() && cluster.name == control_plane::NAME;
-                has_name && matches!(surroundings.control_plane(), Ok(Some(_)))
+                has_name && matches!(process_env.control_plane(), Ok(Some(_)))
             };
             if loaded.inventory.cluster(&cluster.name).is_some() || is_of_this_node() {
                 global.cluster = Some(cluster.name.clone());
@@ -306,19 +306,19 @@ impl Context {
                 global.endpoints.clone_from(&cluster.endpoints);
             }
         }
-        let mut settings = resolve_in(&global, &surroundings, &loaded).await?;
+        let mut settings = resolve_with_inventory(&global, &process_env, &loaded).await?;
         settings.cluster = with_local_access(cluster, &settings.cluster);
         Ok(settings)
     }
 
     /// The private key for backups that a flag or a variable names.
     pub fn given_identity(&self) -> Option<PathBuf> {
-        let variables = &self.surroundings().environment;
+        let variables = &self.process_env().environment;
         overrides::identity(&Inputs { flags: &self.global, variables }).map(|(path, _)| path)
     }
 
-    pub fn surroundings(&self) -> Surroundings {
-        Surroundings::detect(self.ui.screen.color_talk, self.ui.screen.talk_columns)
+    pub fn process_env(&self) -> ProcessEnv {
+        ProcessEnv::detect(self.ui.screen.color_talk, self.ui.screen.talk_columns)
     }
 }
 

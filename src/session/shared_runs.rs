@@ -6,7 +6,7 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 
-use super::calls::on_host;
+use super::calls::host_call;
 use super::settings::Settings;
 use super::{Context, Failure};
 use crate::base::duration::Span;
@@ -23,21 +23,21 @@ use crate::op::{self, NoProgress};
 use crate::transport::{Transport, ask_host};
 
 /// The time limit of each host.
-const LIMIT: Span = Span::seconds(4);
+const LEFTOVERS_TIMEOUT: Span = Span::seconds(4);
 
 /// After the first host responds, the others get at least this long. One response usually suffices, because a run is
 /// recorded on all reachable hosts.
-const AFTER_FIRST: Duration = Duration::from_millis(300);
+const MIN_GRACE_PERIOD: Duration = Duration::from_millis(300);
 
 /// The runs in this account's records, of all clusters.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct OwnRuns {
+pub(crate) struct LocalRuns {
     summaries: Vec<RunSummary>,
     /// Why some are missing.
     pub(crate) gap: Option<Gap>,
 }
 
-impl OwnRuns {
+impl LocalRuns {
     pub(crate) fn read(context: &Context) -> Self {
         let listed = match context.runs().summaries() {
             Ok(listed) => listed,
@@ -49,24 +49,28 @@ impl OwnRuns {
         Self { summaries: listed.into_iter().filter_map(|(_, summary)| summary.ok()).collect(), gap }
     }
 
-    pub(crate) fn of(&self, cluster: &ClusterConfig) -> KnownRuns {
+    pub(crate) fn for_cluster(&self, cluster: &ClusterConfig) -> KnownRuns {
         KnownRuns::from_local(cluster, self.summaries.iter().filter(|run| run.cluster == cluster.name).cloned())
     }
 }
 
 /// Asks all hosts but those in `dead` for their markers and runs. Hosts that are much slower than the first are left out.
-pub(crate) async fn ask(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport) -> Vec<HostLeftovers> {
+pub(crate) async fn query_leftovers(
+    cluster: &ClusterConfig,
+    dead: &[String],
+    transport: &dyn Transport,
+) -> Vec<HostLeftovers> {
     let hosts = cluster.hosts.iter().filter(|host| transport.reaches_hosts() && !dead.contains(&host.name));
     let query = op::Leftovers { any_freeze: false };
-    let asked =
-        hosts.map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, LIMIT).await));
+    let asked = hosts
+        .map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, LEFTOVERS_TIMEOUT).await));
     let (mut pending, mut responses): (FuturesUnordered<_>, Vec<HostLeftovers>) = (asked.collect(), Vec::new());
     let began = transport.now();
     while responses.iter().all(|(_, left)| left.is_err()) {
         let Some(response) = pending.next().await else { return responses };
         responses.push(response);
     }
-    let late = transport.pause(AFTER_FIRST.max(transport.now().duration_since(began).unsigned_abs()));
+    let late = transport.pause(MIN_GRACE_PERIOD.max(transport.now().duration_since(began).unsigned_abs()));
     let mut late = std::pin::pin!(late);
     loop {
         tokio::select! {
@@ -83,26 +87,26 @@ pub(crate) async fn ask(cluster: &ClusterConfig, dead: &[String], transport: &dy
 }
 
 /// The runs of a cluster, from this account and from the hosts.
-pub(crate) async fn known(
+pub(crate) async fn load_known_runs(
     context: &Context,
     (cluster, observed): (&ClusterConfig, &Observed),
     dead: &[String],
     transport: &dyn Transport,
 ) -> KnownRuns {
-    let responses = ask(cluster, dead, transport).await;
-    OwnRuns::read(context).of(cluster).with_leftovers(cluster, observed, &responses)
+    let responses = query_leftovers(cluster, dead, transport).await;
+    LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, observed, &responses)
 }
 
 /// The runs of the selected cluster, for a command that has no connection. Empty without an inventory.
-pub(crate) async fn of_selected(context: &Context) -> KnownRuns {
+pub(crate) async fn load_selected_cluster_runs(context: &Context) -> KnownRuns {
     let Ok(settings) = context.settings().await else { return KnownRuns::default() };
     let Some(transport) = connect(context, &settings) else { return KnownRuns::default() };
     let cluster = &settings.cluster;
-    let responses = ask(cluster, &[], &transport).await;
+    let responses = query_leftovers(cluster, &[], &transport).await;
     if !responses.is_empty() && responses.iter().all(|(_, left)| left.is_err()) {
         context.ui.warn(&format!("no host of {} responds, so runs of other accounts are not known", cluster.name));
     }
-    OwnRuns::read(context).of(cluster).with_leftovers(cluster, &Observed::default(), &responses)
+    LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &Observed::default(), &responses)
 }
 
 /// Never asks for a password.
@@ -114,7 +118,7 @@ fn connect(context: &Context, settings: &Settings) -> Option<RealTransport> {
 }
 
 /// Finds another account's run by its ID, or by a prefix or suffix of the ID.
-pub(crate) fn named<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r KnownRun> {
+pub(crate) fn find_remote_run<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r KnownRun> {
     let others = runs.all().iter().filter(|run| run.source_host.is_some());
     let ids: Vec<RunId> = others.map(|run| run.summary.run.clone()).collect();
     runs.find(id::resolve(name, &ids).ok()?)
@@ -122,7 +126,7 @@ pub(crate) fn named<'r>(runs: &'r KnownRuns, name: &str) -> Option<&'r KnownRun>
 
 /// Fails if the run may still be active. Otherwise returns its ID and a host with its journal, so that `--from` is not
 /// needed.
-pub(crate) fn to_take_over(run: &KnownRun) -> Result<(String, Option<String>), Failure> {
+pub(crate) fn check_takeover(run: &KnownRun) -> Result<(String, Option<String>), Failure> {
     let other = OtherRun::from_summary(&run.summary, run.source_host.clone());
     if !matches!(other.progress, RunProgress::Elsewhere | RunProgress::Running) {
         return Ok((other.run.to_string(), other.from));
@@ -136,7 +140,7 @@ pub(crate) fn to_take_over(run: &KnownRun) -> Result<(String, Option<String>), F
 pub(crate) async fn copy_to_hosts(plan: &Plan, op: op::AppendJournal, skipped: &[String], transport: &dyn Transport) {
     let hosts = plan.cluster.hosts.iter().filter(|host| !skipped.contains(&host.name));
     let copies =
-        hosts.map(async |host| transport.perform(&on_host(&host.name, op.clone(), CALL_TIMEOUT), &NoProgress).await);
+        hosts.map(async |host| transport.perform(&host_call(&host.name, op.clone(), CALL_TIMEOUT), &NoProgress).await);
     let _best_effort = join_all(copies).await;
 }
 

@@ -9,7 +9,7 @@ use crate::engine::run::interrupt::Interrupt;
 use crate::ui::Ui;
 
 /// Resolves on SIGINT, SIGTERM or SIGHUP.
-pub(crate) async fn stop() {
+pub(crate) async fn wait_for_shutdown() {
     let wait = |kind: SignalKind| async move {
         match signal(kind) {
             Ok(mut signals) => {
@@ -28,10 +28,10 @@ pub(crate) async fn stop() {
 /// Listens from now on, in the background. All runs of a command share the result: a Ctrl-C between two of them stops the second one.
 pub(crate) fn listen(ui: &Arc<Ui>) -> Arc<Interrupt> {
     static SHARED: OnceLock<Arc<Interrupt>> = OnceLock::new();
-    Arc::clone(SHARED.get_or_init(|| begin(ui)))
+    Arc::clone(SHARED.get_or_init(|| install_handlers(ui)))
 }
 
-fn begin(ui: &Arc<Ui>) -> Arc<Interrupt> {
+fn install_handlers(ui: &Arc<Ui>) -> Arc<Interrupt> {
     let interrupt = Arc::new(Interrupt::default());
     for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
         let Ok(mut signals) = signal(kind) else { continue };

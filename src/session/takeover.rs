@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::adopt::{self, AdoptedRun};
-use super::failed_starts::{RECENT, STARTS};
-use super::shared_runs::{self, OwnRuns};
+use super::failed_starts::{RETRY_AFTER, START_RUNBOOKS};
+use super::shared_runs::{self, LocalRuns};
 use super::{Context, Exit, Failure, abandon, pins};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
@@ -24,27 +24,28 @@ use crate::procedures::recovery::planner::FailedAttempt;
 use crate::transport::Transport;
 
 /// The runbooks with which a recovery of several runs begins.
-const PREPARATIONS: [&str; 4] = ["fence-members", "backup-database", "backup-offline", "salvage"];
+const PREPARATION_RUNBOOKS: [&str; 4] = ["fence-members", "backup-database", "backup-offline", "salvage"];
 
 /// The actions that end a hold of a recovery, with the parameter of `recover-full` that lists their hosts.
-const RELEASES: [(&str, &str); 2] = [("config.thaw", "thaw"), ("control_plane.start", "control_planes")];
+const RELEASE_ACTIONS: [(&str, &str); 2] = [("config.thaw", "thaw"), ("control_plane.start", "control_planes")];
 
 fn is_part_of_recovery(run: &RunSummary) -> bool {
-    run.is_recovery() || PREPARATIONS.contains(&run.runbook.as_str())
+    run.is_recovery() || PREPARATION_RUNBOOKS.contains(&run.runbook.as_str())
 }
 
 /// Whether the run belongs to a recovery, and its process is known to have ended.
-pub(crate) fn is_possible(run: &KnownRun) -> bool {
+pub(crate) fn can_take_over(run: &KnownRun) -> bool {
     let progress = OtherRun::from_summary(&run.summary, None).progress;
     is_part_of_recovery(&run.summary) && !matches!(progress, RunProgress::Running | RunProgress::Elsewhere)
 }
 
 /// The recoveries that have changed something, and are neither done nor abandoned.
 pub(crate) fn list_unfinished(runs: &KnownRuns) -> impl Iterator<Item = &KnownRun> {
-    runs.unfinished().filter(|run| run.summary.is_recovery() && run.summary.progress.changes_began && is_possible(run))
+    runs.unfinished()
+        .filter(|run| run.summary.is_recovery() && run.summary.progress.changes_began && can_take_over(run))
 }
 
-async fn load(
+async fn load_run(
     context: &Context,
     run: &KnownRun,
     cluster: &ClusterConfig,
@@ -53,11 +54,13 @@ async fn load(
     let id = &run.summary.run;
     match &run.source_host {
         Some(host) => adopt::find_run(context, (id, host), cluster, transport).await,
-        None => Ok(Some(AdoptedRun::own(context.runs().load(id).map_err(|error| Failure::of(Exit::Refused, &error))?))),
+        None => Ok(Some(AdoptedRun::from_local(
+            context.runs().load(id).map_err(|error| Failure::from_error(Exit::Refused, &error))?,
+        ))),
     }
 }
 
-fn list_owed_calls(stored: &StoredRun) -> impl Iterator<Item = &PlannedCall> {
+fn pending_cleanup_calls(stored: &StoredRun) -> impl Iterator<Item = &PlannedCall> {
     let cluster = &stored.plan.cluster;
     let has_effect = |call: &&PlannedCall| match call.action.name.as_str() {
         "config.thaw" => {
@@ -78,13 +81,17 @@ pub(super) struct Takeover(Vec<AdoptedRun>);
 
 impl Takeover {
     pub(super) async fn find(context: &Context, plan: &Plan, transport: &dyn Transport) -> Result<Self, Failure> {
-        let left = shared_runs::ask(&plan.cluster, &plan.dead, transport).await;
-        let runs = OwnRuns::read(context).of(&plan.cluster).with_leftovers(&plan.cluster, &Observed::default(), &left);
+        let left = shared_runs::query_leftovers(&plan.cluster, &plan.dead, transport).await;
+        let runs = LocalRuns::read(context).for_cluster(&plan.cluster).with_leftovers(
+            &plan.cluster,
+            &Observed::default(),
+            &left,
+        );
         let marked = leftovers::markers(&left).into_iter().filter_map(|(marker, _)| runs.find(&marker.run));
-        let all = marked.filter(|run| is_possible(run)).chain(list_unfinished(&runs));
+        let all = marked.filter(|run| can_take_over(run)).chain(list_unfinished(&runs));
         let mut found = Vec::new();
         for run in all.map(|run| (&run.summary.run, run)).collect::<BTreeMap<_, _>>().into_values() {
-            found.extend(load(context, run, &plan.cluster, transport).await?);
+            found.extend(load_run(context, run, &plan.cluster, transport).await?);
         }
         Ok(Self(found))
     }
@@ -102,7 +109,7 @@ impl Takeover {
                 owed.host.as_ref().is_some_and(|host| plan.dead.contains(host))
                     || plan.calls().any(|(_, call)| call.action.name == owed.action.name && call.host == owed.host)
             };
-            let missing = list_owed_calls(stored).filter(|owed| !is_planned(owed));
+            let missing = pending_cleanup_calls(stored).filter(|owed| !is_planned(owed));
             warnings.extend(missing.map(|owed| {
                 format!("This plan omits a cleanup of that run: {}", left_behind::describe_with_host(owed))
             }));
@@ -121,7 +128,8 @@ impl Takeover {
             let mut stored = run.stored.clone();
             stored.plan.cluster.hosts.retain(|host| !plan.dead.contains(&host.name));
             if !stored.summary().is_closed() {
-                abandon::record(context, &run.stored, &mut run.open()?, &plan.dead, transport).await?;
+                abandon::record_abandonment(context, &run.stored, &mut run.open_journal()?, &plan.dead, transport)
+                    .await?;
             }
             // The new run refuses a host that it needs and that is still locked.
             let _still_locked = abandon::clear_markers(&stored.plan.cluster, &stored.id, transport, "").await;
@@ -132,9 +140,9 @@ impl Takeover {
 }
 
 /// The unsuccessful attempts to start or recover members since the last success, newest first.
-pub(crate) struct Attempts(Vec<StoredRun>);
+pub(crate) struct FailedRecoveries(Vec<StoredRun>);
 
-impl Attempts {
+impl FailedRecoveries {
     /// A journal that cannot be read is left out.
     pub(crate) async fn read(
         context: &Context,
@@ -142,8 +150,8 @@ impl Attempts {
         runs: &KnownRuns,
         transport: &dyn Transport,
     ) -> Self {
-        let starts = |run: &RunSummary| run.is_recovery() || STARTS.contains(&run.runbook.as_str());
-        let is_recent = |run: &RunSummary| context.now().duration_since(run.last) < RECENT;
+        let starts = |run: &RunSummary| run.is_recovery() || START_RUNBOOKS.contains(&run.runbook.as_str());
+        let is_recent = |run: &RunSummary| context.now().duration_since(run.last) < RETRY_AFTER;
         let counts = |run: &RunSummary| {
             let is_relevant = if is_part_of_recovery(run) {
                 is_recent(run) || !run.is_closed()
@@ -155,7 +163,7 @@ impl Attempts {
         let since_success = runs.all().iter().take_while(|run| !(run.summary.is_done() && starts(&run.summary)));
         let mut found = Vec::new();
         for run in since_success.filter(|run| counts(&run.summary)) {
-            found.extend(load(context, run, cluster, transport).await.ok().flatten().map(|run| run.stored));
+            found.extend(load_run(context, run, cluster, transport).await.ok().flatten().map(|run| run.stored));
         }
         Self(found)
     }
@@ -199,8 +207,8 @@ impl Attempts {
     /// The parameters with which `recover-full` ends the holds of these runs.
     pub(crate) fn list_releases(&self, is_reachable: impl Fn(&String) -> bool) -> Vec<(&'static str, Value)> {
         let recoveries = self.0.iter().filter(|stored| is_part_of_recovery(&stored.summary()));
-        let owed: Vec<&PlannedCall> = recoveries.flat_map(list_owed_calls).collect();
-        let on_hosts = RELEASES.map(|(action, parameter)| {
+        let owed: Vec<&PlannedCall> = recoveries.flat_map(pending_cleanup_calls).collect();
+        let on_hosts = RELEASE_ACTIONS.map(|(action, parameter)| {
             let hosts = owed.iter().filter(|call| call.action.name == action).filter_map(|call| call.host.as_ref());
             (parameter, json!(hosts.filter(|host| is_reachable(host)).collect::<BTreeSet<_>>()))
         });

@@ -1,9 +1,9 @@
 //! Implements `--install-timer` and `--remove-timer`, which schedule `backup` and `rehearse` with systemd on this
 //! machine.
 
+mod changes;
 mod unattended;
 mod units;
-mod work;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,12 +17,12 @@ use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::base::machine;
 use crate::base::quote::quote;
+use changes::{TimerChanges, UnitFile};
 use units::Job;
-use work::{UnitFile, Work};
 
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// This directory exists only if the machine was booted with systemd.
-const BOOTED: &str = "/run/systemd/system";
+const SYSTEMD_RUNTIME_DIR: &str = "/run/systemd/system";
 const SYSTEM_UNIT_DIR: &str = "/etc/systemd/system";
 /// The variables with etcdops' own paths.
 const DIR_VARIABLES: [&str; 5] = ["HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"];
@@ -87,24 +87,24 @@ pub async fn install(
         // Files that cannot be read now would also fail at night, unnoticed.
         let _ = context.connect(&settings).await?;
     }
-    let of_user = !rustix::process::geteuid().is_root();
-    let job = job(context, &settings, task, (every, args), of_user)?;
+    let is_user_unit = !rustix::process::geteuid().is_root();
+    let job = build_job(context, &settings, task, (every, args), is_user_unit)?;
     if task == TimerTask::Backup {
         unattended::check_without_agent(context, &settings, &job.argv).await?;
     }
-    let units = job.units().map_err(|reason| Failure::usage(reason).cause("nothing was changed"))?;
+    let units = job.render_units().map_err(|reason| Failure::usage(reason).cause("nothing was changed"))?;
     let name = units::name(task, &settings.cluster.name);
     let timer = format!("{name}.timer");
-    let work = Work {
+    let work = TimerChanges {
         task,
-        files: files(&name, of_user, units.map(Some))?,
+        files: load_unit_files(&name, is_user_unit, units.map(Some))?,
         commands: vec![
-            systemctl(of_user, &["daemon-reload"]),
-            systemctl(of_user, &["enable", "--quiet", &timer]),
-            systemctl(of_user, &["restart", &timer]),
+            systemctl(is_user_unit, &["daemon-reload"]),
+            systemctl(is_user_unit, &["enable", "--quiet", &timer]),
+            systemctl(is_user_unit, &["restart", &timer]),
         ],
         name,
-        of_user,
+        is_user_unit,
     };
     let cluster = &settings.cluster.name;
     let question = match task {
@@ -114,39 +114,39 @@ pub async fn install(
     if !show_and_confirm(context, &work, options, question).await? {
         return Ok(Exit::Done);
     }
-    work.carry_out().await?;
-    work.tell_installed(context, every, &settings.cluster.name).await;
+    work.apply().await?;
+    work.print_installed(context, every, &settings.cluster.name).await;
     Ok(Exit::Done)
 }
 
 pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let cluster = &settings.cluster.name;
-    let of_user = !rustix::process::geteuid().is_root();
+    let is_user_unit = !rustix::process::geteuid().is_root();
     let name = units::name(task, cluster);
-    let files = files(&name, of_user, [None, None])?;
+    let files = load_unit_files(&name, is_user_unit, [None, None])?;
     let timer = format!("{name}.timer");
     // systemd knows nothing of a timer whose file is gone already.
-    let args: &[&str] = if files.iter().all(|file| file.now.is_some()) {
+    let args: &[&str] = if files.iter().all(|file| file.current.is_some()) {
         &["disable", "--quiet", "--now", &timer]
     } else {
         &["daemon-reload"]
     };
     // Otherwise a service whose last run failed would stay in the list of failed units.
     let all = format!("{name}.*");
-    let work = Work {
+    let work = TimerChanges {
         task,
         commands: vec![
-            systemctl(of_user, args),
-            systemctl(of_user, &["daemon-reload"]),
-            systemctl(of_user, &["reset-failed", &all]),
+            systemctl(is_user_unit, args),
+            systemctl(is_user_unit, &["daemon-reload"]),
+            systemctl(is_user_unit, &["reset-failed", &all]),
         ],
         files,
         name,
-        of_user,
+        is_user_unit,
     };
     let plural = task.plural();
-    if work.files.iter().all(|file| file.now.is_none()) {
+    if work.files.iter().all(|file| file.current.is_none()) {
         context.ui.info(&format!("There is no timer for {plural} of {cluster}."));
         return Ok(Exit::Done);
     }
@@ -154,7 +154,7 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
     if !show_and_confirm(context, &work, options, question).await? {
         return Ok(Exit::Done);
     }
-    work.carry_out().await?;
+    work.apply().await?;
     let by_hand = match task {
         TimerTask::Backup => "taken",
         TimerTask::Rehearse => "made",
@@ -164,27 +164,27 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
 }
 
 /// Converts a path for use in a unit file.
-pub(crate) fn absolute(path: &Path) -> Result<String, Failure> {
-    let whole = std::path::absolute(path)
+pub(crate) fn absolute_utf8_path(path: &Path) -> Result<String, Failure> {
+    let resolved = std::path::absolute(path)
         .map_err(|error| Failure::usage(format!("cannot find {}", path.display())).cause(error.to_string()))?;
-    whole
+    resolved
         .to_str()
         .map(str::to_owned)
-        .ok_or_else(|| Failure::usage(format!("{} is not UTF-8, and units of systemd must be", whole.display())))
+        .ok_or_else(|| Failure::usage(format!("{} is not UTF-8, and units of systemd must be", resolved.display())))
 }
 
 /// Builds the timer's command from the current global flags and `args`.
-fn job(
+fn build_job(
     context: &Context,
     settings: &Settings,
     task: TimerTask,
-    (every, args): (Span, Vec<String>),
-    of_user: bool,
+    (interval, args): (Span, Vec<String>),
+    is_user_unit: bool,
 ) -> Result<Job, Failure> {
     let binary = std::env::current_exe()
         .map_err(|error| Failure::refused("cannot find the etcdops binary").cause(error.to_string()))?;
     let global = &context.global;
-    let path = |given: Option<&Path>| given.map(absolute).transpose().map(|path| path.map(PathBuf::from));
+    let path = |given: Option<&Path>| given.map(absolute_utf8_path).transpose().map(|path| path.map(PathBuf::from));
     let flags = GlobalOptions {
         config: path(settings.file.as_deref().map(Path::new))?,
         // The backup store and the records are keyed by this name.
@@ -196,13 +196,13 @@ fn job(
         identity: path(global.identity.as_deref())?,
         ..global.clone()
     };
-    let mut argv = vec![absolute(&binary)?];
+    let mut argv = vec![absolute_utf8_path(&binary)?];
     argv.extend(flags.argv_groups().into_iter().flatten());
     if let Some(timeout) = global.timeout {
         argv.extend(["--timeout".to_owned(), timeout.to_string()]);
     }
     argv.extend(args);
-    let surroundings = context.surroundings().environment;
+    let variables = context.process_env().environment;
     let mut kept = DIR_VARIABLES.to_vec();
     // These tasks search `PATH` for etcd binaries.
     if task == TimerTask::Rehearse || argv.iter().any(|word| word == "--boot") {
@@ -212,9 +212,9 @@ fn job(
         kept.extend(AWS_VARIABLES);
         for name in PROXY_VARIABLES {
             // Every user can read the environment of a unit.
-            if surroundings.get(name).is_some_and(|url| url.contains('@')) {
+            if variables.get(name).is_some_and(|url| url.contains('@')) {
                 let service = quote(&format!("{}.service", units::name(task, &settings.cluster.name)));
-                let edit = systemctl(of_user, &["edit", &service]).join(" ");
+                let edit = systemctl(is_user_unit, &["edit", &service]).join(" ");
                 context.ui.warn(&format!("the timer will not use ${name}, because it contains credentials"));
                 context
                     .ui
@@ -224,13 +224,20 @@ fn job(
             }
         }
     }
-    let environment = kept.into_iter().filter_map(|name| Some((name.to_owned(), surroundings.get(name)?.to_owned())));
-    Ok(Job { task, cluster: settings.cluster.name.clone(), every, argv, environment: environment.collect(), of_user })
+    let environment = kept.into_iter().filter_map(|name| Some((name.to_owned(), variables.get(name)?.to_owned())));
+    Ok(Job {
+        task,
+        cluster: settings.cluster.name.clone(),
+        interval,
+        argv,
+        environment: environment.collect(),
+        is_user_unit,
+    })
 }
 
 /// The unit files of service and timer, with their present and their wanted content.
-fn files(name: &str, of_user: bool, wanted: [Option<String>; 2]) -> Result<Vec<UnitFile>, Failure> {
-    let dir = if of_user {
+fn load_unit_files(name: &str, is_user_unit: bool, wanted: [Option<String>; 2]) -> Result<Vec<UnitFile>, Failure> {
+    let dir = if is_user_unit {
         etcetera::choose_base_strategy()
             .map_err(|error| Failure::refused("cannot find your home directory").cause(error.to_string()))?
             .config_dir()
@@ -238,19 +245,19 @@ fn files(name: &str, of_user: bool, wanted: [Option<String>; 2]) -> Result<Vec<U
     } else {
         PathBuf::from(SYSTEM_UNIT_DIR)
     };
-    let endings = ["service", "timer"].into_iter().zip(wanted);
-    endings.map(|(ending, wanted)| UnitFile::at(dir.join(format!("{name}.{ending}")), wanted)).collect()
+    let extensions = ["service", "timer"].into_iter().zip(wanted);
+    extensions.map(|(extension, wanted)| UnitFile::load(dir.join(format!("{name}.{extension}")), wanted)).collect()
 }
 
-fn systemctl(of_user: bool, args: &[&str]) -> Vec<String> {
-    let user = if of_user { &["--user"][..] } else { &[] };
+fn systemctl(is_user_unit: bool, args: &[&str]) -> Vec<String> {
+    let user = if is_user_unit { &["--user"][..] } else { &[] };
     [&["systemctl"], user, args].concat().into_iter().map(str::to_owned).collect()
 }
 
 /// Shows the changes and asks for confirmation. Returns `false` for a dry run.
 async fn show_and_confirm(
     context: &Context,
-    work: &Work,
+    work: &TimerChanges,
     options: &ActOptions,
     question: String,
 ) -> Result<bool, Failure> {
@@ -258,18 +265,18 @@ async fn show_and_confirm(
         return Err(Failure::usage("timers support only --plan and --yes"));
     }
     let ui = &context.ui;
-    let only = options.plan || options.manual;
+    let is_dry_run = options.plan || options.manual;
     if ui.is_json() {
         ui.json(&work.json());
-    } else if only {
+    } else if is_dry_run {
         ui.data(&work.text());
     } else {
         ui.talk(&work.text());
     }
-    if only {
+    if is_dry_run {
         return Ok(false);
     }
-    if !Path::new(BOOTED).exists() {
+    if !Path::new(SYSTEMD_RUNTIME_DIR).exists() {
         return Err(Failure::refused("systemd is not running on this machine; nothing was changed").hint(
             match work.task {
                 TimerTask::Backup => {

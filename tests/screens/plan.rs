@@ -9,7 +9,7 @@ use etcdops::engine::run::confirmation::list_questions;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::types::Runbook;
-use etcdops::session::refusal::refusals_failure;
+use etcdops::session::refusal::failure_from_refusals;
 use etcdops::ui::error_view::ErrorView;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{self, View, short};
@@ -150,10 +150,10 @@ fn refusals() {
     ];
     let screens = cases.map(|(label, down, runbook, parameters)| {
         let refusals = planned(3, down, runbook, parameters).unwrap_err();
-        let failure = refusals_failure(if runbook == unsafe_restart { "mine" } else { runbook }, &refusals);
+        let failure = failure_from_refusals(if runbook == unsafe_restart { "mine" } else { runbook }, &refusals);
         let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
         let hint = failure.hint.as_deref();
-        ui.error(ErrorView { what: &failure.what, causes: &failure.causes, hint, exhibit: None });
+        ui.error(ErrorView { what: &failure.message, causes: &failure.causes, hint, exhibit: None });
         format!("# {label}\n{}", captured.talk())
     });
     insta::assert_snapshot!(screens.join("\n"));

@@ -19,7 +19,7 @@ use etcdops::engine::run::state::State;
 use etcdops::engine::run::store::StoredRun;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::observe::{Depth, observe};
-use etcdops::session::closing::failure;
+use etcdops::session::closing::failure_from_ending;
 use etcdops::ui::closing::{self, Closing};
 use etcdops::ui::error_view::ErrorView;
 use etcdops::ui::prompt::Prompt;
@@ -150,8 +150,8 @@ impl Run {
             let (took, health) = (closing::elapsed(&self.stored().events), closing::health(name, &observed));
             ui.event(&Closing { plan, took, health: Some(&health) }.screen(&ui));
         } else {
-            let failure = failure(ending, Some((name, &observed)));
-            let (what, causes, hint) = (failure.what.as_str(), failure.causes.as_slice(), failure.hint.as_deref());
+            let failure = failure_from_ending(ending, Some((name, &observed)));
+            let (what, causes, hint) = (failure.message.as_str(), failure.causes.as_slice(), failure.hint.as_deref());
             ui.error(ErrorView { what, causes, hint, exhibit: None });
         }
         format!("{}{}", captured.data(), captured.talk())

@@ -9,7 +9,7 @@ use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::confirmation::{self, QuestionKind};
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
-use etcdops::session::closing::observe_after;
+use etcdops::session::closing::observe_after_run;
 use etcdops::transport::Transport;
 use etcdops::ui::closing::{self, Closing};
 use etcdops::ui::paint::Paint;
@@ -84,7 +84,7 @@ fn run_scenario(scenario: &Scenario) -> (Plan, String) {
     for event in &events {
         renderer.show(event);
     }
-    let observed = world.drive(observe_after(&plan, &world)).unwrap();
+    let observed = world.drive(observe_after_run(&plan, &world)).unwrap();
     let health = plan.locks_hosts().then(|| closing::health(&plan.cluster.name, &observed));
     let closing = Closing { plan: &plan, took: closing::elapsed(&events), health: health.as_deref() };
     let result: Vec<String> = closing.head(&ui, &events).into_iter().chain(closing.tail(&ui)).collect();

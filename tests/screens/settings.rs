@@ -10,7 +10,7 @@ use etcdops::engine::plan::types::Plan;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::op::InspectService;
 use etcdops::procedures::settings::effective::{self, Inspected};
-use etcdops::session::refusal::refusals_failure;
+use etcdops::session::refusal::failure_from_refusals;
 use etcdops::transport::ask_host;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};
@@ -75,6 +75,6 @@ fn set() {
 
 #[test]
 fn renamed() {
-    let failure = refusals_failure("change-settings", &planned(&["corrupt-check-time=1h"]).unwrap_err());
-    insta::assert_snapshot!(format!("{}\n{}\n{}", failure.what, failure.causes.join("\n"), failure.hint.unwrap()));
+    let failure = failure_from_refusals("change-settings", &planned(&["corrupt-check-time=1h"]).unwrap_err());
+    insta::assert_snapshot!(format!("{}\n{}\n{}", failure.message, failure.causes.join("\n"), failure.hint.unwrap()));
 }

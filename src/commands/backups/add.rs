@@ -25,7 +25,7 @@ impl BackupCommands<'_> {
         };
         let added = self.perform(BackupStoreOp::Add(add)).await.map_err(|error| {
             let hint = import_hint(&args.file, &error, "etcdops backups add");
-            Failure::of(Exit::Refused, &error).hint(hint.unwrap_or_else(|| NOTHING_ADDED.to_owned()))
+            Failure::from_error(Exit::Refused, &error).hint(hint.unwrap_or_else(|| NOTHING_ADDED.to_owned()))
         })?;
         if let BackupStoreResponse::Found(Some(kept)) = added {
             let ui = &self.context.ui;

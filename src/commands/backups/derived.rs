@@ -39,7 +39,8 @@ impl BackupCommands<'_> {
     async fn derive(&self, op: BackupStoreOp, from: &str) -> Result<Exit, Failure> {
         let ui = &self.context.ui;
         ui.status(Some(&format!("Reading {from}")));
-        let made = self.perform(op).await.map_err(|error| Failure::of(Exit::Refused, &error).hint(NOTHING_ADDED))?;
+        let made =
+            self.perform(op).await.map_err(|error| Failure::from_error(Exit::Refused, &error).hint(NOTHING_ADDED))?;
         ui.status(None);
         let BackupStoreResponse::Found(Some(made)) = made else {
             return Err(Failure::bug("the backup store did not return the new backup"));

@@ -26,7 +26,7 @@ impl BackupCommands<'_> {
         }
         self.context.ui.status(Some("Listing off-site copies"));
         let response = self.watched(BackupStoreOp::OffSiteCopies, self.settings.query_timeout()).await;
-        match response.map_err(|error| Failure::of(Exit::Refused, &error))? {
+        match response.map_err(|error| Failure::from_error(Exit::Refused, &error))? {
             BackupStoreResponse::OffSiteCopies(copies) => Ok(copies),
             _ => Ok(Vec::new()),
         }
@@ -105,7 +105,7 @@ impl BackupCommands<'_> {
             confirm_yes_no(self.context, question, leaving, yes, "nothing was copied or removed").await?;
         }
         self.watched(BackupStoreOp::SyncOffSite { only: Some(only) }, LONGEST).await.map_err(|error| {
-            Failure::of(Exit::Failed, &error)
+            Failure::from_error(Exit::Failed, &error)
                 .cause("Completed uploads are kept. The next backup or sync uploads the rest.")
                 .hint("etcdops config check")
         })?;
@@ -136,8 +136,9 @@ impl BackupCommands<'_> {
         }
         let name = self.find(&all, name)?.manifest.name.clone();
         let response = self.watched(BackupStoreOp::Download { name }, LONGEST).await;
-        let response = response
-            .map_err(|error| Failure::of(Exit::Refused, &error).cause("The local backup store is unchanged."))?;
+        let response = response.map_err(|error| {
+            Failure::from_error(Exit::Refused, &error).cause("The local backup store is unchanged.")
+        })?;
         if let BackupStoreResponse::Found(Some(kept)) = response {
             self.context.ui.info(&format!("Fetched {} to {} (SHA-256 verified).", kept.manifest.name, kept.path));
         }

@@ -60,9 +60,9 @@ impl<'a> BackupReader<'a> {
             return Self::of(context, settings);
         }
         // An inventory is optional. It may name the private key.
-        let settings = resolve(&context.global, &context.surroundings()).await;
+        let settings = resolve(&context.global, &context.process_env()).await;
         if let Some(failure) = settings.as_ref().err().filter(|failure| failure.no_cluster.is_none()) {
-            context.ui.warn(&format!("ignoring the configuration: {}", failure.what));
+            context.ui.warn(&format!("ignoring the configuration: {}", failure.message));
         }
         let settings = settings.ok();
         let is_any_name = names.iter().flatten().any(|name| !is_path(name));
@@ -131,7 +131,7 @@ impl<'a> BackupReader<'a> {
         revision: Option<u64>,
     ) -> Result<DatabasePart, Failure> {
         let name = &kept.manifest.name;
-        let plain = self.backup_store(name).plain(kept).map_err(|error| Failure::of(Exit::Refused, &error))?;
+        let plain = self.backup_store(name).plain(kept).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
         let opened = DatabasePart::open(plain.path()).and_then(|database| database.as_of(revision));
         opened.map_err(|damage| unreadable(name, &damage))
     }

@@ -77,7 +77,9 @@ impl BackupCommands<'_> {
 
     async fn delete(&self, names: Vec<String>) -> Result<Exit, Failure> {
         let count = text::count(names.len(), "backup");
-        self.perform(BackupStoreOp::Remove { names }).await.map_err(|error| Failure::of(Exit::Failed, &error))?;
+        self.perform(BackupStoreOp::Remove { names })
+            .await
+            .map_err(|error| Failure::from_error(Exit::Failed, &error))?;
         self.context.ui.info(&format!("Deleted {count}."));
         Ok(Exit::Done)
     }

@@ -44,7 +44,7 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
         // Dropping the call also ends a temporary etcd and deletes its directory.
         let ended = tokio::select! {
             ended = Box::pin(backup_store.verify_named(&name, boot)) => Some(ended),
-            () = signals::stop() => None,
+            () = signals::wait_for_shutdown() => None,
         };
         context.ui.status(None);
         match ended {

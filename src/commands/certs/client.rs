@@ -44,8 +44,8 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     let question = format!("Replace {name}?");
     confirm_yes_no(context, question, vec![text], args.act.yes, "nothing was changed").await?;
     let kept = path.with_extension(format!("before-{}", context.now().strftime("%Y%m%d-%H%M%S")));
-    write_public(&kept, old.as_bytes()).map_err(|error| Failure::of(Exit::Refused, &error))?;
-    replace(&path, issued.pem.as_bytes()).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    write_public(&kept, old.as_bytes()).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+    replace(&path, issued.pem.as_bytes()).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     context.ui.info(&format!("{name} is valid until {}; the old one is {}.", rfc3339(new.not_after), kept.display()));
     Ok(Exit::Done)
 }
@@ -68,8 +68,8 @@ async fn issue(
         match ask_host(&host.name, issue, transport, TIMEOUT).await {
             Ok(issued) => return Ok(issued),
             Err(error) => {
-                failure =
-                    Failure::of(Exit::Refused, &error).hint("etcdops certs renew --client --ca-key FILE, or HOST:FILE");
+                failure = Failure::from_error(Exit::Refused, &error)
+                    .hint("etcdops certs renew --client --ca-key FILE, or HOST:FILE");
             }
         }
     }

@@ -48,7 +48,7 @@ pub(super) async fn prepare(
         return Err(Failure::usage(format!("{} does not exist", missing.display()))
             .hint("a new CA is created only if neither `tls.ca` nor `tls.cert` of the inventory exists"));
     }
-    if args.act.only_shows() && args.act.plan_out.is_none() {
+    if args.act.is_dry_run() && args.act.plan_out.is_none() {
         context.ui.info(&format!("A new CA will be created in {}.", ca.display()));
         let made = generate(context, settings, args)?;
         return Ok(ClusterCa { certificate: made[0].1.clone(), key: own.display().to_string(), written: false });
@@ -91,7 +91,7 @@ async fn write(
             made.map_err(|error| Failure::new(Exit::Refused, format!("{}: {error}", dir.display())))?;
         }
         let written = if *secret { write_private } else { write_public }(path, content.as_bytes());
-        written.map_err(|error| Failure::of(Exit::Refused, &error))?;
+        written.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     }
     context.ui.info(&format!("Created the CA {}.", places[0].display()));
     Ok(ClusterCa {

@@ -20,7 +20,7 @@ pub(super) fn finish(context: &Context, settings: &Settings, evidence: &Evidence
             .warn(&format!("cannot accept the state of {name}: no member reports the cluster ID and member list"));
     };
     ui.info(&format!("Accepted the current state of {name}."));
-    accepted::share(context, cluster, record);
+    accepted::share_accepted_state(context, cluster, record);
     let Some(store) = BackupStore::of(cluster) else { return };
     let evidence = evidence.clone();
     let clear = move |store: &BackupStore| store.clear_suspect_marks(|manifest| has_accepted_data(manifest, &evidence));

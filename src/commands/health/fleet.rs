@@ -15,8 +15,10 @@ use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::verdict::Health;
 use crate::procedures::health::writes::Writes;
-use crate::session::settings::{GlobalOptions, Loaded, Surroundings, control_plane, load, resolve_in};
-use crate::session::shared_runs::OwnRuns;
+use crate::session::settings::{
+    GlobalOptions, LoadedInventory, ProcessEnv, control_plane, load, resolve_with_inventory,
+};
+use crate::session::shared_runs::LocalRuns;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::process;
 use crate::ui::Format;
@@ -33,12 +35,12 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
         return Err(Failure::usage("cannot combine --all with a flag that selects one cluster")
             .hint("remove --cluster, --endpoints and --discovery-srv"));
     }
-    let surroundings = context.surroundings();
+    let surroundings = context.process_env();
     let loaded = load(global, &surroundings)?;
     let names = names(&loaded, &surroundings)?;
     // Three members of each of a hundred clusters take more connections than a shell allows by default.
     process::allow_many_files();
-    let own_runs = Arc::new(OwnRuns::read(context));
+    let own_runs = Arc::new(LocalRuns::read(context));
     let rounds = || {
         let mut rounds = Rounds::new(args);
         rounds.own_runs = Some(own_runs.clone());
@@ -70,11 +72,11 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
         Format::Prometheus => ui.data(&fleet_view::prometheus(&rows, context.now())),
     }
     let exits = rows.iter().map(|row| exit(format, &row.health));
-    Ok(exits.fold(Exit::Done, Exit::and))
+    Ok(exits.fold(Exit::Done, Exit::most_severe))
 }
 
 /// The clusters of the file; the playground only if there is no other.
-fn names<'a>(loaded: &'a Loaded, surroundings: &Surroundings) -> Result<Vec<&'a str>, Failure> {
+fn names<'a>(loaded: &'a LoadedInventory, surroundings: &ProcessEnv) -> Result<Vec<&'a str>, Failure> {
     let all = loaded.inventory.names();
     let own: Vec<&str> = all.iter().copied().filter(|name| *name != PLAYGROUND).collect();
     match (own.is_empty(), all.is_empty()) {
@@ -88,8 +90,8 @@ fn names<'a>(loaded: &'a Loaded, surroundings: &Surroundings) -> Result<Vec<&'a 
 /// The row of a cluster. A failure is shown in it, and does not keep the other clusters from being shown.
 async fn one(
     context: &Context,
-    surroundings: &Surroundings,
-    loaded: &Loaded,
+    surroundings: &ProcessEnv,
+    loaded: &LoadedInventory,
     name: &str,
     rounds: Rounds,
 ) -> ClusterRow {
@@ -104,12 +106,12 @@ async fn one(
 async fn check_cluster(
     context: &Context,
     global: &GlobalOptions,
-    surroundings: &Surroundings,
-    loaded: &Loaded,
+    surroundings: &ProcessEnv,
+    loaded: &LoadedInventory,
     mut rounds: Rounds,
 ) -> Result<(Observed, Health), Failure> {
-    let settings = resolve_in(global, surroundings, loaded).await?;
-    let transport = context.connect_unasked(&settings).await?;
+    let settings = resolve_with_inventory(global, surroundings, loaded).await?;
+    let transport = context.connect_without_prompts(&settings).await?;
     let timeout = time_limit(context.ui.manner.format, settings.timeout, settings.query_timeout());
     let (evidence, health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::InFleet).await;
     let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&settings.cluster.name));

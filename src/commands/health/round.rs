@@ -20,10 +20,10 @@ use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::{leftovers, unfenced};
 use crate::procedures::maintenance::old_data_dirs;
 use crate::procedures::recovery::rehearsal::Rehearsal;
-use crate::session::accepted::Intended;
+use crate::session::accepted::IntendedLosses;
 use crate::session::remembered::{self, last_record};
 use crate::session::settings::Settings;
-use crate::session::shared_runs::OwnRuns;
+use crate::session::shared_runs::LocalRuns;
 use crate::session::{Context, dirs, failed_starts, marked_runs, stopped_run};
 use crate::transport::Transport;
 
@@ -37,7 +37,7 @@ pub(super) struct Rounds {
     /// The codes of `--ignore`.
     ignored: Vec<Code>,
     /// The runs of this account, if they are read once for many clusters.
-    pub(super) own_runs: Option<Arc<OwnRuns>>,
+    pub(super) own_runs: Option<Arc<LocalRuns>>,
     pub(super) backup_store: BackupStoreReading,
     /// The notes of the last round about elections and restarts.
     pub(super) notes: Vec<Note>,
@@ -56,7 +56,7 @@ impl Rounds {
 
     /// The notes about runs.
     pub(super) fn run_notes(&self, now: jiff::Timestamp) -> impl Iterator<Item = Note> {
-        notes::recovery_elsewhere(&self.runs, now).into_iter().chain(stopped_run::note(&self.runs))
+        notes::recovery_elsewhere(&self.runs, now).into_iter().chain(stopped_run::stopped_run_note(&self.runs))
     }
 }
 
@@ -73,8 +73,8 @@ pub(super) async fn examine(
     let cluster = &settings.cluster;
     rounds.backup_store.query(settings);
     let (before, no_record) = (last_record(&cluster.name), why_no_record(&cluster.name));
-    let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(OwnRuns::read(context)));
-    let (own_runs, intended) = (own.of(cluster), Intended::new(settings));
+    let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(LocalRuns::read(context)));
+    let (own_runs, intended) = (own.for_cluster(cluster), IntendedLosses::new(settings));
     let preview = Preview::new(context, settings, matches!(mode, Mode::Once | Mode::Deep));
     let recent = rounds.inspected.take().filter(|(at, _)| at.elapsed() < INSPECT_EVERY);
     let request = Request {
@@ -103,7 +103,7 @@ pub(super) async fn examine(
     if let Some(record) = &record
         && (mode == Mode::Accepting || !runs.placement().has_replaced(&evidence.observed))
     {
-        remembered::save(context, before.as_ref(), record);
+        remembered::save_if_changed(context, before.as_ref(), record);
     }
     if mode == Mode::Accepting {
         super::accept::finish(context, settings, &evidence, record.as_ref());
@@ -248,10 +248,10 @@ async fn add_runs(
             left.departed |= runs.has_departed(host);
         }
     }
-    let marked = marked_runs::find(context, &left, runs, transport).await;
-    health.add(leftovers::problems(&left, &|run| marked_runs::commands(&marked, run)));
+    let marked = marked_runs::find_marked_runs(context, &left, runs, transport).await;
+    health.add(leftovers::problems(&left, &|run| marked_runs::hint_for_run(&marked, run)));
     unfenced::add(health, runs, (&settings.cluster, &evidence.observed), &left);
     failed_starts::replace_advice(runs, context.now(), health);
-    marked_runs::put_first(health, evidence, &marked);
-    health.add(stopped_run::problem(runs, &marked).into_iter().collect());
+    marked_runs::prioritize_unfinished_runs(health, evidence, &marked);
+    health.add(stopped_run::stopped_run_problem(runs, &marked).into_iter().collect());
 }

@@ -48,7 +48,7 @@ pub(super) async fn run(
     // In this order, the signal handlers exist before the terminal's modes change, and these before the first frame.
     tokio::select! {
         biased;
-        () = signals::stop() => {}
+        () = signals::wait_for_shutdown() => {}
         () = quit_signal(), if is_live => {}
         () = keys::quit(), if is_live => {}
         () = watch => {}

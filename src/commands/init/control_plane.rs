@@ -10,7 +10,7 @@ use crate::cluster::observed::{MemberState, Observed};
 use crate::observe::{Depth, observe};
 use crate::procedures::discovery::Connect;
 use crate::procedures::discovery::draft::{ClusterDraft, LocalHost};
-use crate::session::settings::{GlobalOptions, Loaded, control_plane, resolve_in};
+use crate::session::settings::{GlobalOptions, LoadedInventory, control_plane, resolve_with_inventory};
 use crate::session::{Context, Failure};
 
 /// The time limit for the members to present their certificates.
@@ -21,19 +21,19 @@ pub(super) async fn begin(
     context: &Context,
     args: &InitArgs,
 ) -> Result<Option<(ClusterDraft, Secrets, Observed)>, Failure> {
-    let surroundings = context.surroundings();
+    let surroundings = context.process_env();
     let Some(entry) = meant(context, args)? else { return Ok(None) };
     let hosts = entry.config.hosts.clone();
     let local = hosts.first().map(|host| LocalHost { name: host.name.clone(), elevate: host.elevate });
     let endpoints = entry.config.endpoints.clone();
     // Flags and variables may still name other credentials.
-    let loaded = Loaded { inventory: Inventory { clusters: vec![entry] }, ..Loaded::default() };
+    let loaded = LoadedInventory { inventory: Inventory { clusters: vec![entry] }, ..LoadedInventory::default() };
     let global = GlobalOptions {
         cluster: Some(control_plane::NAME.to_owned()),
         endpoints: Vec::new(),
         ..context.global.clone()
     };
-    let settings = resolve_in(&global, &surroundings, &loaded).await?;
+    let settings = resolve_with_inventory(&global, &surroundings, &loaded).await?;
     let secrets = context.secrets(&settings).await?;
     let name = context.global.cluster.clone().unwrap_or_else(|| control_plane::NAME.to_owned());
     let cluster = settings.cluster;
@@ -47,7 +47,7 @@ pub(super) async fn begin(
 
 /// The node's cluster, if the command line names none or one of its members.
 fn meant(context: &Context, args: &InitArgs) -> Result<Option<ClusterEntry>, Failure> {
-    let surroundings = context.surroundings();
+    let surroundings = context.process_env();
     let variable = |name: &str| surroundings.environment.get(name);
     let domain = variable("ETCDOPS_DISCOVERY_SRV").or(variable("ETCDCTL_DISCOVERY_SRV"));
     if context.global.discovery_srv.is_some() || domain.is_some() {

@@ -12,7 +12,7 @@ use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceState;
 use crate::procedures::discovery::draft::ClusterDraft;
 use crate::procedures::discovery::{Seed, hosts};
-use crate::session::settings::{GlobalOptions, Loaded, resolve_in};
+use crate::session::settings::{GlobalOptions, LoadedInventory, resolve_with_inventory};
 use crate::session::{Context, Failure};
 
 /// Variables that lead to a cluster.
@@ -25,7 +25,7 @@ pub(super) async fn begin(
     args: &InitArgs,
 ) -> Result<(ClusterDraft, Secrets, Option<Seed>), Failure> {
     let global = &context.global;
-    let surroundings = context.surroundings();
+    let surroundings = context.process_env();
     let is_given = !global.endpoints.is_empty()
         || global.discovery_srv.is_some()
         || VARIABLES.iter().any(|name| surroundings.environment.get(name).is_some());
@@ -37,7 +37,7 @@ pub(super) async fn begin(
     let host = from.as_deref().and_then(as_host).map(str::to_owned);
     let resolve = async |endpoints: Vec<String>| {
         let global = GlobalOptions { endpoints, ..global.clone() };
-        resolve_in(&global, &surroundings, &Loaded::default()).await
+        resolve_with_inventory(&global, &surroundings, &LoadedInventory::default()).await
     };
     let mut settings = match (&host, &from) {
         (Some(host), _) => resolve(vec![usual_url(host)]).await?,

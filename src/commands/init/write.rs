@@ -23,7 +23,7 @@ impl InventoryFile {
     /// `--config`, `$ETCDOPS_CONFIG`, or the file that every command reads: another one would hide its clusters. If there is none, the user's own
     /// place. With `yes` it must not be there yet.
     pub(super) fn of(context: &Context, yes: bool) -> Result<Self, Failure> {
-        let surroundings = context.surroundings();
+        let surroundings = context.process_env();
         let named = context.global.config.clone();
         let named = named.or_else(|| surroundings.environment.get("ETCDOPS_CONFIG").map(PathBuf::from));
         let is_named = named.is_some();
@@ -96,7 +96,7 @@ impl InventoryFile {
 
     pub(super) fn write(&self, draft: &ClusterDraft) -> Result<(), Failure> {
         let text = self.whole(draft)?;
-        let failed = |error| Failure::of(Exit::Refused, &error);
+        let failed = |error| Failure::from_error(Exit::Refused, &error);
         if self.before.is_some() {
             return replace(&self.file, text.as_bytes())
                 .map_err(|error| failed(error).hint("to write another file: etcdops --config FILE init"));
@@ -129,7 +129,7 @@ impl InventoryFile {
             return Ok(text);
         }
         Err(Failure::refused(format!("cannot edit {} safely", self.file.display()))
-            .exhibit(draft.text())
+            .snippet(draft.text())
             .hint("copy the lines above into the `clusters:` section"))
     }
 }

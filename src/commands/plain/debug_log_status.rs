@@ -15,15 +15,15 @@ const GOAL: &str = "read the log level";
 
 /// Refuses hosts whose service is unknown. The runbook would report that etcd does not run there.
 pub(super) async fn require_services(context: &Context, named: &[String]) -> Result<(), Failure> {
-    let (settings, transport) = context.connected().await?;
+    let (settings, transport) = context.load_and_connect().await?;
     let hosts = select_hosts(&settings, named)?;
-    let unknown = misplaced::unknown_services(context, &settings, &transport, (&hosts, !named.is_empty())).await;
+    let unknown = misplaced::find_unknown_services(context, &settings, &transport, (&hosts, !named.is_empty())).await;
     misplaced::require_known(GOAL, &unknown)
 }
 
 /// Shows the named hosts, or all hosts that have a member.
 pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Failure> {
-    let (settings, transport) = context.connected().await?;
+    let (settings, transport) = context.load_and_connect().await?;
     let mut hosts = select_hosts(&settings, named)?;
     let observed = observe(&settings.cluster, &transport, settings.query_timeout(), Depth::Brief).await;
     let has_member = |host: &str| observed.on_host(host).is_some_and(|state| state.member.is_some());
@@ -33,7 +33,7 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
     let asked: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
     let (mut found, unknown) = tokio::join!(
         log_levels::ask(&asked, &transport, settings.timeout.unwrap_or(HOST_QUERY_TIMEOUT)),
-        misplaced::unknown_services(context, &settings, &transport, (&hosts, !named.is_empty()))
+        misplaced::find_unknown_services(context, &settings, &transport, (&hosts, !named.is_empty()))
     );
     found.retain(|(host, _)| unknown.iter().all(|one| one.host != *host));
     let ui = &context.ui;

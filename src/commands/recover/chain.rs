@@ -11,7 +11,7 @@ use crate::etcd_files::StoredBackup;
 use crate::procedures::backup::store::PreviewTransport;
 use crate::procedures::recovery::assess::LossLimit;
 use crate::procedures::recovery::source::Conversion;
-use crate::session::act::{act_on, confirm, make_plan, run_plan, show};
+use crate::session::act::{confirm_plan, make_plan, plan_and_run_on, run_plan, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::{Exit, Failure};
 
@@ -58,7 +58,7 @@ impl<'a> Restore<'a> {
     /// Whether only the plan of the first run is printed or saved.
     pub(super) fn is_left_out(&self) -> bool {
         let Restorer { context, options, .. } = self.restorer;
-        options.only_shows() && (context.ui.is_json() || !self.restorer.only_previews())
+        options.is_dry_run() && (context.ui.is_json() || !self.restorer.only_previews())
     }
 
     fn conversions(&self) -> [Option<Conversion>; 3] {
@@ -90,18 +90,18 @@ impl<'a> Restore<'a> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
         let options = &ActOptions { is_followed: true, ..options.clone() };
         let Some(preview) = preview.filter(|_| !self.is_left_out()) else {
-            return act_on(context, options, settings, transport, first).await;
+            return plan_and_run_on(context, options, settings, transport, first).await;
         };
         context.ui.status(Some("Checking the cluster and planning"));
         let plan = make_plan(context, options, settings, transport, first).await?;
         context.ui.status(None);
-        show(context, options, &plan, transport).await?;
+        show_plan(context, options, &plan, transport).await?;
         if !options.yes || options.plan {
             context.ui.info("");
         }
-        show(context, options, preview, transport).await?;
-        if !options.only_shows() {
-            confirm(context, options.yes, preview).await?;
+        show_plan(context, options, preview, transport).await?;
+        if !options.is_dry_run() {
+            confirm_plan(context, options.yes, preview).await?;
             run_plan(context, &options.confirmed(), settings, transport, &plan).await?;
         }
         Ok(plan)
@@ -110,7 +110,8 @@ impl<'a> Restore<'a> {
     /// Runs a runbook between the first run and the restore.
     pub(super) async fn proceed(&self, next: (&str, &Parameters)) -> Result<Box<Plan>, Failure> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
-        act_on(context, &ActOptions { is_followed: true, ..options.confirmed() }, settings, transport, next).await
+        plan_and_run_on(context, &ActOptions { is_followed: true, ..options.confirmed() }, settings, transport, next)
+            .await
     }
 
     /// Ends a command that only shows plans. `rest` is the command for the runs whose plans it cannot show.

@@ -9,7 +9,7 @@ use super::chain::{Agreement, Restore, stopped_between_runs};
 use super::from_copy::ChosenDataDir;
 use super::{RecoverArgs, Restorer, survey};
 use crate::base::quote::join;
-use crate::session::act::given;
+use crate::session::act::non_empty_parameters;
 use crate::session::{Exit, Failure};
 
 /// The state after the first run.
@@ -31,7 +31,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let mut restore = Restore::new(restorer, args, &before.members)?;
     // The preview only checks the restore. It would count the writes as lost that the first run prevents.
     before.preview(&restore).await?;
-    let stop = given([
+    let stop = non_empty_parameters([
         ("hosts", json!(before.with_data)),
         ("backup_size", json!(before.data_dir.db_size.saturating_mul(2).saturating_add(WAL_SIZE))),
         ("notice", json!(notice(host))),
@@ -40,7 +40,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let argv = ["etcdops", "recover", "--from-copy"].into_iter().chain(host).map(str::to_owned);
     let named: &[String] = if restore.hosts == before.members { &[] } else { &restore.hosts };
     let again = join(argv.chain(args.repeated_flags(named)));
-    if args.act.only_shows() {
+    if args.act.is_dry_run() {
         let text = format!("The backup and the restore have their own plans. To run all three: {again}");
         context.ui.info(&context.ui.with_cluster_flags(&text));
         return Ok(Exit::Done);

@@ -15,7 +15,7 @@ use crate::session::{Exit, Failure};
 pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chosen, Failure> {
     let (ui, shown) = (&restorer.context.ui, file.display().to_string());
     let add = Add { name: own_name(file), from: shown.clone(), reuse: true, ..Add::default() };
-    let name = if restorer.options.only_shows() {
+    let name = if restorer.options.is_dry_run() {
         let (kept, is_stored) = restorer.backup_store()?.preview(&add).map_err(|error| refused(file, &error))?;
         let name = kept.manifest.name.clone();
         if !is_stored && restorer.options.plan_out.is_some() {
@@ -47,5 +47,5 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
 fn refused(file: &Path, error: &CallError) -> Failure {
     let hint = "nothing was changed; list the backups with: etcdops backups list";
     let specific_hint = import_hint(file, error, "etcdops recover --from-backup");
-    Failure::of(Exit::Refused, error).hint(specific_hint.unwrap_or(hint.to_owned()))
+    Failure::from_error(Exit::Refused, error).hint(specific_hint.unwrap_or(hint.to_owned()))
 }

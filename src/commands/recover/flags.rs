@@ -7,7 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::procedures::recovery::method::{Flag, Method};
 use crate::procedures::recovery::source::RestoreSource;
 use crate::session::Failure;
-use crate::session::act::given;
+use crate::session::act::non_empty_parameters;
 use crate::session::act_options::Parameters;
 use crate::session::refusal::check_hosts;
 
@@ -114,7 +114,7 @@ impl RecoverArgs {
     /// The parameters of `recover-from-backup`, except for the backup.
     pub(super) fn restore_parameters(&self, hosts: &[String]) -> Result<Parameters, Failure> {
         let mut parameters = self.shared_parameters();
-        parameters.extend(given([("members", json!((!hosts.is_empty()).then(|| hosts.join(","))))]));
+        parameters.extend(non_empty_parameters([("members", json!((!hosts.is_empty()).then(|| hosts.join(","))))]));
         if let Some(text) = &self.old_data_to {
             let place = text.split_once(':').filter(|(host, path)| !host.is_empty() && path.starts_with('/'));
             let (host, path) = place.ok_or_else(|| {
@@ -122,7 +122,7 @@ impl RecoverArgs {
                     "invalid --old-data-to {text}: expected HOST:PATH, with an inventory host and an absolute path"
                 ))
             })?;
-            parameters.extend(given([("old_data_on", json!(host)), ("old_data_path", json!(path))]));
+            parameters.extend(non_empty_parameters([("old_data_on", json!(host)), ("old_data_path", json!(path))]));
         }
         Ok(parameters)
     }
@@ -142,15 +142,15 @@ impl RecoverArgs {
             .hint("omit --host-map, --without, --bump-revision and --old-data-to, and name at most one host with --members"));
         }
         let mut parameters = self.lease_parameters();
-        parameters.extend(given([("host", json!(self.members.first()))]));
+        parameters.extend(non_empty_parameters([("host", json!(self.members.first()))]));
         Ok(parameters)
     }
 
     /// The parameters that the methods share. Without them the runbook decides.
     pub(super) fn shared_parameters(&self) -> Parameters {
         let mut parameters = self.lease_parameters();
-        parameters.extend(given([("without", json!(self.without))]));
-        parameters.extend(given(match self.bump_revision {
+        parameters.extend(non_empty_parameters([("without", json!(self.without))]));
+        parameters.extend(non_empty_parameters(match self.bump_revision {
             None => self.no_bump_revision.then_some(("raise", json!(false))),
             Some(0) => Some(("raise", json!(true))),
             Some(by) => Some(("bump", json!(by))),
@@ -159,7 +159,10 @@ impl RecoverArgs {
     }
 
     pub(super) fn lease_parameters(&self) -> Parameters {
-        given([("leases", json!(self.revoke_leases.then_some("all").or(self.keep_leases.then_some("none"))))])
+        non_empty_parameters([(
+            "leases",
+            json!(self.revoke_leases.then_some("all").or(self.keep_leases.then_some("none"))),
+        )])
     }
 }
 
@@ -196,7 +199,7 @@ mod tests {
             Ok(Method::DataDir(None))
         );
         for args in [RecoverArgs { start: true, ..members.clone() }, RecoverArgs { full: true, ..members }] {
-            let error = args.method().unwrap_err().what;
+            let error = args.method().unwrap_err().message;
             assert_eq!(error, "--members needs --from-backup, --from-copy, --salvage or --from-survivor");
         }
     }

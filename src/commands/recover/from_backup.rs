@@ -9,7 +9,7 @@ use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::BackupStoreOp;
 use crate::procedures::backup::store::{BackupStore, PreviewTransport};
 use crate::procedures::recovery::source::{Conversion, RestoreSource};
-use crate::session::act::{act_on, given};
+use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::Parameters;
 use crate::session::calls::call_backup_store;
 use crate::session::remembered::lineage;
@@ -155,7 +155,8 @@ impl Restorer<'_> {
         let ended = call_backup_store(self.transport, op, ADDING).await;
         self.context.ui.status(None);
         ended.map(drop).map_err(|error| {
-            Failure::of(Exit::Refused, &error).hint("no host was changed; list the backups with: etcdops backups list")
+            Failure::from_error(Exit::Refused, &error)
+                .hint("no host was changed; list the backups with: etcdops backups list")
         })
     }
 
@@ -184,7 +185,7 @@ impl Restorer<'_> {
         mut parameters: Parameters,
     ) -> Result<Exit, Failure> {
         let Self { context, options, settings, transport, .. } = *self;
-        if !options.only_shows() {
+        if !options.is_dry_run() {
             context.ensure_key(settings, transport, self.find(&chosen, &backup_list_of(&settings.cluster)?)).await?;
         }
         let (name, preview) = match chosen {
@@ -194,12 +195,12 @@ impl Restorer<'_> {
                 (Some(kept.manifest.name.clone()), Some(PreviewTransport::new(transport, *kept)))
             }
         };
-        parameters.extend(given([("backup", json!(name))]));
+        parameters.extend(non_empty_parameters([("backup", json!(name))]));
         let transport: &dyn Transport = match &preview {
             Some(preview) => preview,
             None => transport,
         };
-        act_on(context, options, settings, transport, (runbook, &parameters)).await?;
+        plan_and_run_on(context, options, settings, transport, (runbook, &parameters)).await?;
         Ok(Exit::Done)
     }
 }

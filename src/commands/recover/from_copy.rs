@@ -12,7 +12,7 @@ use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::procedures::recovery::assess::{Loss, LossLimit, ReplayBase, Restorable};
 use crate::procedures::recovery::planner::Findings;
-use crate::session::act::given;
+use crate::session::act::non_empty_parameters;
 use crate::session::act_options::Parameters;
 use crate::session::remembered::last_known;
 use crate::session::{Exit, Failure};
@@ -135,7 +135,7 @@ impl ChosenDataDir {
         let plan = restore.begin((runbook, &parameters), preview.as_deref()).await?;
         match preview {
             None => Ok(restore.name_rest(&restore.command(None))),
-            Some(_) if restore.args.act.only_shows() => Ok(Exit::Done),
+            Some(_) if restore.args.act.is_dry_run() => Ok(Exit::Done),
             Some(preview) => self.finish(&restore, &plan, (Agreement::ToPreview, preview.loss)).await,
         }
     }
@@ -161,10 +161,13 @@ impl ChosenDataDir {
                 let notice =
                     format!("The WAL of {} is replayed onto {base}. Key history is not kept. {notice}", self.host);
                 let notice = json!(notice.trim_end());
-                return ("salvage", given([("hosts", json!(hosts)), ("wal_of", json!(self.host)), ("notice", notice)]));
+                return (
+                    "salvage",
+                    non_empty_parameters([("hosts", json!(hosts)), ("wal_of", json!(self.host)), ("notice", notice)]),
+                );
             }
         };
-        (runbook, given([("host", json!(self.host)), ("notice", json!(notice))]))
+        (runbook, non_empty_parameters([("host", json!(self.host)), ("notice", json!(notice))]))
     }
 
     /// Restores the backup that the run of `plan` has taken. If its WAL could not be replayed, the operator is asked again.

@@ -14,7 +14,7 @@ use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::method::{Flag, Method};
 use crate::procedures::recovery::planner::{Gap, RUNBOOK, Sequence};
 use crate::procedures::recovery::source::Conversion;
-use crate::session::act::{given, make_plan};
+use crate::session::act::{make_plan, non_empty_parameters};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::refusal::check_names;
 use crate::session::{Exit, Failure, new_host, other_stores};
@@ -31,7 +31,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
     let Sequence { fence_first: fenced, save, .. } = plan(restorer, &survey)?;
     if !fenced.is_empty() {
         fence(restorer, &survey, &fenced, save.iter().any(|host| fenced.contains(host))).await?;
-        if options.only_shows() {
+        if options.is_dry_run() {
             context.ui.info("The rest of the recovery is planned once these hosts are fenced.");
             return Ok(Exit::Done);
         }
@@ -50,7 +50,7 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, earlier: Op
         sequence.save.retain(|host| !save.contains(host));
         sequence.save.extend(save.iter().cloned());
         if add_hosts(restorer, &survey, &sequence).await? {
-            let (settings, transport) = &context.connected().await?;
+            let (settings, transport) = &context.load_and_connect().await?;
             return Box::pin(run(&Restorer { settings, transport, ..*restorer }, args, None)).await;
         }
         match carry_out(&Restorer { options: limited, ..*restorer }, args, &survey, &sequence).await {
@@ -104,7 +104,7 @@ pub(super) async fn check(restorer: &Restorer<'_>, survey: &mut Survey) -> Resul
             }),
             _ => None,
         };
-        parameters.extend(given([("backup", json!(backup.as_ref().map(|kept| &kept.manifest.name)))]));
+        parameters.extend(non_empty_parameters([("backup", json!(backup.as_ref().map(|kept| &kept.manifest.name)))]));
         let preview = backup.map(|kept| PreviewTransport::new(transport, kept));
         let transport = preview.as_ref().map_or(transport as &dyn Transport, |preview| preview);
         match make_plan(context, options, settings, transport, (RUNBOOK, &parameters)).await {
@@ -118,7 +118,9 @@ pub(super) async fn check(restorer: &Restorer<'_>, survey: &mut Survey) -> Resul
 fn collect_parameters(args: &RecoverArgs, survey: &Survey, sequence: &Sequence) -> Parameters {
     let is_reachable = |host: &String| survey.found.services.contains_key(host) && !survey.goal.dead.contains(host);
     let mut parameters = args.shared_parameters();
-    parameters.extend(given([sequence.parameters(&survey.goal), survey.attempts.list_releases(is_reachable)].concat()));
+    parameters.extend(non_empty_parameters(
+        [sequence.parameters(&survey.goal), survey.attempts.list_releases(is_reachable)].concat(),
+    ));
     parameters
 }
 
@@ -150,7 +152,7 @@ fn select_fence_runbook(survey: &Survey, hosts: &[String], notice: &str) -> (&'s
     } else {
         ("fence-members", ("notice", json!(notice)))
     };
-    (runbook, given([("hosts", json!(hosts)), parameter]))
+    (runbook, non_empty_parameters([("hosts", json!(hosts)), parameter]))
 }
 
 /// Asks for the hosts that are missing, and adds them to the inventory. Returns whether there are new ones.
@@ -169,7 +171,7 @@ async fn add_hosts(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence
         .talk(&format!("For {} members, {} needs {needed} with etcd installed.", sequence.size, settings.cluster.name));
     let members = survey.found.known(survey.record.as_ref()).members;
     let mut added = 0;
-    while added < *missing && new_host::ask(context, settings, &members).await? {
+    while added < *missing && new_host::prompt_for_host(context, settings, &members).await? {
         added += 1;
     }
     Ok(added > 0)
@@ -203,7 +205,7 @@ async fn carry_out(
         }
         _ => restorer.act(RUNBOOK, &parameters).await,
     }?;
-    if options.only_shows() { Ok(Exit::Done) } else { check_writes(restorer, sequence).await }
+    if options.is_dry_run() { Ok(Exit::Done) } else { check_writes(restorer, sequence).await }
 }
 
 /// A cluster that refuses writes is not at full strength.

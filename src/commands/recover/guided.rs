@@ -97,7 +97,7 @@ async fn offer(
     let (context, cluster, found) = (restorer.context, &restorer.settings.cluster, &survey.found);
     let mut choices = survey.planner(restorer).list_choices();
     if let Some(refusal) = refusal {
-        let lines = [format!("The checks refuse a full recovery: {}", refusal.what)]
+        let lines = [format!("The checks refuse a full recovery: {}", refusal.message)]
             .into_iter()
             .chain(refusal.causes)
             .chain(refusal.hint);
@@ -116,7 +116,7 @@ async fn offer(
     }
     if let Some(lock) = lock.filter(|_| is_down || choices.full.is_some()) {
         choices.withdraw(
-            &format!("No recovery can start, because {}.\n{}", lock.what, lock.hint.unwrap_or_default()),
+            &format!("No recovery can start, because {}.\n{}", lock.message, lock.hint.unwrap_or_default()),
             |_| true,
         );
     }

@@ -43,7 +43,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     let brought = call_backup_store_with_progress(transport, op, ADDING, &TransferProgress::new(ui)).await;
     ui.status(None);
     brought.map_err(|error| {
-        Failure::of(Exit::Refused, &error)
+        Failure::from_error(Exit::Refused, &error)
             .cause("no host was changed")
             .hint("choose another backup: etcdops backups list")
     })?;

@@ -11,7 +11,7 @@ use crate::cluster::host::Host;
 use crate::commands::logs::select_hosts;
 use crate::procedures::recovery::assess::LossLimit;
 use crate::procedures::recovery::assess::text::MENU_HINT;
-use crate::session::act::given;
+use crate::session::act::non_empty_parameters;
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 
@@ -30,9 +30,9 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[Str
     let restore = Restore::new(restorer, args, &chosen.members)?;
     let question = if args.act.yes { "" } else { " If data is missing, you confirm it separately." };
     let notice = format!("This run only takes a backup. The restore of all members follows.{question}");
-    let from = given([("hosts", json!(chosen.hosts)), ("notice", json!(notice))]);
+    let from = non_empty_parameters([("hosts", json!(chosen.hosts)), ("notice", json!(notice))]);
     let plan = restore.begin(("salvage", &from), None).await?;
-    if args.act.only_shows() {
+    if args.act.is_dry_run() {
         return Ok(restore.name_rest(&restore.command(None)));
     }
     let backup = restore.backup_of(&plan).await?;

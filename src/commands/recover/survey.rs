@@ -19,8 +19,8 @@ use crate::procedures::recovery::planner::{self, BackupFound, Findings, Goal, Pl
 use crate::session::calls::fetch_backup_list;
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
 use crate::session::remembered::{self, last_record};
-use crate::session::shared_runs::{self, OwnRuns};
-use crate::session::takeover::{self, Attempts};
+use crate::session::shared_runs::{self, LocalRuns};
+use crate::session::takeover::{self, FailedRecoveries};
 use crate::session::{Failure, marked_runs, other_stores};
 use crate::ui::recover_view;
 
@@ -33,7 +33,7 @@ pub(super) struct Survey {
     pub(super) goal: Goal,
     /// The backup store with the off-site copies.
     pub(super) store: BackupList,
-    pub(super) attempts: Attempts,
+    pub(super) attempts: FailedRecoveries,
     left: Vec<HostLeftovers>,
     runs: KnownRuns,
 }
@@ -73,14 +73,19 @@ impl Survey {
             return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));
         }
         found.ignore_empty_cluster(cluster, last_record(&cluster.name).as_ref());
-        let runs = OwnRuns::read(context).of(cluster).with_leftovers(cluster, &found.evidence.observed, &left);
-        remembered::catch_up(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
+        let runs =
+            LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &left);
+        remembered::apply_known_runs(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
         identify_hosts(restorer, &mut found, &runs)?;
         let members = last_record(&cluster.name).map(|record| record.members).unwrap_or_default();
         let voters = found.evidence.apply_last_known_members(cluster, &members);
         let around = Circumstances { now: context.now(), inventory: settings.knows_hosts, voters };
-        found.evidence.state_before_loss =
-            remembered::compare(context, settings, &found.evidence.current_state(cluster, context.now()), &runs);
+        found.evidence.state_before_loss = remembered::save_and_find_losses(
+            context,
+            settings,
+            &found.evidence.current_state(cluster, context.now()),
+            &runs,
+        );
         let health = verdict(&found.evidence, cluster, around);
         // An unreadable backup store does not rule out the other methods.
         let stored = fetch_backup_list(transport, ADDING).await.unwrap_or_else(|error| {
@@ -91,7 +96,7 @@ impl Survey {
         let record = last_record(&cluster.name);
         let mut backups = BackupFound::of(&all, cluster, &found.known(record.as_ref()), context.now());
         found.read_backups((cluster, record.as_ref()), &all, &mut backups, transport).await;
-        let attempts = Attempts::read(context, cluster, &runs, transport).await;
+        let attempts = FailedRecoveries::read(context, cluster, &runs, transport).await;
         found.failed_attempts = attempts.list_failures();
         found.has_unfinished_recovery = takeover::list_unfinished(&runs).next().is_some();
         ui.status(None);
@@ -106,7 +111,7 @@ impl Survey {
     /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.
     pub(super) async fn refuse_unfinished_run(&self, restorer: &Restorer<'_>) -> Result<(), Failure> {
         marked_runs::refuse_if_unfinished(
-            &marked_runs::find(restorer.context, &self.left, &self.runs, restorer.transport).await,
+            &marked_runs::find_marked_runs(restorer.context, &self.left, &self.runs, restorer.transport).await,
             restorer.options.takes_over,
         )
     }
@@ -132,10 +137,10 @@ pub(super) async fn read_data_dirs(restorer: &Restorer<'_>) -> Result<Findings, 
     let cluster = &settings.cluster;
     let (mut found, left) = join(
         planner::find(cluster, transport, settings.query_timeout()),
-        shared_runs::ask(cluster, &options.dead, transport),
+        shared_runs::query_leftovers(cluster, &options.dead, transport),
     )
     .await;
-    let runs = OwnRuns::read(context).of(cluster).with_leftovers(cluster, &found.evidence.observed, &left);
+    let runs = LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &left);
     identify_hosts(restorer, &mut found, &runs)?;
     refuse_wrong_services(restorer, &found).map(|()| found)
 }
@@ -173,6 +178,6 @@ pub(super) fn refuse_wrong_services(restorer: &Restorer<'_>, found: &Findings) -
     let is_moved = restorer.options.accept.iter().any(|name| name == SERVICE_MOVED);
     let wrong = found.wrong_services.iter().filter(|one| !is_moved || one.wrong != Wrong::ServiceOfStopped);
     let unknown: Vec<UnknownService> =
-        wrong.map(|one| UnknownService::of(one, &restorer.settings.cluster.name)).collect();
+        wrong.map(|one| UnknownService::from_misplaced(one, &restorer.settings.cluster.name)).collect();
     require_known("find the data directory", &unknown)
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use super::chain::{Agreement, Restore, stopped_between_runs};
 use super::{RecoverArgs, Restorer, survey};
 use crate::procedures::recovery::assess::{Assessment, UpTo};
-use crate::session::act::given;
+use crate::session::act::non_empty_parameters;
 use crate::session::{Exit, Failure};
 
 /// What the first run has done.
@@ -22,17 +22,17 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let restore = Restore::new(restorer, args, &hosts)?;
     let last = restore.command(None);
     let then = format!("etcdops backup && {last}");
-    let mut alone = given([("survivor", json!(host)), ("grow", json!(false)), ("then", json!(then))]);
+    let mut alone = non_empty_parameters([("survivor", json!(host)), ("grow", json!(false)), ("then", json!(then))]);
     alone.extend(args.lease_parameters());
     let rebuild = restore.begin(("recover-from-survivor", &alone), None).await?;
-    if args.act.only_shows() {
+    if args.act.is_dry_run() {
         return Ok(restore.name_rest(&then));
     }
     context
         .ui
         .info(&context.ui.with_cluster_flags(&format!("\nIf the next part is interrupted, continue with: {then}\n")));
     // The first plan has announced neither uploads nor the deletion of older backups.
-    let local = given([("copies", json!(false)), ("prune", json!(false))]);
+    let local = non_empty_parameters([("copies", json!(false)), ("prune", json!(false))]);
     let halfway = |failure| stopped_between_runs(failure, SURVIVES, (&then, Some(&last)));
     let plan = restore.proceed(("backup", &local)).await.map_err(halfway)?;
     let backup = restore.backup_of(&plan).await.map_err(halfway)?;

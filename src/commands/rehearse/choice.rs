@@ -35,7 +35,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     let backup_store = cluster
         .backup_store_dir()
         .ok_or_else(|| nothing(format!("{} has no backup store", cluster.name)).hint("etcdops backup"))?;
-    let backup_list = list(&backup_store).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let backup_list = list(&backup_store).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     if args.backup.is_none() {
         other_stores::warn_of_newer(context, settings).await;
     }
@@ -95,7 +95,7 @@ fn check_readable(context: &Context, settings: &Settings, kept: &StoredBackup) -
 
 /// The next backup must still fit.
 fn check_free_space(parent: &Path, needed: u64, backup: u64) -> Result<(), Failure> {
-    let free = free_space(parent).map_err(|error| Failure::of(Exit::Refused, &error))?;
+    let free = free_space(parent).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     if free >= needed + backup {
         return Ok(());
     }

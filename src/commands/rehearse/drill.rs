@@ -80,7 +80,7 @@ fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
 async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> Result<(), String> {
     let is_silent = context.ui.is_json() || context.ui.manner.quiet;
     let argv = arguments(settings, chosen, is_silent);
-    let environment = environment(&context.surroundings().environment, &chosen.binaries, place);
+    let environment = environment(&context.process_env().environment, &chosen.binaries, place);
     let child = process::again(&argv, &environment, is_silent).map_err(|error| error.to_string())?;
     let ended = child.wait_with_output().await.map_err(|error| error.to_string())?;
     if ended.status.success() {

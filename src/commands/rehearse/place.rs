@@ -47,7 +47,8 @@ fn sweep(parent: &Path, name: &str) {
 impl Workspace {
     /// Removes the remains of an earlier rehearsal first: its watcher may have been killed as well.
     pub(super) async fn make(parent: &Path) -> Result<Self, Failure> {
-        let failed = |error: &dyn std::error::Error| Failure::of(Exit::Refused, error).cause("nothing was started");
+        let failed =
+            |error: &dyn std::error::Error| Failure::from_error(Exit::Refused, error).cause("nothing was started");
         drill::end_abandoned().await.map_err(|error| failed(&error))?;
         let parent = std::path::absolute(parent).map_err(|error| failed(&error))?;
         let name = name();
@@ -90,7 +91,7 @@ pub(super) async fn watch(dir: &Path) -> Result<Exit, Failure> {
     let kinds = [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()];
     let _unheeded: Vec<_> = kinds.into_iter().map(signal).collect();
     let _: io::Result<usize> = tokio::io::stdin().read_to_end(&mut Vec::new()).await;
-    let failed = |error: &dyn std::error::Error| Failure::of(Exit::Failed, error);
+    let failed = |error: &dyn std::error::Error| Failure::from_error(Exit::Failed, error);
     drill::end(&root(dir)).await.map_err(|error| failed(&error))?;
     draft::discard(dir).map_err(|error| failed(&error))?;
     Ok(Exit::Done)

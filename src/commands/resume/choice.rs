@@ -20,20 +20,21 @@ pub(super) async fn find(
         (name.map(str::to_owned), from)
     } else {
         let missing = match find_own(context, name).await {
-            Ok(stored) => return Ok((AdoptedRun::own(stored), None)),
+            Ok(stored) => return Ok((AdoptedRun::from_local(stored), None)),
             Err(missing) => missing,
         };
-        let runs = shared_runs::of_selected(context).await;
+        let runs = shared_runs::load_selected_cluster_runs(context).await;
         let is_resumable =
             |run: &&KnownRun| run.source_host.is_some() && run.summary.progress.ended != Some(RunOutcome::Refused);
-        let found = name.map_or_else(|| runs.unfinished().find(is_resumable), |name| shared_runs::named(&runs, name));
-        let (name, from) = shared_runs::to_take_over(found.ok_or(missing)?)?;
+        let found =
+            name.map_or_else(|| runs.unfinished().find(is_resumable), |name| shared_runs::find_remote_run(&runs, name));
+        let (name, from) = shared_runs::check_takeover(found.ok_or(missing)?)?;
         (Some(name), from)
     };
     let host = from.as_deref().unwrap_or_default();
-    let (settings, transport) = context.connected().await?;
+    let (settings, transport) = context.load_and_connect().await?;
     let run = match &name {
-        Some(name) => adopt::parse_full_name(name)?,
+        Some(name) => adopt::parse_full_run_id(name)?,
         None => run_of_marker(host, &transport).await?,
     };
     let adopted = adopt::find_run(context, (&run, host), &settings.cluster, &transport).await?;
@@ -44,7 +45,8 @@ pub(super) async fn find(
 async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, Failure> {
     let store = context.runs();
     let wrong = |error: &dyn std::error::Error| {
-        Failure::of(Exit::Usage, error).hint("if it was started on another machine: etcdops resume RUN --from HOST")
+        Failure::from_error(Exit::Usage, error)
+            .hint("if it was started on another machine: etcdops resume RUN --from HOST")
     };
     let load = |name: &str| {
         let run = store.find(name).map_err(|error| wrong(&error))?;
@@ -137,7 +139,7 @@ mod tests {
         let newest = |open: &[&RunRow], chosen| newest(open, chosen).map(|row| row.id.clone());
         assert_eq!(newest(&[&prod, &lab, &old], Some("lab")), Ok("2".to_owned()));
         assert_eq!(newest(&[&lab, &old], None), Ok("2".to_owned()));
-        let refused = |open: &[&RunRow], chosen| newest(open, chosen).unwrap_err().what;
+        let refused = |open: &[&RunRow], chosen| newest(open, chosen).unwrap_err().message;
         assert_eq!(refused(&[&prod], Some("lab")), "lab has no unfinished run");
         assert_eq!(refused(&[&prod, &lab], None), "several clusters have unfinished runs");
         assert_eq!(refused(&[], Some("lab")), "no run to resume");

@@ -34,9 +34,9 @@ pub(super) async fn query_again(
     let mut changed = stored.plan.hosts();
     changed.retain(|host| route(planned, host) != route(cluster, host));
     if !changed.is_empty() {
-        let found = misplaced::find(settings, &cluster.hosts, &now, transport).await;
+        let found = misplaced::find_misplaced(settings, &cluster.hosts, &now, transport).await;
         if let Some(found) = found.iter().find(|found| changed.contains(&found.host.as_str())) {
-            return Err(misplaced::failure(&cluster.name, found));
+            return Err(misplaced::misplaced_error(&cluster.name, found));
         }
     }
     let is_done = |step: &&PlannedStep| stored.state.is_done(&step.path);

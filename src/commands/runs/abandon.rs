@@ -20,10 +20,10 @@ use crate::engine::run::store::StoredRun;
 use crate::engine::run::{left_behind, lock};
 use crate::observe::{Depth, observe};
 use crate::procedures::health::leftovers;
-use crate::session::abandon::{clear_markers, record};
+use crate::session::abandon::{clear_markers, record_abandonment};
 use crate::session::adopt::{self, AdoptedRun};
 use crate::session::confirm::confirm;
-use crate::session::manual::{Units, manual};
+use crate::session::manual::{ServiceStates, manual_commands};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, pins, shared_runs};
 use crate::transport::Transport;
@@ -31,23 +31,24 @@ use crate::ui::runs_view::{self, RunStanding};
 
 pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, yes: bool) -> Result<Exit, Failure> {
     let (name, from) = if from.is_none() && context.runs().find(run).is_err() {
-        let runs = shared_runs::of_selected(context).await;
-        shared_runs::named(&runs, run).map_or_else(|| Ok((run.to_owned(), None)), shared_runs::to_take_over)?
+        let runs = shared_runs::load_selected_cluster_runs(context).await;
+        shared_runs::find_remote_run(&runs, run)
+            .map_or_else(|| Ok((run.to_owned(), None)), shared_runs::check_takeover)?
     } else {
         (run.to_owned(), from.map(str::to_owned))
     };
     let (run, from) = (name.as_str(), from.as_deref());
     let run = match from {
         None => match find(&context.runs(), Some(run)) {
-            Ok(stored) => AdoptedRun::own(stored),
+            Ok(stored) => AdoptedRun::from_local(stored),
             Err(failure) => {
                 let hint = "if it was started on another machine: etcdops runs abandon RUN --from HOST";
                 return super::unrecorded::release_pin(context, run, yes).await?.ok_or_else(|| failure.hint(hint));
             }
         },
         Some(host) => {
-            let (settings, transport) = context.connected().await?;
-            let run = adopt::parse_full_name(run)?;
+            let (settings, transport) = context.load_and_connect().await?;
+            let run = adopt::parse_full_run_id(run)?;
             let Some(adopted) = adopt::find_run(context, (&run, host), &settings.cluster, &transport).await? else {
                 return super::unrecorded::give_up(context, (&run, host), &settings.cluster, &transport, yes).await;
             };
@@ -64,10 +65,10 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
         return Ok(Exit::Done);
     }
     adopt::refuse_if_running(stored)?;
-    let settings = context.settings_of(&stored.plan.cluster).await?;
+    let settings = context.settings_for_run(&stored.plan.cluster).await?;
     let transport = context.connect(&settings).await?;
     if from.is_none()
-        && let Some(later) = adopt::ended_elsewhere(&run, &transport).await?
+        && let Some(later) = adopt::find_remote_completion(&run, &transport).await?
     {
         pins::release(context, &stored.plan).await;
         context.ui.info(&adopt::describe_remote_completion(&later));
@@ -79,14 +80,14 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
         // Checked again: the operator may have taken minutes to answer.
         adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
     }
-    let journal = run.open()?;
+    let journal = run.open_journal()?;
     give_up(context, (&settings, &transport), stored, &restarts, yes, journal).await
 }
 
 /// Clears the markers of a finished run on hosts that could not be reached when it ended. `false`: there are none.
 pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> Result<bool, Failure> {
     let plan = &stored.plan;
-    let settings = context.settings_of(&plan.cluster).await?;
+    let settings = context.settings_for_run(&plan.cluster).await?;
     let transport = context.connect(&settings).await?;
     let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());
     let queries = hosts.map(async |host| (host, lock::read_marker(&transport, host).await));
@@ -154,7 +155,7 @@ async fn give_up(
     let _gone = stored.plan.cluster.take_commands(&settings.cluster);
     let stored = &stored;
     if !stored.state.abandoned {
-        record(context, stored, &mut journal, &stored.plan.dead, transport).await?;
+        record_abandonment(context, stored, &mut journal, &stored.plan.dead, transport).await?;
     }
     let cluster = &mut stored.plan.cluster.clone();
     // The run has never locked the hosts that it declared dead.
@@ -180,7 +181,7 @@ async fn give_up(
         for (host, path) in left_behind::find_leftover_files(&stored.plan, &stored.state) {
             ui.warn(&format!("{host} may still have {path}"));
         }
-        ui.warn(&format!("failed to search for old data: {}", failure.what));
+        ui.warn(&format!("failed to search for old data: {}", failure.message));
     }
     Ok(Exit::Done)
 }
@@ -259,7 +260,7 @@ fn report_manual_steps(context: &Context, stored: &StoredRun) {
         for call in step.calls.iter().filter(|call| call.action.name != "note" && !control_plane::is_start(call)) {
             let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
             ui.warn(&format!("manual cleanup needed: {place}{}", call.describe));
-            for command in manual(&stored.plan, step, call, &Units::new()) {
+            for command in manual_commands(&stored.plan, step, call, &ServiceStates::new()) {
                 ui.talk(&format!("    {}", command.replace('\n', "\n    ")));
             }
         }

@@ -28,7 +28,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: StoredRun, plan
     let mut renderer = if ui.is_json() { live::renderer(ui, &[]) } else { live::by_step(ui, Lines::new(ui)) };
     let mut shown = 0;
     let mut now: Vec<Event> = Vec::new();
-    let mut stop = std::pin::pin!(signals::stop());
+    let mut stop = std::pin::pin!(signals::wait_for_shutdown());
     loop {
         for event in stored.events.iter().skip(shown) {
             renderer.show(event);

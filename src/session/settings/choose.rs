@@ -4,9 +4,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::inventory_trust::Trusted;
+use super::inventory_trust::TrustedWriters;
 use super::overrides::GivenEndpoints;
-use super::{ClusterEntry, GlobalOptions, Inventory, Surroundings, control_plane};
+use super::{ClusterEntry, GlobalOptions, Inventory, ProcessEnv, control_plane};
 use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, SourceFile, render};
 use crate::cluster::inventory::address;
@@ -18,7 +18,7 @@ use crate::ui::text::count;
 
 /// The inventory that was found.
 #[derive(Clone, Debug, Default)]
-pub struct Loaded {
+pub struct LoadedInventory {
     pub inventory: Inventory,
     /// The file; none if there is no inventory.
     pub file: Option<PathBuf>,
@@ -27,138 +27,138 @@ pub struct Loaded {
 
 /// Loads the inventory from `--config`, `$ETCDOPS_CONFIG` or the default paths, and adds the playground cluster if
 /// there is one.
-pub fn load(global: &GlobalOptions, surroundings: &Surroundings) -> Result<Loaded, Failure> {
+pub fn load(global: &GlobalOptions, process_env: &ProcessEnv) -> Result<LoadedInventory, Failure> {
     let named = global
         .config
         .clone()
         .map(|path| (path, "--config"))
-        .or_else(|| Some((PathBuf::from(surroundings.environment.get("ETCDOPS_CONFIG")?), "$ETCDOPS_CONFIG")));
+        .or_else(|| Some((PathBuf::from(process_env.environment.get("ETCDOPS_CONFIG")?), "$ETCDOPS_CONFIG")));
     let mut loaded = match named {
         Some((path, by)) => {
             let bytes = SourceFile::read_bytes(&path)
-                .map_err(|error| unreadable(&path, &error).hint(format!("check the path in {by}")))?;
-            parse(&path, &bytes, surroundings)?
+                .map_err(|error| unreadable_error(&path, &error).hint(format!("check the path in {by}")))?;
+            parse_inventory(&path, &bytes, process_env)?
         }
-        None => first_place(surroundings)?,
+        None => load_from_default_paths(process_env)?,
     };
-    add_playground(&mut loaded, surroundings);
+    add_playground(&mut loaded, process_env);
     Ok(loaded)
 }
 
-fn first_place(surroundings: &Surroundings) -> Result<Loaded, Failure> {
-    for path in &surroundings.places {
+fn load_from_default_paths(process_env: &ProcessEnv) -> Result<LoadedInventory, Failure> {
+    for path in &process_env.inventory_paths {
         // Only the current directory can belong to another user. The other paths belong to this user or root.
         if path.is_relative()
-            && let Some(reason) = Trusted::of_process(&surroundings.environment).reason_for_distrust(path)
+            && let Some(reason) = TrustedWriters::from_process(&process_env.environment).reason_for_distrust(path)
         {
             if fs::symlink_metadata(path).is_ok() {
-                return Err(untrusted(path, &reason));
+                return Err(untrusted_error(path, &reason));
             }
             continue;
         }
-        if let Some(loaded) = read(path, surroundings)? {
+        if let Some(loaded) = read_inventory(path, process_env)? {
             return Ok(loaded);
         }
     }
-    Ok(Loaded::default())
+    Ok(LoadedInventory::default())
 }
 
 /// The trusted inventories in the default locations, except the file `used`.
-pub(crate) fn load_others(used: Option<&str>, surroundings: &Surroundings) -> Vec<Result<Loaded, Failure>> {
+pub(crate) fn load_others(used: Option<&str>, process_env: &ProcessEnv) -> Vec<Result<LoadedInventory, Failure>> {
     let used = used.and_then(|file| fs::canonicalize(file).ok());
-    let trusted = Trusted::of_process(&surroundings.environment);
-    let others = surroundings.places.iter().filter(|path| {
+    let trusted = TrustedWriters::from_process(&process_env.environment);
+    let others = process_env.inventory_paths.iter().filter(|path| {
         let is_used = used.is_some() && fs::canonicalize(path).ok() == used;
         !is_used && (path.is_absolute() || trusted.reason_for_distrust(path).is_none())
     });
-    others.filter_map(|path| read(path, surroundings).transpose()).collect()
+    others.filter_map(|path| read_inventory(path, process_env).transpose()).collect()
 }
 
 /// `None`: there is no such file.
-fn read(path: &Path, surroundings: &Surroundings) -> Result<Option<Loaded>, Failure> {
+fn read_inventory(path: &Path, process_env: &ProcessEnv) -> Result<Option<LoadedInventory>, Failure> {
     match SourceFile::read_bytes(path) {
-        Ok(bytes) => parse(path, &bytes, surroundings).map(Some),
+        Ok(bytes) => parse_inventory(path, &bytes, process_env).map(Some),
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => Ok(None),
-        Err(error) => Err(unreadable(path, &error)),
+        Err(error) => Err(unreadable_error(path, &error)),
     }
 }
 
-fn untrusted(path: &Path, reason: &str) -> Failure {
+fn untrusted_error(path: &Path, reason: &str) -> Failure {
     let name = path.display();
     Failure::usage(format!("cannot trust the inventory {name}: another user could make it run commands as you"))
         .cause(reason)
         .hint(format!("if you trust this file, add --config {name}"))
 }
 
-fn unreadable(path: &Path, error: &io::Error) -> Failure {
+fn unreadable_error(path: &Path, error: &io::Error) -> Failure {
     Failure::usage(format!("cannot read the inventory {}", path.display())).cause(error.to_string())
 }
 
-fn parse(path: &Path, bytes: &[u8], surroundings: &Surroundings) -> Result<Loaded, Failure> {
+fn parse_inventory(path: &Path, bytes: &[u8], process_env: &ProcessEnv) -> Result<LoadedInventory, Failure> {
     let name = path.to_string_lossy();
     let name = name.strip_prefix("./").unwrap_or(&name);
-    let wrong = |source: &SourceFile, problems: &[Diagnostic]| {
+    let to_failure = |source: &SourceFile, problems: &[Diagnostic]| {
         let more = if problems.len() > MAX_DIAGNOSTICS { "more than " } else { "" };
         let count = count(problems.len().min(MAX_DIAGNOSTICS), "error");
-        Failure::usage(format!("the inventory {name} has {more}{count}")).exhibit(render(
+        Failure::usage(format!("the inventory {name} has {more}{count}")).snippet(render(
             problems,
             source,
-            surroundings.colour,
-            surroundings.columns,
+            process_env.colour,
+            process_env.columns,
         ))
     };
     let source = SourceFile::from_bytes(name, bytes).map_err(|problem| {
         let shown = decode_with_bom(bytes);
         let kept = shown.get(..problem.span.start).unwrap_or_default();
-        wrong(&SourceFile::new(name, String::from_utf8_lossy(kept)), &[*problem])
+        to_failure(&SourceFile::new(name, String::from_utf8_lossy(kept)), &[*problem])
     })?;
-    let inventory =
-        Inventory::load_with_home(&source, surroundings.home.clone()).map_err(|problems| wrong(&source, &problems))?;
-    Ok(Loaded { inventory, file: Some(path.to_owned()), notes: Vec::new() })
+    let inventory = Inventory::load_with_home(&source, process_env.home.clone())
+        .map_err(|problems| to_failure(&source, &problems))?;
+    Ok(LoadedInventory { inventory, file: Some(path.to_owned()), notes: Vec::new() })
 }
 
 /// A playground is one more cluster. An unreadable one is reported and left out.
-fn add_playground(loaded: &mut Loaded, surroundings: &Surroundings) {
-    let Some(path) = &surroundings.playground else {
+fn add_playground(loaded: &mut LoadedInventory, process_env: &ProcessEnv) {
+    let Some(path) = &process_env.playground else {
         return;
     };
     if loaded.inventory.cluster(PLAYGROUND).is_some() {
         return;
     }
-    match read(path, surroundings) {
+    match read_inventory(path, process_env) {
         Ok(None) => {}
         Ok(Some(playground)) => {
             let clusters = playground.inventory.clusters.into_iter();
             let ours = clusters.filter(|entry| entry.config.name == PLAYGROUND);
             loaded.inventory.clusters.extend(ours);
         }
-        Err(failure) => loaded.notes.push(format!("ignoring the playground: {}", failure.what)),
+        Err(failure) => loaded.notes.push(format!("ignoring the playground: {}", failure.message)),
     }
 }
 
 /// Selects the cluster by name, or else by the given endpoints. Falls back to the inventory's only cluster, and then to
 /// this control-plane node.
-pub(super) fn cluster(
+pub(super) fn select_cluster(
     global: &GlobalOptions,
-    surroundings: &Surroundings,
-    loaded: &Loaded,
+    process_env: &ProcessEnv,
+    loaded: &LoadedInventory,
     given: Option<&GivenEndpoints>,
 ) -> Result<(ClusterEntry, Vec<String>), Failure> {
     let mut notes = loaded.notes.clone();
-    let variable = || surroundings.environment.get("ETCDOPS_CLUSTER");
+    let variable = || process_env.environment.get("ETCDOPS_CLUSTER");
     if let Some(name) = global.cluster.as_deref().or_else(variable) {
         // The packaged timer passes its instance name, which systemd may have escaped. No cluster name contains a backslash.
         let name = &unescape_name_part(name);
         let is_free = loaded.file.is_none() && given.is_some();
         let named = || is_free.then(|| ClusterEntry::empty(name));
         let found = match loaded.inventory.cluster(name).cloned().or_else(named) {
-            None if loaded.file.is_none() && name == control_plane::NAME => surroundings.control_plane()?,
+            None if loaded.file.is_none() && name == control_plane::NAME => process_env.control_plane()?,
             found => found,
         };
-        return found.map(|entry| (entry, notes)).ok_or_else(|| no_such(name, loaded));
+        return found.map(|entry| (entry, notes)).ok_or_else(|| cluster_not_found_error(name, loaded));
     }
     if let Some(given) = given {
-        if let Some(entry) = owner(given, &loaded.inventory) {
+        if let Some(entry) = find_cluster_by_endpoints(given, &loaded.inventory) {
             return Ok((entry.clone(), notes));
         }
         if let Some(file) = loaded.file.as_ref().filter(|_| !given.is_flag()) {
@@ -172,13 +172,13 @@ pub(super) fn cluster(
     match (own.as_slice(), clusters.first()) {
         ([only], _) => Ok(((*only).clone(), notes)),
         ([], Some(playground)) => Ok((playground.clone(), notes)),
-        ([], None) => Ok((surroundings.control_plane()?.ok_or_else(|| none_configured(surroundings))?, notes)),
-        _ => Err(several(loaded)),
+        ([], None) => Ok((process_env.control_plane()?.ok_or_else(|| no_cluster_error(process_env))?, notes)),
+        _ => Err(ambiguous_cluster_error(loaded)),
     }
 }
 
 /// The cluster of the inventory that has one of these endpoints, or the same SRV records.
-fn owner<'a>(given: &GivenEndpoints, inventory: &'a Inventory) -> Option<&'a ClusterEntry> {
+fn find_cluster_by_endpoints<'a>(given: &GivenEndpoints, inventory: &'a Inventory) -> Option<&'a ClusterEntry> {
     inventory.clusters.iter().find(|entry| match given {
         GivenEndpoints::Urls(urls, _) => urls.iter().any(|url| has_endpoint(entry, url)),
         GivenEndpoints::Discovery(discovery, _) => entry.discovery.as_ref() == Some(discovery),
@@ -186,7 +186,7 @@ fn owner<'a>(given: &GivenEndpoints, inventory: &'a Inventory) -> Option<&'a Clu
 }
 
 /// Whether all given endpoints belong to this cluster.
-pub(super) fn leads_to(given: &GivenEndpoints, entry: &ClusterEntry) -> bool {
+pub(super) fn matches_cluster(given: &GivenEndpoints, entry: &ClusterEntry) -> bool {
     match given {
         GivenEndpoints::Urls(urls, _) => urls.iter().all(|url| has_endpoint(entry, url)),
         GivenEndpoints::Discovery(discovery, _) => entry.discovery.as_ref() == Some(discovery),
@@ -205,7 +205,7 @@ fn has_endpoint(entry: &ClusterEntry, given: &str) -> bool {
     clients.chain(endpoints).any(same)
 }
 
-fn no_such(name: &str, loaded: &Loaded) -> Failure {
+fn cluster_not_found_error(name: &str, loaded: &LoadedInventory) -> Failure {
     let failure = Failure::usage(format!("cluster `{}` not found", name.escape_debug()));
     let names = loaded.inventory.names();
     if names.is_empty() {
@@ -218,7 +218,7 @@ fn no_such(name: &str, loaded: &Loaded) -> Failure {
         .maybe_hint(near.map(|near| format!("did you mean `--cluster {near}`?")))
 }
 
-fn several(loaded: &Loaded) -> Failure {
+fn ambiguous_cluster_error(loaded: &LoadedInventory) -> Failure {
     let names = loaded.inventory.names();
     let example = names.first().copied().unwrap_or_default();
     Failure::no_cluster(NoCluster::Ambiguous)
@@ -226,10 +226,10 @@ fn several(loaded: &Loaded) -> Failure {
         .hint(format!("select one, for example with --cluster {example}"))
 }
 
-fn none_configured(surroundings: &Surroundings) -> Failure {
-    let places: Vec<String> = surroundings.places.iter().map(|path| path.display().to_string()).collect();
+fn no_cluster_error(process_env: &ProcessEnv) -> Failure {
+    let paths: Vec<String> = process_env.inventory_paths.iter().map(|path| path.display().to_string()).collect();
     Failure::no_cluster(NoCluster::NoneConfigured)
-        .cause(format!("no inventory was found in {}", places.join(", ")))
+        .cause(format!("no inventory was found in {}", paths.join(", ")))
         .hint(
             "create an inventory: etcdops init\nor connect without one: add --endpoints https://HOST:2379\nor start a local test cluster: etcdops playground up",
         )

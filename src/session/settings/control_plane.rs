@@ -21,7 +21,7 @@ use crate::session::Failure;
 pub const NAME: &str = "kubernetes";
 
 /// Larger files in kubelet's directory are not manifests.
-const LARGEST_MANIFEST: u64 = 1 << 20;
+const MAX_MANIFEST_BYTES: u64 = 1 << 20;
 
 /// The cluster of the etcd static pod below `root`. Its first host is this machine. `None`: there is no such pod.
 ///
@@ -44,7 +44,7 @@ pub fn find(root: &Path, remembered: &[Member]) -> Result<Option<ClusterEntry>, 
     };
     let mut entry = ClusterEntry::empty(NAME);
     entry.template.service.assumed = true;
-    let mut hosts = vec![this_machine(&config, &client, &entry.template)];
+    let mut hosts = vec![local_host(&config, &client, &entry.template)];
     add_hosts(&mut hosts, &current, &client, &entry.template);
     entry.config.endpoints = hosts.iter().filter_map(|host| host.client_url.clone()).collect();
     // A node that lost its data may have bootstrapped a cluster of its own, and its former peers may still serve.
@@ -60,7 +60,7 @@ pub fn find(root: &Path, remembered: &[Member]) -> Result<Option<ClusterEntry>, 
     Ok(Some(entry))
 }
 
-fn denied(path: &Path) -> Failure {
+fn permission_error(path: &Path) -> Failure {
     Failure::usage(format!("cannot read {}: permission denied", path.display()))
         .cause("This is a control-plane node. Without an inventory, etcdops needs root here.")
         .hint("run the command with sudo\nor connect as a client: add --endpoints, --cacert, --cert and --key")
@@ -79,13 +79,13 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
     let live = manifest_directory(root);
     let directories = [live.clone(), PathBuf::from(format!("{}.etcdops", live.display())), live.join(".etcdops")];
     let is_denied = |error: &io::Error| error.kind() == ErrorKind::PermissionDenied;
-    let (mut files, mut closed) = (Vec::new(), None);
+    let (mut files, mut denied_path) = (Vec::new(), None);
     for (rank, directory) in directories.iter().enumerate() {
         match fs::read_dir(directory) {
             Ok(entries) => files.extend(entries.flatten().map(|entry| (rank, entry.path()))),
             // Workers have such a directory too, but no certificate of etcd.
             Err(error) if is_denied(&error) && root.join("etc/kubernetes/pki/etcd/server.crt").exists() => {
-                closed = closed.or_else(|| Some(directory.clone()));
+                denied_path = denied_path.or_else(|| Some(directory.clone()));
             }
             Err(_) => {}
         }
@@ -94,16 +94,16 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
     files.sort_by_cached_key(|(rank, path)| (path.is_symlink(), *rank, !path.ends_with("etcd.yaml"), path.clone()));
     for (_, path) in files {
         let is_hidden = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        if is_hidden || !path.metadata().is_ok_and(|file| file.is_file() && file.len() <= LARGEST_MANIFEST) {
+        if is_hidden || !path.metadata().is_ok_and(|file| file.is_file() && file.len() <= MAX_MANIFEST_BYTES) {
             continue;
         }
         match fs::read_to_string(&path) {
             Ok(text) if manifest::runs_etcd(&text) => return Ok(Some((path, text))),
-            Err(error) if is_denied(&error) && path.ends_with("etcd.yaml") => closed = Some(path),
+            Err(error) if is_denied(&error) && path.ends_with("etcd.yaml") => denied_path = Some(path),
             _ => {}
         }
     }
-    closed.map_or(Ok(None), |path| Err(denied(&path)))
+    denied_path.map_or(Ok(None), |path| Err(permission_error(&path)))
 }
 
 fn addresses(config: &ConfigState, key: &str) -> Vec<Address> {
@@ -155,7 +155,7 @@ fn is_host_name(name: &str) -> bool {
     address::name("host", name).is_ok()
 }
 
-fn this_machine(config: &ConfigState, client: &Address, template: &Host) -> Host {
+fn local_host(config: &ConfigState, client: &Address, template: &Host) -> Host {
     Host {
         name: config.value("name").filter(|name| is_host_name(name)).unwrap_or(&client.host).to_owned(),
         shell: Shell::Local,
@@ -206,7 +206,7 @@ fn tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
     for (cert, key) in pairs {
         match File::open(&key) {
             Ok(_) => usable.push((cert, key)),
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(denied(&key)),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => return Err(permission_error(&key)),
             Err(_) => {}
         }
     }

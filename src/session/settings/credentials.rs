@@ -34,7 +34,7 @@ impl Settings {
             PasswordSource::NotNeeded => return Ok(None),
             PasswordSource::Known(password, _) => password.clone(),
             PasswordSource::File(path, _) => {
-                read_private_secret(path).map_err(|error| Failure::of(Exit::Usage, &error))?
+                read_private_secret(path).map_err(|error| Failure::from_error(Exit::Usage, &error))?
             }
             PasswordSource::Ask => {
                 let question = format!("Password for etcd user {user} on {}", self.cluster.name);
@@ -51,7 +51,10 @@ impl Settings {
 }
 
 /// Finds the user and the source of the password; sets them in the cluster.
-pub(super) fn source(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<PasswordSource, Failure> {
+pub(super) fn resolve_password_source(
+    inputs: &Inputs<'_>,
+    entry: &mut ClusterEntry,
+) -> Result<PasswordSource, Failure> {
     let (user, inline) = given_user(inputs)?;
     let configured = entry.config.auth.user.clone();
     if let Some((user, origin)) = user {

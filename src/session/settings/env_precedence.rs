@@ -1,15 +1,18 @@
 //! A named cluster takes precedence over variables that select another one, because a shell may still export production
 //! endpoints.
 
-use super::choose::{Loaded, leads_to};
+use super::choose::{LoadedInventory, matches_cluster};
 use super::{ClusterEntry, Environment, Failure, Inputs, overrides};
 
 /// The suffixes of variables that select the cluster and its connection.
-const OF_A_CLUSTER: [&str; 9] =
+const CLUSTER_VARIABLE_SUFFIXES: [&str; 9] =
     ["ENDPOINTS", "DISCOVERY_SRV", "DISCOVERY_SRV_NAME", "CACERT", "CERT", "KEY", "USER", "PASSWORD", "PASSWORD_FILE"];
 
 /// The variables that apply to the selected cluster, and a note for each group that is ignored.
-pub(super) fn effective(inputs: &Inputs<'_>, loaded: &Loaded) -> Result<(Environment, Vec<String>), Failure> {
+pub(super) fn effective_environment(
+    inputs: &Inputs<'_>,
+    loaded: &LoadedInventory,
+) -> Result<(Environment, Vec<String>), Failure> {
     let mut effective = inputs.variables.clone();
     let mut notes = Vec::new();
     let (name, by, weaker) = match (&inputs.flags.cluster, inputs.variables.get("ETCDOPS_CLUSTER")) {
@@ -20,17 +23,17 @@ pub(super) fn effective(inputs: &Inputs<'_>, loaded: &Loaded) -> Result<(Environ
     let Some(entry) = loaded.inventory.cluster(name) else {
         return Ok((effective, notes));
     };
-    let flags = overrides::endpoints_of_flags(inputs)?;
-    if let Some(given) = flags.filter(|given| inputs.flags.cluster.is_none() && !leads_to(given, entry)) {
+    let flags = overrides::endpoints_from_flags(inputs)?;
+    if let Some(given) = flags.filter(|given| inputs.flags.cluster.is_none() && !matches_cluster(given, entry)) {
         effective.remove("ETCDOPS_CLUSTER");
         notes.push(format!("Ignoring {by}: {} does not match cluster {name}.", given.origin()));
         return Ok((effective, notes));
     }
     for prefix in weaker {
-        let Some(variable) = leads_elsewhere(prefix, inputs, entry)? else {
+        let Some(variable) = find_conflicting_variable(prefix, inputs, entry)? else {
             continue;
         };
-        let variables = OF_A_CLUSTER.map(|what| format!("{prefix}_{what}"));
+        let variables = CLUSTER_VARIABLE_SUFFIXES.map(|what| format!("{prefix}_{what}"));
         let dropped = variables.iter().filter(|variable| effective.remove(variable));
         let dropped: Vec<String> = dropped.map(|variable| format!("${variable}")).collect();
         notes.push(format!(
@@ -42,9 +45,13 @@ pub(super) fn effective(inputs: &Inputs<'_>, loaded: &Loaded) -> Result<(Environ
 }
 
 /// The variable with this prefix that selects another cluster than this one.
-fn leads_elsewhere(prefix: &str, inputs: &Inputs<'_>, entry: &ClusterEntry) -> Result<Option<String>, Failure> {
-    if let Some(given) = overrides::endpoints_of_variables(prefix, inputs)? {
-        return Ok((!leads_to(&given, entry)).then(|| given.origin().to_string()));
+fn find_conflicting_variable(
+    prefix: &str,
+    inputs: &Inputs<'_>,
+    entry: &ClusterEntry,
+) -> Result<Option<String>, Failure> {
+    if let Some(given) = overrides::endpoints_from_variables(prefix, inputs)? {
+        return Ok((!matches_cluster(&given, entry)).then(|| given.origin().to_string()));
     }
     let variable = format!("{prefix}_DISCOVERY_SRV_NAME");
     let own = entry.discovery.as_ref().map(|discovery| discovery.name.as_deref());
@@ -54,7 +61,7 @@ fn leads_elsewhere(prefix: &str, inputs: &Inputs<'_>, entry: &ClusterEntry) -> R
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::World;
+    use super::super::tests::Fixture;
 
     const INVENTORY: &str = "\
 clusters:
@@ -64,8 +71,11 @@ clusters:
 ";
 
     /// The selected cluster's name, endpoints and CA, and the notes.
-    fn meant(variables: &[(&str, &str)], argv: &[&str]) -> (String, Vec<String>, Option<String>, Vec<String>) {
-        let settings = World::new(INVENTORY).with(variables).resolve(argv).unwrap();
+    fn resolve_cluster(
+        variables: &[(&str, &str)],
+        argv: &[&str],
+    ) -> (String, Vec<String>, Option<String>, Vec<String>) {
+        let settings = Fixture::new(INVENTORY).with(variables).resolve(argv).unwrap();
         let ca = settings.cluster.tls.ca.map(|path| path.display().to_string());
         (settings.cluster.name, settings.cluster.endpoints, ca, settings.notes)
     }
@@ -80,7 +90,7 @@ clusters:
             (&by_name, &[], "$ETCDOPS_CLUSTER"),
             (&ours, &["--cluster", "staging"], "--cluster"),
         ] {
-            let (name, endpoints, ca, notes) = meant(variables, argv);
+            let (name, endpoints, ca, notes) = resolve_cluster(variables, argv);
             assert_eq!((name.as_str(), endpoints), ("staging", vec!["https://s1:2379".to_owned()]));
             assert_eq!(ca.as_deref(), Some("/staging-ca"));
             let (first, second) = (variables[0].0, variables[1].0);
@@ -96,7 +106,7 @@ clusters:
     #[test]
     fn variables_of_the_named_cluster_apply() {
         let variables = [("ETCDCTL_ENDPOINTS", "https://p2:2379"), ("ETCDCTL_CACERT", "/prod-ca")];
-        let (name, endpoints, ca, notes) = meant(&variables, &["--cluster", "prod"]);
+        let (name, endpoints, ca, notes) = resolve_cluster(&variables, &["--cluster", "prod"]);
         assert_eq!((name.as_str(), endpoints), ("prod", vec!["https://p2:2379".to_owned()]));
         assert_eq!((ca.as_deref(), notes), (Some("/prod-ca"), Vec::new()));
     }
@@ -104,7 +114,7 @@ clusters:
     #[test]
     fn endpoints_in_a_flag_override_a_cluster_name_in_a_variable() {
         let named = [("ETCDOPS_CLUSTER", "staging")];
-        let (name, endpoints, ca, notes) = meant(&named, &["--endpoints", "https://p1:2379"]);
+        let (name, endpoints, ca, notes) = resolve_cluster(&named, &["--endpoints", "https://p1:2379"]);
         assert_eq!((name.as_str(), endpoints), ("prod", vec!["https://p1:2379".to_owned()]));
         assert_eq!(ca, None);
         assert!(notes[0].contains("Ignoring $ETCDOPS_CLUSTER"), "{notes:?}");
@@ -112,11 +122,11 @@ clusters:
 
     #[test]
     fn another_discovery_name_in_the_same_domain_is_another_cluster() {
-        let world = World::new(INVENTORY).with(&[("ETCDCTL_DISCOVERY_SRV_NAME", "prod")]);
-        let global = World::global(&["--cluster", "found"]);
-        let loaded = super::super::load(&global, &world.surroundings).unwrap();
-        let inputs = super::Inputs { flags: &global, variables: &world.surroundings.environment };
-        let (left, notes) = super::effective(&inputs, &loaded).unwrap();
+        let world = Fixture::new(INVENTORY).with(&[("ETCDCTL_DISCOVERY_SRV_NAME", "prod")]);
+        let global = Fixture::global(&["--cluster", "found"]);
+        let loaded = super::super::load(&global, &world.process_env).unwrap();
+        let inputs = super::Inputs { flags: &global, variables: &world.process_env.environment };
+        let (left, notes) = super::effective_environment(&inputs, &loaded).unwrap();
         assert_eq!(left.get("ETCDCTL_DISCOVERY_SRV_NAME"), None);
         assert!(notes[0].contains("$ETCDCTL_DISCOVERY_SRV_NAME points to another cluster"), "{notes:?}");
     }

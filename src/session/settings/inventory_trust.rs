@@ -9,25 +9,25 @@ use rustix::process::{getegid, geteuid, getgroups};
 use super::Environment;
 
 /// Bits of a file's mode.
-const GROUP_WRITES: u32 = 0o020;
-const ALL_WRITE: u32 = 0o002;
+const GROUP_WRITABLE: u32 = 0o020;
+const WORLD_WRITABLE: u32 = 0o002;
 
 /// The users and groups that may write an inventory which is used without being named.
-pub(super) struct Trusted {
+pub(super) struct TrustedWriters {
     users: Vec<u32>,
     groups: Vec<u32>,
 }
 
-impl Trusted {
+impl TrustedWriters {
     /// Trusts root, this user, and the invoking user under sudo. Their groups are trusted too, because checkouts are
     /// often group-writable.
-    pub(super) fn of_process(environment: &Environment) -> Self {
+    pub(super) fn from_process(environment: &Environment) -> Self {
         let user = geteuid();
-        let typed = |name: &str| environment.get(name).filter(|_| user.is_root())?.parse().ok();
+        let sudo_id = |name: &str| environment.get(name).filter(|_| user.is_root())?.parse().ok();
         let groups = getgroups().unwrap_or_default().into_iter().chain([getegid()]);
         Self {
-            users: [0, user.as_raw()].into_iter().chain(typed("SUDO_UID")).collect(),
-            groups: groups.map(rustix::process::Gid::as_raw).chain(typed("SUDO_GID")).collect(),
+            users: [0, user.as_raw()].into_iter().chain(sudo_id("SUDO_UID")).collect(),
+            groups: groups.map(rustix::process::Gid::as_raw).chain(sudo_id("SUDO_GID")).collect(),
         }
     }
 
@@ -38,17 +38,17 @@ impl Trusted {
         self.writable_by_others(&dir).or_else(|| self.writable_by_others(file))
     }
 
-    fn writable_by_others(&self, place: &Path) -> Option<String> {
-        let metadata = fs::metadata(place).ok()?;
-        let (name, user, group) = (place.display(), metadata.uid(), metadata.gid());
+    fn writable_by_others(&self, path: &Path) -> Option<String> {
+        let metadata = fs::metadata(path).ok()?;
+        let (name, user, group) = (path.display(), metadata.uid(), metadata.gid());
         if !self.users.contains(&user) {
             return Some(format!("{name} is owned by another user (UID {user})."));
         }
-        if metadata.mode() & ALL_WRITE != 0 {
+        if metadata.mode() & WORLD_WRITABLE != 0 {
             return Some(format!("{name} is world-writable."));
         }
-        let strange = metadata.mode() & GROUP_WRITES != 0 && !self.groups.contains(&group);
-        strange.then(|| format!("{name} is writable by a group that you are not in (GID {group})."))
+        let has_untrusted_group = metadata.mode() & GROUP_WRITABLE != 0 && !self.groups.contains(&group);
+        has_untrusted_group.then(|| format!("{name} is writable by a group that you are not in (GID {group})."))
     }
 }
 
@@ -64,19 +64,19 @@ mod tests {
     fn an_inventory_that_others_can_write_must_be_named() {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("etcdops.yaml");
-        let own = Trusted::of_process(&Environment::default());
+        let own = TrustedWriters::from_process(&Environment::default());
         assert_eq!(own.reason_for_distrust(&file), None, "it is not there");
         write_private(&file, b"clusters: {}\n").unwrap();
-        let mode = |place: &Path, mode: u32| set_permissions(place, Permissions::from_mode(mode)).unwrap();
-        let doubt = |who: &Trusted| who.reason_for_distrust(&file).unwrap_or_default();
+        let mode = |path: &Path, mode: u32| set_permissions(path, Permissions::from_mode(mode)).unwrap();
+        let doubt = |who: &TrustedWriters| who.reason_for_distrust(&file).unwrap_or_default();
 
         // As git leaves it with umask 002.
         mode(dir.path(), 0o775);
         mode(&file, 0o664);
         assert_eq!(doubt(&own), "");
-        let no_groups = Trusted { users: own.users.clone(), groups: Vec::new() };
+        let no_groups = TrustedWriters { users: own.users.clone(), groups: Vec::new() };
         assert!(doubt(&no_groups).contains("you are not in"), "{}", doubt(&no_groups));
-        let no_users = Trusted { users: Vec::new(), groups: own.groups.clone() };
+        let no_users = TrustedWriters { users: Vec::new(), groups: own.groups.clone() };
         assert!(doubt(&no_users).contains("owned by another user"), "{}", doubt(&no_users));
         mode(&file, 0o666);
         assert!(doubt(&own).contains("world-writable"), "{}", doubt(&own));

@@ -46,7 +46,8 @@ impl GivenEndpoints {
                 let is_https = entry.config.tls != TlsFiles::default() || UrlPolicy::of(&entry.config).expects_tls();
                 let mut urls = Vec::new();
                 for text in &texts {
-                    let url = address::address(text, is_https).map_err(|error| malformed(&origin, error))?.url();
+                    let url =
+                        address::address(text, is_https).map_err(|error| invalid_address_error(&origin, error))?.url();
                     if !urls.contains(&url) {
                         urls.push(url);
                     }
@@ -55,7 +56,7 @@ impl GivenEndpoints {
             }
             Self::Discovery(discovery, origin) => {
                 for part in [Some(&discovery.domain), discovery.name.as_ref()].into_iter().flatten() {
-                    address::host_name(part).map_err(|error| malformed(&origin, error))?;
+                    address::host_name(part).map_err(|error| invalid_address_error(&origin, error))?;
                 }
                 entry.origins.set("discovery_srv", origin);
                 entry.discovery = Some(discovery);
@@ -65,41 +66,41 @@ impl GivenEndpoints {
     }
 }
 
-fn malformed(origin: &Origin, error: AddressError) -> Failure {
+fn invalid_address_error(origin: &Origin, error: AddressError) -> Failure {
     Failure::usage(format!("invalid {origin}: {}", error.message)).maybe_hint(error.hint)
 }
 
 /// The endpoints or discovery domain from the source with the highest precedence.
 pub(super) fn endpoints(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
-    if let Some(given) = endpoints_of_flags(inputs)? {
+    if let Some(given) = endpoints_from_flags(inputs)? {
         return Ok(Some(given));
     }
-    match endpoints_of_variables("ETCDOPS", inputs)? {
+    match endpoints_from_variables("ETCDOPS", inputs)? {
         Some(given) => Ok(Some(given)),
-        None => endpoints_of_variables("ETCDCTL", inputs),
+        None => endpoints_from_variables("ETCDCTL", inputs),
     }
 }
 
-pub(super) fn endpoints_of_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
+pub(super) fn endpoints_from_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
     let urls = address::etcdctl_endpoints(inputs.flags.endpoints.iter().map(String::as_str));
     let urls = (!inputs.flags.endpoints.is_empty()).then_some(urls);
     let domain = inputs.flags.discovery_srv.clone();
     let origins = (Origin::Flag("--endpoints"), Origin::Flag("--discovery-srv"));
-    either(urls, domain, origins, || discovery_srv_name(inputs))
+    urls_or_discovery(urls, domain, origins, || discovery_srv_name(inputs))
 }
 
 /// Reads `PREFIX_ENDPOINTS` or `PREFIX_DISCOVERY_SRV`.
-pub(super) fn endpoints_of_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
+pub(super) fn endpoints_from_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
     let (of_urls, of_domain) = (format!("{prefix}_ENDPOINTS"), format!("{prefix}_DISCOVERY_SRV"));
     let split = |text: &str| address::etcdctl_endpoints(text.split(','));
     let urls = inputs.variables.get(&of_urls).map(split);
     let domain = inputs.variables.get(&of_domain).map(str::to_owned);
     let origins = (Origin::Environment(of_urls), Origin::Environment(of_domain));
-    either(urls, domain, origins, || discovery_srv_name(inputs))
+    urls_or_discovery(urls, domain, origins, || discovery_srv_name(inputs))
 }
 
 /// One level of precedence: it may give endpoints or a discovery domain, not both.
-fn either(
+fn urls_or_discovery(
     urls: Option<Vec<String>>,
     domain: Option<String>,
     (of_urls, of_domain): (Origin, Origin),
@@ -114,7 +115,7 @@ fn either(
         (Some(urls), None) => {
             // Report a malformed URL before it is used to select a cluster.
             for url in &urls {
-                address::address(url, true).map_err(|error| malformed(&of_urls, error))?;
+                address::address(url, true).map_err(|error| invalid_address_error(&of_urls, error))?;
             }
             Ok(Some(GivenEndpoints::Urls(urls, of_urls)))
         }
@@ -134,13 +135,13 @@ fn discovery_srv_name(inputs: &Inputs<'_>) -> Option<(String, Origin)> {
 }
 
 /// `--discovery-srv-name` alone names another cluster of the domain that the inventory gives.
-pub(super) fn discovery_name(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
+pub(super) fn apply_discovery_name(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
     let Some((name, origin)) = discovery_srv_name(inputs) else {
         return Ok(());
     };
     match &mut entry.discovery {
         Some(discovery) => {
-            address::host_name(&name).map_err(|error| malformed(&origin, error))?;
+            address::host_name(&name).map_err(|error| invalid_address_error(&origin, error))?;
             discovery.name = Some(name);
             Ok(())
         }
@@ -152,7 +153,7 @@ pub(super) fn discovery_name(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> R
 }
 
 /// Applies TLS files from flags and variables to the cluster and all its hosts.
-pub(super) fn tls(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
+pub(super) fn apply_tls_files(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> Result<(), Failure> {
     let given = |flag: &Option<PathBuf>, name: &'static str, variables: [&str; 2]| {
         if let Some(path) = flag {
             return Some((path.clone(), Origin::Flag(name)));

@@ -14,18 +14,18 @@ struct TestCli {
 }
 
 /// A temporary directory and environment, isolated from the user's files.
-pub(super) struct World {
+pub(super) struct Fixture {
     dir: tempfile::TempDir,
-    pub(super) surroundings: Surroundings,
+    pub(super) process_env: ProcessEnv,
 }
 
-impl World {
+impl Fixture {
     pub(super) fn new(inventory: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let surroundings = Surroundings {
+        let process_env = ProcessEnv {
             environment: Environment::default(),
             home: Some(dir.path().to_owned()),
-            places: vec![dir.path().join("none.yaml"), dir.path().join("etcdops.yaml")],
+            inventory_paths: vec![dir.path().join("none.yaml"), dir.path().join("etcdops.yaml")],
             playground: Some(dir.path().join("playground/inventory.yaml")),
             root: dir.path().to_owned(),
             records: dir.path().join("records"),
@@ -33,11 +33,11 @@ impl World {
             colour: false,
             columns: None,
         };
-        let world = Self { dir, surroundings };
+        let fixture = Self { dir, process_env };
         if !inventory.is_empty() {
-            world.write("etcdops.yaml", inventory);
+            fixture.write("etcdops.yaml", inventory);
         }
-        world
+        fixture
     }
 
     pub(super) fn write(&self, name: &str, text: &str) -> PathBuf {
@@ -49,7 +49,7 @@ impl World {
 
     pub(super) fn with(mut self, variables: &[(&str, &str)]) -> Self {
         let pairs = variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-        self.surroundings.environment = Environment::from_pairs(pairs);
+        self.process_env.environment = Environment::from_pairs(pairs);
         self
     }
 
@@ -59,24 +59,24 @@ impl World {
     }
 
     pub(super) fn resolve(&self, argv: &[&str]) -> Result<Settings, Failure> {
-        wait(resolve(&Self::global(argv), &self.surroundings))
+        block_on(resolve(&Self::global(argv), &self.process_env))
     }
 
     fn fail(&self, argv: &[&str]) -> (Exit, String) {
         let failure = self.resolve(argv).unwrap_err();
-        let exhibit = failure.exhibit.unwrap_or_default();
+        let exhibit = failure.snippet.unwrap_or_default();
         let causes = failure.causes.join(" / ");
         let hint = failure.hint.unwrap_or_default();
-        (failure.exit, format!("{exhibit}{} / {causes} / {hint}", failure.what))
+        (failure.exit, format!("{exhibit}{} / {causes} / {hint}", failure.message))
     }
 }
 
-fn wait<T>(future: impl Future<Output = T>) -> T {
+fn block_on<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.unwrap().block_on(future)
 }
 
-const ONE: &str = "\
+const ONE_CLUSTER: &str = "\
 clusters:
   one:
     endpoints: [https://a:2379, https://b:2379]
@@ -84,7 +84,7 @@ clusters:
     auth: {user: root, password_file: secret}
     data_dir: /var/lib/etcd/one
 ";
-const TWO: &str = "\
+const TWO_CLUSTERS: &str = "\
 clusters:
   tools-k8s: {endpoints: [https://a:2379]}
   toolsbeta: {endpoints: [https://b:2379]}
@@ -92,8 +92,8 @@ clusters:
 
 #[test]
 fn the_only_cluster_is_the_default_and_one_of_several_must_be_named() {
-    assert_eq!(World::new(ONE).resolve(&[]).unwrap().cluster.name, "one");
-    let two = World::new(TWO);
+    assert_eq!(Fixture::new(ONE_CLUSTER).resolve(&[]).unwrap().cluster.name, "one");
+    let two = Fixture::new(TWO_CLUSTERS);
     assert_eq!(two.resolve(&["--cluster", "toolsbeta"]).unwrap().cluster.name, "toolsbeta");
     let (exit, text) = two.fail(&[]);
     assert_eq!(exit, Exit::Usage);
@@ -101,25 +101,25 @@ fn the_only_cluster_is_the_default_and_one_of_several_must_be_named() {
     let (exit, text) = two.fail(&["--cluster", "tool-k8s"]);
     assert_eq!(exit, Exit::Usage);
     assert!(text.contains("did you mean `--cluster tools-k8s`?"), "{text}");
-    let (_, text) = World::new("").fail(&[]);
+    let (_, text) = Fixture::new("").fail(&[]);
     assert!(text.contains("--endpoints") && text.contains("etcdops.yaml"), "{text}");
-    let (_, text) = World::new("").fail(&["--cluster", "x"]);
+    let (_, text) = Fixture::new("").fail(&["--cluster", "x"]);
     assert!(text.contains("cluster `x` not found"), "{text}");
-    let by_variable = World::new(TWO).with(&[("ETCDOPS_CLUSTER", "toolsbeta")]);
+    let by_variable = Fixture::new(TWO_CLUSTERS).with(&[("ETCDOPS_CLUSTER", "toolsbeta")]);
     assert_eq!(by_variable.resolve(&[]).unwrap().cluster.name, "toolsbeta");
 }
 
 #[test]
 fn endpoints_alone_are_enough() {
-    let settings = World::new("").resolve(&["--endpoints", "etcd-1:2379,http://[::1]:2379"]).unwrap();
+    let settings = Fixture::new("").resolve(&["--endpoints", "etcd-1:2379,http://[::1]:2379"]).unwrap();
     assert_eq!(settings.cluster.endpoints, ["http://etcd-1:2379", "http://[::1]:2379"]);
     assert_eq!(settings.cluster.name, "etcd-1");
     assert_eq!(settings.cluster.hosts.len(), 2);
     assert!(matches!(&settings.cluster.hosts[1].shell, Shell::Ssh { destination, .. } if destination == "::1"));
-    let settings = World::new("").resolve(&["--endpoints", "etcd-1:2379", "--cacert", "ca.pem"]).unwrap();
+    let settings = Fixture::new("").resolve(&["--endpoints", "etcd-1:2379", "--cacert", "ca.pem"]).unwrap();
     assert_eq!(settings.cluster.endpoints, ["https://etcd-1:2379"]);
-    let world = World::new("").with(&[("ETCDCTL_ENDPOINTS", "http://c:1, http://d:1")]);
-    assert_eq!(world.resolve(&[]).unwrap().cluster.endpoints, ["http://c:1", "http://d:1"]);
+    let fixture = Fixture::new("").with(&[("ETCDCTL_ENDPOINTS", "http://c:1, http://d:1")]);
+    assert_eq!(fixture.resolve(&[]).unwrap().cluster.endpoints, ["http://c:1", "http://d:1"]);
 }
 
 #[test]
@@ -132,8 +132,8 @@ fn flags_override_our_variables_then_etcdctls_then_the_inventory() {
         ("ETCDOPS_TIMEOUT", "7s"),
         ("ETCDOPS_USER", ""),
     ];
-    let world = World::new(ONE).with(&variables);
-    let settings = world.resolve(&["--cert", "/flag-cert"]).unwrap();
+    let fixture = Fixture::new(ONE_CLUSTER).with(&variables);
+    let settings = fixture.resolve(&["--cert", "/flag-cert"]).unwrap();
     let tls = &settings.cluster.tls;
     let shown = |path: &Option<PathBuf>| path.as_ref().unwrap().display().to_string();
     assert_eq!([shown(&tls.ca), shown(&tls.cert), shown(&tls.key)], ["/ops-ca", "/flag-cert", "/ctl-key"]);
@@ -143,23 +143,23 @@ fn flags_override_our_variables_then_etcdctls_then_the_inventory() {
     assert_eq!(origin("tls.key"), "$ETCDCTL_KEY");
     assert!(origin("auth.user").ends_with("etcdops.yaml:5"), "{}", origin("auth.user"));
     assert_eq!((settings.query_timeout(), settings.cluster.call_timeout), (Span::seconds(7), Span::seconds(7)));
-    let settings = world.resolve(&["--timeout", "3s"]).unwrap();
+    let settings = fixture.resolve(&["--timeout", "3s"]).unwrap();
     assert_eq!(settings.query_timeout(), Span::seconds(3));
-    let plain = World::new(ONE).resolve(&[]).unwrap();
+    let plain = Fixture::new(ONE_CLUSTER).resolve(&[]).unwrap();
     assert_eq!((plain.query_timeout(), plain.cluster.call_timeout), (DEFAULT_QUERY_TIMEOUT, Span::seconds(5)));
 }
 
 #[test]
 fn endpoints_select_the_cluster_that_has_them() {
-    let world = World::new(TWO);
-    assert_eq!(world.resolve(&["--endpoints", "b:2379"]).unwrap().cluster.name, "toolsbeta");
-    let other = World::new(ONE).resolve(&["--endpoints", "https://elsewhere:2379"]).unwrap();
+    let fixture = Fixture::new(TWO_CLUSTERS);
+    assert_eq!(fixture.resolve(&["--endpoints", "b:2379"]).unwrap().cluster.name, "toolsbeta");
+    let other = Fixture::new(ONE_CLUSTER).resolve(&["--endpoints", "https://elsewhere:2379"]).unwrap();
     assert_eq!((other.cluster.name.as_str(), other.cluster.tls.ca), ("elsewhere", None));
-    let named = World::new(ONE).resolve(&["--cluster", "one", "--endpoints", "c:2379"]).unwrap();
+    let named = Fixture::new(ONE_CLUSTER).resolve(&["--cluster", "one", "--endpoints", "c:2379"]).unwrap();
     assert_eq!(named.cluster.endpoints, ["https://c:2379"]);
     assert_eq!(named.cluster.hosts[0].data_dir.as_deref(), Some("/var/lib/etcd/one"));
-    let world = World::new(ONE).with(&[("ETCDCTL_ENDPOINTS", "http://elsewhere:1")]);
-    let settings = world.resolve(&[]).unwrap();
+    let fixture = Fixture::new(ONE_CLUSTER).with(&[("ETCDCTL_ENDPOINTS", "http://elsewhere:1")]);
+    let settings = fixture.resolve(&[]).unwrap();
     assert_eq!(settings.cluster.name, "elsewhere");
     assert!(settings.notes[0].contains("$ETCDCTL_ENDPOINTS"), "{:?}", settings.notes);
 }
@@ -180,44 +180,44 @@ fn errors_name_the_malformed_flag_or_variable() {
         (&["--discovery-srv", "x.test"], &[("ETCDOPS_RESOLVER", "nowhere")], "$ETCDOPS_RESOLVER"),
         (&["--config", "/nonexistent/etcdops.yaml"], &[], "check the path in --config"),
     ] {
-        let (exit, text) = World::new(ONE).with(variables).fail(argv);
+        let (exit, text) = Fixture::new(ONE_CLUSTER).with(variables).fail(argv);
         assert_eq!(exit, Exit::Usage, "{text}");
         assert!(text.contains(part), "{argv:?}: {text}");
     }
 }
 
 #[test]
-fn a_broken_inventory_is_shown_whole() {
-    let (exit, text) = World::new("clusters:\n  c: {endpoint: [x], api: dirct}\n").fail(&[]);
+fn invalid_inventory_reports_all_errors() {
+    let (exit, text) = Fixture::new("clusters:\n  c: {endpoint: [x], api: dirct}\n").fail(&[]);
     assert_eq!(exit, Exit::Usage);
     assert!(text.contains("has 3 errors") || text.contains("has 2 errors"), "{text}");
     assert!(text.contains("did you mean `endpoints`?") && text.contains("did you mean `direct`?"), "{text}");
     assert!(text.contains("etcdops.yaml:2:"), "{text}");
-    let world = World::new("");
-    let path = world.write("latin", "");
+    let fixture = Fixture::new("");
+    let path = fixture.write("latin", "");
     write_private(&path, b"clusters: \xe9").unwrap();
-    let (_, text) = world.fail(&["--config", path.to_str().unwrap()]);
+    let (_, text) = fixture.fail(&["--config", path.to_str().unwrap()]);
     assert!(text.contains("UTF-8"), "{text}");
 }
 
 fn password(settings: &Settings) -> Result<String, String> {
     let asked = async |_: &str| Some(Secret::new("typed".to_owned()));
-    match wait(settings.credentials(asked)) {
+    match block_on(settings.credentials(asked)) {
         Ok(Some(found)) => Ok(format!("{}:{}", found.user, found.password.expose())),
         Ok(None) => Ok(String::new()),
-        Err(failure) => Err(format!("{} {}", failure.what, failure.hint.unwrap_or_default())),
+        Err(failure) => Err(format!("{} {}", failure.message, failure.hint.unwrap_or_default())),
     }
 }
 
 #[test]
-fn passwords_come_from_files_variables_or_a_question() {
-    let world = World::new(ONE);
-    world.write("secret", "from-file\n");
-    assert_eq!(password(&world.resolve(&[]).unwrap()).unwrap(), "root:from-file");
-    let other = world.resolve(&["--user", "bob"]).unwrap();
+fn passwords_come_from_files_variables_or_a_prompt() {
+    let fixture = Fixture::new(ONE_CLUSTER);
+    fixture.write("secret", "from-file\n");
+    assert_eq!(password(&fixture.resolve(&[]).unwrap()).unwrap(), "root:from-file");
+    let other = fixture.resolve(&["--user", "bob"]).unwrap();
     assert_eq!(password(&other).unwrap(), "bob:typed");
-    let given = world.write("given", "given\n");
-    let given = world.resolve(&["--user", "bob", "--password-file", given.to_str().unwrap()]).unwrap();
+    let given = fixture.write("given", "given\n");
+    let given = fixture.resolve(&["--user", "bob", "--password-file", given.to_str().unwrap()]).unwrap();
     assert_eq!(password(&given).unwrap(), "bob:given");
     for (variables, expected) in [
         (&[("ETCDCTL_USER", "u:p:q")][..], "u:p:q"),
@@ -225,16 +225,16 @@ fn passwords_come_from_files_variables_or_a_question() {
         (&[("ETCDOPS_PASSWORD", "ops"), ("ETCDCTL_PASSWORD", "ctl")], "root:ops"),
         (&[("ETCDOPS_USER", "v"), ("ETCDCTL_USER", "u:p")], "v:typed"),
     ] {
-        let world = World::new(ONE).with(variables);
-        assert_eq!(password(&world.resolve(&[]).unwrap()).unwrap(), expected);
+        let fixture = Fixture::new(ONE_CLUSTER).with(variables);
+        assert_eq!(password(&fixture.resolve(&[]).unwrap()).unwrap(), expected);
     }
-    let no_user = World::new(TWO).resolve(&["--cluster", "toolsbeta"]).unwrap();
+    let no_user = Fixture::new(TWO_CLUSTERS).resolve(&["--cluster", "toolsbeta"]).unwrap();
     assert_eq!(password(&no_user).unwrap(), "");
 }
 
 #[test]
 fn a_password_on_the_command_line_is_refused_and_not_repeated() {
-    let (exit, text) = World::new(ONE).fail(&["--user", "root:hunter2"]);
+    let (exit, text) = Fixture::new(ONE_CLUSTER).fail(&["--user", "root:hunter2"]);
     assert_eq!(exit, Exit::Usage);
     assert!(text.contains("--password-file") && text.contains("ETCDOPS_PASSWORD"), "{text}");
     assert!(!text.contains("hunter2"), "{text}");
@@ -242,21 +242,21 @@ fn a_password_on_the_command_line_is_refused_and_not_repeated() {
 
 #[test]
 fn a_readable_password_file_and_a_missing_terminal_are_reported() {
-    let world = World::new(ONE);
-    let path = world.write("secret", "x\n");
+    let fixture = Fixture::new(ONE_CLUSTER);
+    let path = fixture.write("secret", "x\n");
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
-    let error = password(&world.resolve(&[]).unwrap()).unwrap_err();
+    let error = password(&fixture.resolve(&[]).unwrap()).unwrap_err();
     assert!(error.contains("chmod 600"), "{error}");
-    let settings = world.resolve(&["--user", "bob"]).unwrap();
-    let failure = wait(settings.credentials(async |_: &str| None)).unwrap_err();
+    let settings = fixture.resolve(&["--user", "bob"]).unwrap();
+    let failure = block_on(settings.credentials(async |_: &str| None)).unwrap_err();
     assert_eq!(failure.exit, Exit::Refused);
     assert!(failure.hint.unwrap().contains("--password-file"));
 }
 
 #[test]
 fn settings_never_print_a_secret() {
-    let world = World::new(ONE).with(&[("ETCDCTL_USER", "u:hunter2"), ("ETCDOPS_PASSWORD", "hunter3")]);
-    let text = format!("{:?}", world.resolve(&[]).unwrap());
+    let fixture = Fixture::new(ONE_CLUSTER).with(&[("ETCDCTL_USER", "u:hunter2"), ("ETCDOPS_PASSWORD", "hunter3")]);
+    let text = format!("{:?}", fixture.resolve(&[]).unwrap());
     assert!(!text.contains("hunter"), "{text}");
 }
 
@@ -271,36 +271,36 @@ clusters:
     hosts:
       etcd-1: {client_url: http://127.0.0.1:21, data_dir: /p/data, service: {process_dir: /p}}
 ";
-    let world = World::new("");
-    world.write("playground/inventory.yaml", text);
-    let settings = world.resolve(&[]).unwrap();
+    let fixture = Fixture::new("");
+    fixture.write("playground/inventory.yaml", text);
+    let settings = fixture.resolve(&[]).unwrap();
     assert_eq!(settings.cluster.name, "playground");
     let host = &settings.cluster.hosts[0];
     assert_eq!((&host.shell, host.service.kind), (&Shell::Local, ServiceKind::Process));
     assert_eq!(host.service.process_dir.as_deref(), Some(Path::new("/p")));
     assert_eq!(host.service.env_file.as_deref(), Some("/p/env"));
-    world.write("etcdops.yaml", ONE);
-    assert_eq!(world.resolve(&[]).unwrap().cluster.name, "one");
-    assert_eq!(world.resolve(&["--cluster", "playground"]).unwrap().cluster.name, "playground");
-    world.write("playground/inventory.yaml", "nonsense: 1\n");
-    let settings = world.resolve(&[]).unwrap();
+    fixture.write("etcdops.yaml", ONE_CLUSTER);
+    assert_eq!(fixture.resolve(&[]).unwrap().cluster.name, "one");
+    assert_eq!(fixture.resolve(&["--cluster", "playground"]).unwrap().cluster.name, "playground");
+    fixture.write("playground/inventory.yaml", "nonsense: 1\n");
+    let settings = fixture.resolve(&[]).unwrap();
     assert!(settings.notes[0].contains("ignoring the playground"), "{:?}", settings.notes);
 }
 
 #[test]
 fn skipping_tls_verification_is_ignored_with_a_note() {
-    let world = World::new(ONE).with(&[("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true")]);
-    assert!(world.resolve(&[]).unwrap().notes[0].contains("always verified"));
+    let fixture = Fixture::new(ONE_CLUSTER).with(&[("ETCDCTL_INSECURE_SKIP_TLS_VERIFY", "true")]);
+    assert!(fixture.resolve(&[]).unwrap().notes[0].contains("always verified"));
 }
 
 #[test]
 fn write_out_and_v2_variables_are_ignored_with_a_note() {
     let variables = [("ETCDCTL_WRITE_OUT", "json"), ("ETCDCTL_CA_FILE", "/v2-ca")];
-    let settings = World::new("").with(&variables).resolve(&["--endpoints", "a:2379"]).unwrap();
+    let settings = Fixture::new("").with(&variables).resolve(&["--endpoints", "a:2379"]).unwrap();
     assert_eq!(settings.cluster.endpoints, ["http://a:2379"]);
     assert_eq!(settings.cluster.tls.ca, None);
     assert!(settings.notes[0].contains("-o json") && settings.notes[1].contains("--cacert"), "{:?}", settings.notes);
-    let configured = World::new(ONE).with(&variables).resolve(&["-o", "json"]).unwrap();
+    let configured = Fixture::new(ONE_CLUSTER).with(&variables).resolve(&["-o", "json"]).unwrap();
     assert_eq!(configured.notes, [""; 0]);
 }
 
@@ -347,13 +347,13 @@ fn a_run_is_resumed_with_the_connections_of_the_present_inventory() {
 
 #[test]
 fn an_endpoint_without_a_scheme_keeps_the_tls_of_the_inventory() {
-    let settings = World::new(TWO).resolve(&["--cluster", "tools-k8s", "--endpoints", "a:2379"]).unwrap();
+    let settings = Fixture::new(TWO_CLUSTERS).resolve(&["--cluster", "tools-k8s", "--endpoints", "a:2379"]).unwrap();
     assert_eq!(settings.cluster.endpoints, ["https://a:2379"]);
 }
 
 #[test]
 fn a_saved_plan_cannot_turn_tls_off() {
-    let cluster = |keys: &str| World::new(&format!("clusters:\n  c: {{{keys}}}\n")).resolve(&[]).unwrap().cluster;
+    let cluster = |keys: &str| Fixture::new(&format!("clusters:\n  c: {{{keys}}}\n")).resolve(&[]).unwrap().cluster;
     let own = cluster("endpoints: ['https://a:2379'], hosts: {a: {}, b: {}}");
     let advertised = cluster("endpoints: ['https://a:2379'], hosts: {a: {}, b: {client_url: 'http://b:2378'}}");
     let without_inventory = ClusterConfig { name: "other".to_owned(), ..own.clone() };

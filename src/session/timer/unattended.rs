@@ -7,18 +7,20 @@ use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure};
 use crate::transport::process;
 
-const AGENT: &str = "SSH_AUTH_SOCK";
+const AGENT_VARIABLE: &str = "SSH_AUTH_SOCK";
 
-fn refused(what: String) -> Failure {
-    Failure::usage(what).cause("a timer cannot prompt; nothing was changed")
+fn cannot_prompt_error(message: String) -> Failure {
+    Failure::usage(message).cause("a timer cannot prompt; nothing was changed")
 }
 
 /// Refuses a password that the timer could not read.
 pub(super) fn check_password(settings: &Settings) -> Result<(), Failure> {
-    let what = match &settings.password {
+    let message = match &settings.password {
         PasswordSource::NotNeeded => return Ok(()),
         PasswordSource::File(path, _) => {
-            return files::read_private_secret(path).map(drop).map_err(|error| Failure::of(Exit::Usage, &error));
+            return files::read_private_secret(path)
+                .map(drop)
+                .map_err(|error| Failure::from_error(Exit::Usage, &error));
         }
         PasswordSource::Known(_, origin) => format!("the password comes from {origin}, which the timer will not have"),
         PasswordSource::Ask => {
@@ -26,7 +28,7 @@ pub(super) fn check_password(settings: &Settings) -> Result<(), Failure> {
             format!("the password of the etcd user {user} requires a prompt")
         }
     };
-    Err(refused(what).hint("put it into a file of mode 600, and give `--password-file FILE`"))
+    Err(cannot_prompt_error(message).hint("put it into a file of mode 600, and give `--password-file FILE`"))
 }
 
 /// Refuses settings that come from variables of this shell.
@@ -34,7 +36,7 @@ pub(super) fn check_settings(settings: &Settings) -> Result<(), Failure> {
     match settings.origins.variables().next() {
         None => Ok(()),
         Some((path, variable)) => {
-            Err(refused(format!("`{path}` comes from ${variable}, which the timer will not have"))
+            Err(cannot_prompt_error(format!("`{path}` comes from ${variable}, which the timer will not have"))
                 .hint("put it into the inventory, or give it as a flag"))
         }
     }
@@ -45,11 +47,11 @@ pub(super) fn check_off_site_credentials(context: &Context, settings: &Settings)
     const KEY: &str = "AWS_ACCESS_KEY_ID";
     let mut places = settings.cluster.backups.copies.iter();
     let uses_variables = places.any(|place| place.profile.is_none() && !place.instance_role);
-    if !uses_variables || context.surroundings().environment.get(KEY).is_none() {
+    if !uses_variables || context.process_env().environment.get(KEY).is_none() {
         return Ok(());
     }
-    let what = format!("the credentials for off-site copies come from ${KEY}, which the timer will not have");
-    Err(Failure::usage(what)
+    let message = format!("the credentials for off-site copies come from ${KEY}, which the timer will not have");
+    Err(Failure::usage(message)
         .cause("nothing was changed")
         .hint(format!("put them into ~/.aws/credentials (`aws configure` does), then: unset {KEY}")))
 }
@@ -63,22 +65,22 @@ pub(super) async fn check_without_agent(
     let ui = &context.ui;
     let cluster = &settings.cluster;
     let mut routes = cluster.hosts.iter().filter_map(|host| host.route).chain([cluster.route]);
-    let has_agent = context.surroundings().environment.get(AGENT).is_some();
+    let has_agent = context.process_env().environment.get(AGENT_VARIABLE).is_some();
     if !has_agent || routes.all(|route| route == Route::Direct) {
         return Ok(());
     }
     let flags = backup.iter().rposition(|word| word == "backup").unwrap_or(backup.len());
-    let mut argv = vec!["env", "-u", AGENT];
+    let mut argv = vec!["env", "-u", AGENT_VARIABLE];
     argv.extend(backup[..flags].iter().map(String::as_str));
     argv.push("members");
     ui.status(Some("Checking the members without this shell's ssh agent"));
-    let ended = process::run(&argv, &[], COMMAND_TIMEOUT).await;
+    let output = process::run(&argv, &[], COMMAND_TIMEOUT).await;
     ui.status(None);
-    if ended.is_ok_and(|ended| ended.code == Some(0)) {
+    if output.is_ok_and(|output| output.code == Some(0)) {
         return Ok(());
     }
-    let what = "no member is reachable without this shell's ssh agent, which the timer will not have";
-    Err(Failure::refused(what).cause("nothing was changed").hint(format!(
-        "give ssh a key without a passphrase (`IdentityFile` in ~/.ssh/config) until this works: env -u {AGENT} etcdops members"
+    let message = "no member is reachable without this shell's ssh agent, which the timer will not have";
+    Err(Failure::refused(message).cause("nothing was changed").hint(format!(
+        "give ssh a key without a passphrase (`IdentityFile` in ~/.ssh/config) until this works: env -u {AGENT_VARIABLE} etcdops members"
     )))
 }

@@ -5,7 +5,7 @@ use crate::base::duration::Span;
 use crate::host::systemd::write::{argument, assignment, name_part, prose};
 
 /// Shorter intervals would only add load.
-const SHORTEST: u64 = 300;
+const MIN_INTERVAL_SECONDS: u64 = 300;
 const HOUR: u64 = 3600;
 const DAY: u64 = 24 * HOUR;
 const WEEK: u64 = 7 * DAY;
@@ -17,12 +17,12 @@ const MAX_DELAY_SECONDS: u64 = 900;
 pub(super) struct Job {
     pub(super) task: TimerTask,
     pub(super) cluster: String,
-    pub(super) every: Span,
+    pub(super) interval: Span,
     pub(super) argv: Vec<String>,
     /// The timer's environment.
     pub(super) environment: Vec<(String, String)>,
     /// Whether the units are for `systemd --user`.
-    pub(super) of_user: bool,
+    pub(super) is_user_unit: bool,
 }
 
 /// The unit name without `.service` or `.timer`.
@@ -34,13 +34,13 @@ impl Job {
     /// The files of the service and of the timer.
     ///
     /// Fails if the interval is too short, or a value cannot be written in a unit file.
-    pub(super) fn units(&self) -> Result<[String; 2], String> {
+    pub(super) fn render_units(&self) -> Result<[String; 2], String> {
         let command = self.task.command();
         let about = match self.task {
             TimerTask::Backup => format!("Backup of the etcd cluster {}", prose(&self.cluster)),
             TimerTask::Rehearse => format!("Rehearsal of a recovery of the etcd cluster {}", prose(&self.cluster)),
         };
-        let network = if self.of_user { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" };
+        let network = if self.is_user_unit { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" };
         let mut service = format!(
             "# Written by `etcdops {command} --install-timer`, which also changes it; `--remove-timer` takes it away.\n[Unit]\nDescription={about}\n{network}\n[Service]\nType=oneshot\nUMask=0077\nNice=10\n"
         );
@@ -53,9 +53,9 @@ impl Job {
         service.push_str(&format!("ExecStart={}\n", self.command()?));
         let timer = format!(
             "# Written by `etcdops {command} --install-timer`.\n[Unit]\nDescription={about} every {}\n\n[Timer]\n{}\nRandomizedDelaySec={}s\n\n[Install]\nWantedBy=timers.target\n",
-            self.every,
-            self.when()?,
-            (self.every.0.as_secs() / 12).min(MAX_DELAY_SECONDS)
+            self.interval,
+            self.schedule()?,
+            (self.interval.0.as_secs() / 12).min(MAX_DELAY_SECONDS)
         );
         Ok([service, timer])
     }
@@ -73,13 +73,13 @@ impl Job {
     }
 
     /// Uses calendar times where possible, so that systemd catches up on runs missed while the machine was off.
-    fn when(&self) -> Result<String, String> {
-        let seconds = self.every.0.as_secs();
-        if seconds < SHORTEST || self.every.0.subsec_nanos() != 0 {
+    fn schedule(&self) -> Result<String, String> {
+        let seconds = self.interval.0.as_secs();
+        if seconds < MIN_INTERVAL_SECONDS || self.interval.0.subsec_nanos() != 0 {
             return Err(format!(
                 "every {} is too often: the shortest interval is {}",
-                self.every,
-                Span::seconds(SHORTEST)
+                self.interval,
+                Span::seconds(MIN_INTERVAL_SECONDS)
             ));
         }
         let calendar = match seconds {
@@ -110,19 +110,19 @@ mod tests {
         Job {
             task: TimerTask::Backup,
             cluster: "prod 100%".to_owned(),
-            every: every.parse().unwrap(),
+            interval: every.parse().unwrap(),
             argv: ["/usr/local/bin/etcdops", "--config", "/srv/a b/$x%.yaml", "backup", "--yes"]
                 .map(str::to_owned)
                 .into(),
             environment: vec![("HOME".to_owned(), "/root".to_owned())],
-            of_user: false,
+            is_user_unit: false,
         }
     }
 
     #[test]
     fn unusual_characters_are_escaped() {
         assert_eq!(name(TimerTask::Backup, "prod 1"), r"etcdops-backup-prod\x201");
-        let [service, timer] = job("6h").units().unwrap();
+        let [service, timer] = job("6h").render_units().unwrap();
         assert!(
             service
                 .contains("ExecStart=/usr/local/bin/etcdops \"--config\" \"/srv/a b/$$x%%.yaml\" backup \"--yes\"\n"),
@@ -132,7 +132,7 @@ mod tests {
         assert!(timer.contains("Description=Backup of the etcd cluster prod 100%% every 6h\n"));
         let mut odd = job("6h");
         odd.argv[0] = "/home/me/my tools/etcdops".to_owned();
-        assert!(odd.units().unwrap_err().contains("/usr/local/bin"));
+        assert!(odd.render_units().unwrap_err().contains("/usr/local/bin"));
     }
 
     #[test]
@@ -146,11 +146,11 @@ mod tests {
             ("5h", "OnStartupSec=15min\nOnUnitActiveSec=18000s\nRandomizedDelaySec=900s\n"),
             ("1h30m", "OnStartupSec=15min\nOnUnitActiveSec=5400s\nRandomizedDelaySec=450s\n"),
         ] {
-            let [_, timer] = job(every).units().unwrap();
+            let [_, timer] = job(every).render_units().unwrap();
             assert!(timer.contains(expected), "{every}: {timer}");
         }
         for every in ["0s", "4m59s", "300s1ms"] {
-            assert!(job(every).units().unwrap_err().contains("too often"), "{every}");
+            assert!(job(every).render_units().unwrap_err().contains("too often"), "{every}");
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::host::service::ServiceState;
 use crate::observe;
 use crate::op::Query;
 use crate::op::query::HOST_QUERY_TIMEOUT;
-use crate::session::act::{self, given};
+use crate::session::act::{self, non_empty_parameters};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
@@ -93,8 +93,9 @@ impl Restarts {
             return Ok(());
         }
         let options = ActOptions { yes: true, ..ActOptions::default() };
-        let parameters = given([("hosts", json!(hosts))]);
-        let Err(failure) = act::act_on(context, &options, settings, transport, ("start", &parameters)).await else {
+        let parameters = non_empty_parameters([("hosts", json!(hosts))]);
+        let Err(failure) = act::plan_and_run_on(context, &options, settings, transport, ("start", &parameters)).await
+        else {
             return Ok(());
         };
         let hosts = join(hosts);

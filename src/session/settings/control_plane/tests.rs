@@ -1,6 +1,6 @@
 use std::os::unix::fs::{PermissionsExt, symlink};
 
-use super::super::tests::World;
+use super::super::tests::Fixture;
 use super::*;
 use crate::etcd_files::bolt::Writer;
 use crate::session::failure::NoCluster;
@@ -14,8 +14,8 @@ fn certificate(until: i32) -> String {
     params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem()
 }
 
-fn manifest_text(world: &World, advertised: &str) -> String {
-    let root = world.surroundings.root.display();
+fn manifest_text(world: &Fixture, advertised: &str) -> String {
+    let root = world.process_env.root.display();
     format!(
         "spec:
   containers:
@@ -33,8 +33,8 @@ fn manifest_text(world: &World, advertised: &str) -> String {
 }
 
 /// The second node of a control plane.
-fn node(inventory: &str) -> World {
-    let world = World::new(inventory);
+fn node(inventory: &str) -> Fixture {
+    let world = Fixture::new(inventory);
     world.write(MANIFEST, &manifest_text(&world, "127.0.0.12"));
     world.write("etc/kubernetes/manifests/kube-apiserver.yaml", "spec: {containers: [{command: [kube-apiserver]}]}");
     for stem in [HEALTHCHECK, "etc/kubernetes/pki/apiserver-etcd-client"] {
@@ -44,7 +44,7 @@ fn node(inventory: &str) -> World {
     world
 }
 
-fn write_database(world: &World, numbers: &[u8]) {
+fn write_database(world: &Fixture, numbers: &[u8]) {
     let path = world.write("var/lib/etcd/member/snap/db", "");
     let mut writer = Writer::new(File::options().read(true).write(true).open(path).unwrap()).unwrap();
     writer.put(b"any", b"").unwrap();
@@ -59,8 +59,8 @@ fn write_database(world: &World, numbers: &[u8]) {
     writer.finish().unwrap();
 }
 
-fn found(world: &World, remembered: &[Member]) -> ClusterEntry {
-    find(&world.surroundings.root, remembered).unwrap().unwrap()
+fn find_cluster(world: &Fixture, remembered: &[Member]) -> ClusterEntry {
+    find(&world.process_env.root, remembered).unwrap().unwrap()
 }
 
 fn member(number: u64) -> Member {
@@ -89,7 +89,7 @@ fn a_node_needs_no_inventory_and_no_ssh_to_itself() {
 
 #[test]
 fn every_explicit_source_and_a_playground_take_precedence() {
-    let name = |world: World, argv: &[&str]| world.resolve(argv).unwrap().cluster.name;
+    let name = |world: Fixture, argv: &[&str]| world.resolve(argv).unwrap().cluster.name;
     assert_eq!(name(node("clusters: {prod: {endpoints: [https://p1:2379]}}"), &[]), "prod");
     assert_eq!(name(node(""), &["--endpoints", "https://127.0.0.12:2379"]), "127.0.0.12");
     assert_eq!(name(node("").with(&[("ETCDCTL_ENDPOINTS", "https://p1:2379")]), &[]), "p1");
@@ -107,22 +107,22 @@ fn every_explicit_source_and_a_playground_take_precedence() {
 #[test]
 fn the_members_are_known_without_a_database() {
     let world = node("");
-    assert_eq!(found(&world, &[]).listed, ["cp-2", "cp-1"], "from initial-cluster");
-    assert_eq!(found(&world, &[member(2), member(3)]).listed, ["cp-2", "cp-3"]);
+    assert_eq!(find_cluster(&world, &[]).listed, ["cp-2", "cp-1"], "from initial-cluster");
+    assert_eq!(find_cluster(&world, &[member(2), member(3)]).listed, ["cp-2", "cp-3"]);
     write_database(&world, &[2]);
-    let alone = found(&world, &[member(2), member(3)]);
+    let alone = find_cluster(&world, &[member(2), member(3)]);
     assert_eq!((alone.listed.len(), alone.config.endpoints.len()), (2, 1), "a former member is no endpoint");
 }
 
 #[test]
 fn the_manifest_is_found_while_etcd_is_stopped_or_runs_with_temporary_settings() {
     let world = node("");
-    let live = world.surroundings.root.join(MANIFEST);
+    let live = world.process_env.root.join(MANIFEST);
     let aside = world.write("etc/kubernetes/manifests.etcdops/etcd.yaml", "");
     fs::rename(&live, aside).unwrap();
-    assert_eq!(found(&world, &[]).config.endpoints[0], "https://127.0.0.12:2379");
+    assert_eq!(find_cluster(&world, &[]).config.endpoints[0], "https://127.0.0.12:2379");
     symlink(world.write("run/manifest", &manifest_text(&world, "127.0.0.99")), live).unwrap();
-    assert_eq!(found(&world, &[]).config.endpoints[0], "https://127.0.0.12:2379");
+    assert_eq!(find_cluster(&world, &[]).config.endpoints[0], "https://127.0.0.12:2379");
 }
 
 #[test]
@@ -130,14 +130,14 @@ fn an_address_that_the_node_has_lost_is_not_its_endpoint() {
     let world = node("");
     // No machine has this address, which is reserved for documentation.
     world.write(MANIFEST, &manifest_text(&world, "192.0.2.1"));
-    assert_eq!(found(&world, &[]).config.endpoints[0], "https://127.0.0.1:2379");
+    assert_eq!(find_cluster(&world, &[]).config.endpoints[0], "https://127.0.0.1:2379");
 }
 
 #[test]
 fn an_expired_client_certificate_is_not_used_if_another_is_valid() {
     let world = node("");
     world.write(&format!("{HEALTHCHECK}.crt"), &certificate(2020));
-    assert!(found(&world, &[]).config.tls.cert.unwrap().ends_with("pki/apiserver-etcd-client.crt"));
+    assert!(find_cluster(&world, &[]).config.tls.cert.unwrap().ends_with("pki/apiserver-etcd-client.crt"));
 }
 
 #[test]
@@ -150,12 +150,12 @@ fn a_worker_has_no_cluster() {
 #[test]
 fn an_unreadable_manifest_is_an_error_that_names_sudo() {
     let world = node("");
-    let manifest = world.surroundings.root.join(MANIFEST);
+    let manifest = world.process_env.root.join(MANIFEST);
     fs::set_permissions(&manifest, fs::Permissions::from_mode(0o000)).unwrap();
     match world.resolve(&[]) {
         Ok(_) => assert!(rustix::process::geteuid().is_root(), "only root reads every file"),
         Err(failure) => {
-            assert_eq!(failure, denied(&manifest));
+            assert_eq!(failure, permission_error(&manifest));
             assert!(failure.hint.unwrap().contains("sudo"));
         }
     }

@@ -16,7 +16,7 @@ use crate::session::{Failure, dirs};
 pub struct Environment(BTreeMap<String, String>);
 
 impl Environment {
-    pub fn of_process() -> Self {
+    pub fn from_process() -> Self {
         Self::from_pairs(
             std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?))),
         )
@@ -47,11 +47,11 @@ impl Environment {
 
 /// The environment of a command.
 #[derive(Clone, Debug)]
-pub struct Surroundings {
+pub struct ProcessEnv {
     pub environment: Environment,
     pub home: Option<PathBuf>,
     /// The default inventory paths, in search order.
-    pub places: Vec<PathBuf>,
+    pub inventory_paths: Vec<PathBuf>,
     /// The inventory of the playground, if there is one.
     pub playground: Option<PathBuf>,
     /// The directory below which kubelet and kubeadm keep their files.
@@ -66,16 +66,16 @@ pub struct Surroundings {
     pub columns: Option<usize>,
 }
 
-impl Surroundings {
+impl ProcessEnv {
     /// Reads the environment of this process.
     pub fn detect(colour: bool, columns: Option<usize>) -> Self {
         let dirs = etcetera::choose_base_strategy().ok();
         let user = dirs.as_ref().map(|dirs| dirs.config_dir().join("etcdops").join("etcdops.yaml"));
         let places = [Some("./etcdops.yaml".into()), user, Some("/etc/etcdops/etcdops.yaml".into())];
         Self {
-            environment: Environment::of_process(),
+            environment: Environment::from_process(),
             home: dirs.as_ref().map(|dirs| dirs.home_dir().to_owned()),
-            places: places.into_iter().flatten().collect(),
+            inventory_paths: places.into_iter().flatten().collect(),
             playground: dirs.map(|dirs| layout::inventory_path(&root_in(&dirs.data_dir()))),
             root: "/".into(),
             records: dirs::records(),
