@@ -80,7 +80,7 @@ impl RealTransport {
             http: Http::new(dialer.clone(), world),
             dialer,
             hosts,
-            backup_store: BackupStore::of(cluster),
+            backup_store: BackupStore::for_cluster(cluster),
             cluster: Box::new(cluster.clone()),
             records: None,
             simulation: None,
@@ -212,7 +212,7 @@ impl Transport for RealTransport {
         })
     }
 
-    fn expect(&self, names: &[&str]) {
+    fn preconnect(&self, names: &[&str]) {
         if self.simulation.is_some() {
             return;
         }
@@ -236,7 +236,7 @@ impl Transport for RealTransport {
         Some(Box::pin(async move { hosts.await_proxied_login(&host, timeout).await }))
     }
 
-    fn reaches_hosts(&self) -> bool {
+    fn can_reach_hosts(&self) -> bool {
         self.hosts.is_some()
     }
 
@@ -244,7 +244,7 @@ impl Transport for RealTransport {
         self.dialer.silent_for(url)
     }
 
-    fn records(&self) -> Option<&Path> {
+    fn records_dir(&self) -> Option<&Path> {
         self.records.as_deref()
     }
 

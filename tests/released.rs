@@ -218,7 +218,7 @@ fn an_unfinished_run_is_listed_and_shown() {
     assert_eq!((&row["id"], &row["cluster"]), (&FIRST.run().into(), &"lab".into()), "{listed}");
     let shown = cli.run(["runs", "show", "--plan"]).code(0);
     let _ = shown
-        .shows(&["Announce upgrade on etcd-1, etcd-2, etcd-3", "/etc/notice"])
+        .stdout_contains(&["Announce upgrade on etcd-1, etcd-2, etcd-3", "/etc/notice"])
         .stderr_contains(&["outcome unknown"]);
 }
 

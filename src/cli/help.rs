@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{Arg, Command};
 
 use super::scan::Scan;
-use super::{mistakes, spellings};
+use super::{spellings, usage_errors};
 use crate::engine::runbook::command::COMMANDS;
 use crate::session::{Exit, Failure};
 use crate::ui::paint::Paint;
@@ -81,7 +81,7 @@ pub(super) fn run(ui: &Ui, args: &HelpArgs, root: &Command) -> Result<Exit, Fail
             let scan = Scan::new(root, &spellings::translate(root, &line)?);
             if let Some((_, unknown)) = scan.positionals.get(scan.path.len()) {
                 let topics = TOPICS.map(|(name, _)| name);
-                return Err(mistakes::unknown_command(
+                return Err(usage_errors::unknown_command(
                     &scan,
                     unknown,
                     if scan.path.is_empty() { &topics } else { &[] },
@@ -123,7 +123,7 @@ impl Style {
     }
 
     pub(super) fn of_stderr(ui: &Ui) -> Self {
-        Self { paint: ui.paint_talk(), ..Self::of_stdout(ui) }
+        Self { paint: ui.paint_stderr(), ..Self::of_stdout(ui) }
     }
 
     /// The help of the scanned command.

@@ -10,7 +10,7 @@ use crate::base::printable::escape_line;
 use crate::base::quote::join;
 use crate::session::Exit;
 use crate::ui::prompt::{NoTerminal, Prompt};
-use crate::ui::{OutputOptions, Ui, can_ask};
+use crate::ui::{OutputOptions, Ui, can_prompt};
 
 /// Options that forbid questions.
 const UNASKED: [&str; 9] = ["--plan", "--manual", "--yes", "-y", "--plan-out", "-o", "--output", "--quiet", "-q"];
@@ -19,7 +19,7 @@ const UNASKED: [&str; 9] = ["--plan", "--manual", "--yes", "-y", "--plan-out", "
 pub(super) fn ask(argv: &[OsString], error: &clap::Error, command: &Command) -> Option<Result<Vec<OsString>, Exit>> {
     let plain: Vec<&str> = argv.iter().filter_map(|word| word.to_str()).collect();
     let is_unasked = |word: &&str| UNASKED.contains(&word.split('=').next().unwrap_or(word));
-    if !can_ask() || plain.len() != argv.len() || plain.iter().any(is_unasked) {
+    if !can_prompt() || plain.len() != argv.len() || plain.iter().any(is_unasked) {
         return None;
     }
     let ui = Ui::new(OutputOptions::default());
@@ -42,10 +42,10 @@ pub(super) fn ask(argv: &[OsString], error: &clap::Error, command: &Command) -> 
         ui.info("declined; nothing was changed");
         return Some(Err(Exit::Declined));
     };
-    let whole: Vec<OsString> = argv.iter().cloned().chain(added.into_iter().map(OsString::from)).collect();
-    let shown = whole.iter().skip(1).map(|word| word.to_string_lossy().into_owned());
+    let completed: Vec<OsString> = argv.iter().cloned().chain(added.into_iter().map(OsString::from)).collect();
+    let shown = completed.iter().skip(1).map(|word| word.to_string_lossy().into_owned());
     ui.info(&format!("\n$ etcdops {}\n", escape_line(&join(shown))));
-    Some(Ok(whole))
+    Some(Ok(completed))
 }
 
 fn missing_argument(error: &clap::Error, command: &Command) -> Option<Arg> {

@@ -5,13 +5,13 @@ mod complete;
 mod examples;
 mod help;
 mod missing;
-mod mistakes;
 mod nagios;
 mod no_ssh;
 mod scan;
 mod simulation;
 mod spellings;
 mod subcommands;
+mod usage_errors;
 mod values;
 
 use std::ffi::OsString;
@@ -50,7 +50,7 @@ pub fn command() -> clap::Command {
 }
 
 /// Validates a command line without running it. Accepts etcdctl spellings. `argv[0]` is the binary name.
-pub fn accepts(argv: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error> {
+pub fn validate_argv(argv: &[impl AsRef<std::ffi::OsStr>]) -> Result<(), clap::Error> {
     match parse(&mut argv.iter().map(|arg| arg.as_ref().to_owned()).collect()) {
         Ok(_) => Ok(()),
         Err(Rejected::Parser(error)) => Err(error),
@@ -64,7 +64,7 @@ pub fn run(argv: impl IntoIterator<Item = OsString>) -> u8 {
         complete::print_completions(shell, argv.into_iter(), command());
         return Exit::Done.code();
     }
-    catch_panics();
+    install_panic_hook();
     let argv: Vec<OsString> = argv.into_iter().collect();
     let for_monitoring = nagios::is_requested(&argv);
     let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| parse_and_run(argv, for_monitoring)));
@@ -76,7 +76,7 @@ pub fn run(argv: impl IntoIterator<Item = OsString>) -> u8 {
 }
 
 /// The command tree with global flags and defaults propagated to all subcommands.
-fn built() -> clap::Command {
+fn build_command() -> clap::Command {
     let mut root = command();
     root.build();
     root
@@ -93,23 +93,23 @@ enum Rejected {
 
 /// Parses a command line, translating any etcdctl spellings in `argv` in place.
 fn parse(argv: &mut Vec<OsString>) -> Result<Cli, Rejected> {
-    let strictly = |argv: &[OsString]| Cli::from_arg_matches(&command().try_get_matches_from(argv)?);
-    if let Ok(cli) = strictly(argv) {
+    let parse_strictly = |argv: &[OsString]| Cli::from_arg_matches(&command().try_get_matches_from(argv)?);
+    if let Ok(cli) = parse_strictly(argv) {
         return Ok(cli);
     }
-    *argv = spellings::translate(&built(), argv).map_err(Rejected::Spelling)?;
-    strictly(argv).map_err(Rejected::Parser)
+    *argv = spellings::translate(&build_command(), argv).map_err(Rejected::Spelling)?;
+    parse_strictly(argv).map_err(Rejected::Parser)
 }
 
 /// Prints help, the version or a usage error, or prompts for a missing argument and runs the command.
 fn handle_rejected(argv: &[OsString], rejected: Rejected, for_monitoring: bool) -> Exit {
     let ui = Ui::new(OutputOptions::default());
-    let root = built();
+    let root = build_command();
     let scan = Scan::new(&root, argv);
     let failure = match rejected {
         Rejected::Spelling(failure) => failure,
         Rejected::Parser(error) => match (missing::ask(argv, &error, scan.command), error.kind()) {
-            (Some(Ok(whole)), _) => return parse_and_run(whole, for_monitoring),
+            (Some(Ok(completed)), _) => return parse_and_run(completed, for_monitoring),
             (Some(Err(exit)), _) => return exit,
             (None, ErrorKind::DisplayHelp) => {
                 ui.data(&help::Style::of_stdout(&ui).page(&root, &scan));
@@ -120,13 +120,13 @@ fn handle_rejected(argv: &[OsString], rejected: Rejected, for_monitoring: bool) 
                 return Exit::Done;
             }
             (None, ErrorKind::MissingSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) => {
-                ui.talk(&help::Style::of_stderr(&ui).page(&root, &scan));
+                ui.eprint(&help::Style::of_stderr(&ui).page(&root, &scan));
                 return Exit::Usage;
             }
-            (None, _) => mistakes::explain(&scan, &error),
+            (None, _) => usage_errors::explain(&scan, &error),
         },
     };
-    show(&ui, &failure);
+    show_failure(&ui, &failure);
     if for_monitoring { nagios::unknown(&failure.one_line()) } else { failure.exit }
 }
 
@@ -135,9 +135,9 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
         Ok(cli) => cli,
         Err(rejected) => return handle_rejected(&argv, rejected, for_monitoring),
     };
-    let context = Context::new(GlobalOptions { subcommands: subcommands(), ..cli.global });
-    if let Some(failure) = unsupported_format(context.ui.manner.format, cli.command.as_ref()) {
-        show(&context.ui, &failure);
+    let context = Context::new(GlobalOptions { subcommands: list_subcommands(), ..cli.global });
+    if let Some(failure) = unsupported_format(context.ui.options.format, cli.command.as_ref()) {
+        show_failure(&context.ui, &failure);
         return Exit::Usage;
     }
     let result = execute(&context, cli.command.as_ref());
@@ -151,7 +151,7 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
         Ok(FollowUp::End(Exit::Done)) if context.ui.data_lost() => Exit::Refused,
         Ok(FollowUp::End(exit)) => exit,
         Err(failure) => {
-            show(&context.ui, &failure);
+            show_failure(&context.ui, &failure);
             if for_monitoring {
                 return nagios::unknown(&failure.one_line());
             }
@@ -173,7 +173,7 @@ fn unsupported_format(format: Format, command: Option<&CliCommand>) -> Option<Fa
     }
 }
 
-fn subcommands() -> Vec<String> {
+fn list_subcommands() -> Vec<String> {
     command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
 }
 
@@ -195,7 +195,7 @@ fn execute(context: &Context, command: Option<&CliCommand>) -> Result<FollowUp, 
     result
 }
 
-fn show(ui: &Ui, failure: &Failure) {
+fn show_failure(ui: &Ui, failure: &Failure) {
     if failure.exit == Exit::Bug {
         ui.bug(&failure.message);
         return;
@@ -209,7 +209,7 @@ fn show(ui: &Ui, failure: &Failure) {
 }
 
 /// Reports panics as bugs, on one line with the source location.
-fn catch_panics() {
+fn install_panic_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         std::panic::set_hook(Box::new(|info| {

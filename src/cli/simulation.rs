@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use super::{Cli, Rejected, dispatch, parse, show, subcommands};
+use super::{Cli, Rejected, dispatch, list_subcommands, parse, show_failure};
 use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
@@ -26,7 +26,7 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
     let (ui, output) = Ui::captured(manner, Screen::plain(80));
     let result = match parsed {
         Ok(Cli { global, command: Some(command) }) => {
-            let global = GlobalOptions { subcommands: subcommands(), ..global };
+            let global = GlobalOptions { subcommands: list_subcommands(), ..global };
             let context = Context { ui: Arc::clone(&ui), global, simulation: Some(cluster), skips_password: false };
             Box::pin(dispatch(&context, &command)).await
         }
@@ -35,7 +35,7 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
         Err(Rejected::Spelling(failure)) => Err(failure),
     };
     let exit = result.unwrap_or_else(|failure| {
-        show(&ui, &failure);
+        show_failure(&ui, &failure);
         failure.exit
     });
     Simulated { exit, stdout: output.data(), stderr: output.talk() }

@@ -171,8 +171,8 @@ fn translate_command(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>
         Differs(reason, hint) => {
             let typed: Vec<&str> = typed.iter().map(|(_, word)| word.as_str()).collect();
             let failure = match typed.split_last() {
-                Some((last, _)) if words.contains(&"*") => super::mistakes::unexpected_argument(last),
-                _ => super::mistakes::unknown("command", &typed.join(" ")),
+                Some((last, _)) if words.contains(&"*") => super::usage_errors::unexpected_argument(last),
+                _ => super::usage_errors::unknown("command", &typed.join(" ")),
             };
             return Err(failure.cause(reason).hint(hint));
         }
@@ -203,7 +203,7 @@ fn translate_flags(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>, 
         match found {
             Some((_, Same(own))) => rename(scan.command, flag, own, &mut edited),
             Some((_, Differs(reason, hint))) => {
-                return Err(super::mistakes::unknown("flag", &flag.name).cause(reason).hint(hint));
+                return Err(super::usage_errors::unknown("flag", &flag.name).cause(reason).hint(hint));
             }
             None => {}
         }
@@ -234,7 +234,7 @@ fn editable(line: &[OsString]) -> Vec<Vec<OsString>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::{Rejected, built, parse};
+    use crate::cli::{Rejected, build_command, parse};
 
     fn split_argv(line: &str) -> Vec<OsString> {
         format!("etcdops {line}").split(' ').map(OsString::from).collect()
@@ -333,7 +333,7 @@ mod tests {
 
     #[test]
     fn no_pattern_hides_a_command_and_every_hint_is_valid() {
-        let root = built();
+        let root = build_command();
         for (pattern, meaning) in patterns() {
             assert!(root.clone().try_get_matches_from(split_argv(pattern)).is_err(), "{pattern}");
             let Differs(_, hint) = meaning else { continue };

@@ -4,7 +4,7 @@
 
 use clap::Subcommand;
 
-use super::{built, examples, help};
+use super::{build_command, examples, help};
 use crate::commands;
 use crate::commands::backups::BackupsCommand;
 use crate::session::{Context, Exit, Failure};
@@ -188,7 +188,7 @@ pub(super) async fn dispatch(context: &Context, command: &CliCommand) -> Result<
         CliCommand::Runbooks(args) => commands::runbooks::run(context, args),
         CliCommand::Completions(args) => commands::completions::run(context, args),
         CliCommand::Playground(args) => commands::playground::run(context, args).await,
-        CliCommand::Help(args) => help::run(&context.ui, args, &built()),
+        CliCommand::Help(args) => help::run(&context.ui, args, &build_command()),
         CliCommand::Generate(args) => commands::generate::run(args, super::command()),
     }
 }

@@ -10,7 +10,7 @@ fn the_command_line_is_consistent() {
 
 #[test]
 fn status_is_an_alias_of_health() {
-    assert!(super::accepts(&["etcdops", "status"]).is_ok());
+    assert!(super::validate_argv(&["etcdops", "status"]).is_ok());
 }
 
 /// The commands with the flags of a plan, in order.
@@ -37,7 +37,7 @@ fn commands_that_another_run_blocks_are_known() {
 #[test]
 fn each_command_either_needs_a_cluster_or_not() {
     let alone = ["apply", "completions", "generate", "help", "init", "playground", "resume", "runbooks", "runs"];
-    let flags = ClusterFlags { subcommands: super::subcommands(), ..ClusterFlags::default() }.of_cluster("b");
+    let flags = ClusterFlags { subcommands: super::list_subcommands(), ..ClusterFlags::default() }.of_cluster("b");
     for name in &flags.subcommands {
         let suggested = flags.add_to_text(&format!("etcdops {name}"));
         assert!(suggested.contains("--cluster b") != alone.contains(&name.as_str()), "{suggested}");

@@ -60,7 +60,10 @@ impl Metrics {
     }
 
     pub fn open_files(&self) -> Option<OpenFiles> {
-        Some(OpenFiles { open: whole(self.value("process_open_fds")?), limit: whole(self.value("process_max_fds")?) })
+        Some(OpenFiles {
+            open: to_integer(self.value("process_open_fds")?),
+            limit: to_integer(self.value("process_max_fds")?),
+        })
     }
 }
 
@@ -97,7 +100,7 @@ pub fn is_same_start(one: f64, other: f64) -> bool {
 
 /// The nearest whole number, and 0 for a negative one.
 #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the cast saturates")]
-pub fn whole(value: f64) -> u64 {
+pub fn to_integer(value: f64) -> u64 {
     value.round() as u64
 }
 
@@ -114,15 +117,15 @@ mod tests {
     fn exponents_and_labels_are_read_and_damaged_lines_skipped() {
         let text = "# TYPE a gauge\na 1.2e+06\nb{x=\"1 2\"} 3\nb{x=\"4\"} 5\nb_c{x=\"4\"} 7\nd NaN\ne\nf x\n";
         let metrics = Metrics::parse(text);
-        assert_eq!(metrics.value("a").map(whole), Some(1_200_000));
-        assert_eq!((whole(metrics.total("b", "")), whole(metrics.total("b", "x=\"4\""))), (8, 5));
+        assert_eq!(metrics.value("a").map(to_integer), Some(1_200_000));
+        assert_eq!((to_integer(metrics.total("b", "")), to_integer(metrics.total("b", "x=\"4\""))), (8, 5));
         assert_eq!(["d", "e", "f"].map(|name| metrics.value(name)), [None; 3]);
     }
 
     #[test]
     fn counters_that_were_reset_have_no_difference() {
         let (earlier, later) = (Timings { sum: 1.0, count: 10.0 }, Timings { sum: 2.0, count: 14.0 });
-        assert_eq!(later.since(earlier).and_then(Timings::mean_ms).map(whole), Some(250));
+        assert_eq!(later.since(earlier).and_then(Timings::mean_ms).map(to_integer), Some(250));
         assert_eq!(earlier.since(later), None);
         assert_eq!(later.since(later).and_then(Timings::mean_ms), None);
     }

@@ -54,16 +54,16 @@ impl Model {
     }
 
     /// Voters that must be up: a majority of all voters.
-    pub fn needed(&self) -> usize {
-        needed(self.voter_count())
+    pub fn quorum_size(&self) -> usize {
+        quorum_size(self.voter_count())
     }
 
     pub fn has_quorum(&self) -> bool {
-        self.voter_count() > 0 && self.healthy_voters() >= self.needed()
+        self.voter_count() > 0 && self.healthy_voters() >= self.quorum_size()
     }
 
     /// Whether the cluster has a quorum that depends on voters this machine cannot reach.
-    pub fn is_out_of_sight(&self) -> bool {
+    pub fn is_quorum_unreachable(&self) -> bool {
         self.has_unobserved_quorum && !self.has_quorum()
     }
 
@@ -73,33 +73,33 @@ impl Model {
     }
 
     /// The number of further voters that may fail before the quorum is lost; `None` if it is already lost.
-    pub fn tolerates(&self) -> Option<usize> {
+    pub fn fault_tolerance(&self) -> Option<usize> {
         if self.voter_count() == 0 {
             return None;
         }
-        self.healthy_voters().checked_sub(self.needed())
+        self.healthy_voters().checked_sub(self.quorum_size())
     }
 
     /// Counts the waiting voters as up if that results in a quorum. For display only: guards must not use a forecast to
     /// check quorum.
     #[must_use]
     pub fn forecast(&self) -> Self {
-        let then = self.with_waiting_up();
-        if then.has_quorum() { then } else { self.clone() }
+        let expected = self.with_waiting_up();
+        if expected.has_quorum() { expected } else { self.clone() }
     }
 
     /// The cluster with the waiting voters counted as up, as `health` counts them.
     #[must_use]
     pub fn with_waiting_up(&self) -> Self {
-        let mut then = self.clone();
+        let mut expected = self.clone();
         let still_waits = |member: &ModelMember| {
             let is_stopped = member.host.as_ref().is_some_and(|host| self.stopped.contains(host));
             !member.learner && !is_stopped && member.id.is_some_and(|id| self.waiting.contains(&id))
         };
-        for member in &mut then.members {
+        for member in &mut expected.members {
             member.up |= still_waits(member);
         }
-        then
+        expected
     }
 
     pub fn on_host(&self, host: &str) -> Option<&ModelMember> {
@@ -122,7 +122,7 @@ impl Model {
     ///
     /// # Errors
     /// Fails if `selector` matches several members.
-    pub fn find_at(&self, selector: &str) -> Result<Option<&ModelMember>, Ambiguous> {
+    pub fn find_preferring_host(&self, selector: &str) -> Result<Option<&ModelMember>, Ambiguous> {
         member_lookup::find_at(&self.members, selector)
     }
 
@@ -132,18 +132,18 @@ impl Model {
     }
 
     /// The first version of a member that satisfies the predicate.
-    pub fn any_version(&self, predicate: impl Fn(Version) -> bool) -> Option<Version> {
+    pub fn find_version(&self, predicate: impl Fn(Version) -> bool) -> Option<Version> {
         let mut versions = self.members.iter().filter_map(|member| member.version);
         versions.find(|version| predicate(*version))
     }
 
     /// A one-line summary such as `2 of 3 voters up, can lose 0`.
-    pub fn strip(&self) -> String {
+    pub fn quorum_summary(&self) -> String {
         let learners = self.members.len() - self.voter_count();
-        let tolerance = match self.tolerates() {
+        let tolerance = match self.fault_tolerance() {
             Some(count) => format!("can lose {count}"),
-            None if self.is_out_of_sight() => "the others are unreachable from here".to_owned(),
-            None => format!("{} needed", self.needed()),
+            None if self.is_quorum_unreachable() => "the others are unreachable from here".to_owned(),
+            None => format!("{} needed", self.quorum_size()),
         };
         let learners = match learners {
             0 => String::new(),
@@ -155,7 +155,7 @@ impl Model {
 }
 
 /// The majority of `voters`.
-pub const fn needed(voters: usize) -> usize {
+pub const fn quorum_size(voters: usize) -> usize {
     voters / 2 + 1
 }
 
@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_waiting_voter_counts_only_in_forecasts_and_only_with_others() {
+    fn waiting_voter_counts_only_in_forecasts() {
         let member = |number: u64| ModelMember {
             id: Some(Id(number)),
             name: format!("etcd-{number}"),

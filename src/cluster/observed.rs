@@ -100,7 +100,7 @@ impl fmt::Display for Role {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Standing {
+pub enum MemberHealth {
     Healthy,
     Unhealthy,
     #[default]
@@ -116,7 +116,7 @@ pub struct MemberState {
     pub host: Option<String>,
     /// The client URL that was queried.
     pub endpoint: String,
-    pub standing: Standing,
+    pub standing: MemberHealth,
     pub role: Option<Role>,
     pub version: Option<Version>,
     pub latency_ms: Option<f64>,
@@ -146,14 +146,14 @@ pub struct MemberState {
     pub trusted_ca: Option<Arc<Certificate>>,
     /// Whether its member list matches that of the other members.
     #[serde(default)]
-    pub own_list: OwnList,
+    pub own_list: MemberListView,
     pub cause: Option<Cause>,
 }
 
 /// A member's own member list (IDs, peer URLs, learners) compared with that of the others.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum OwnList {
+pub enum MemberListView {
     /// The member did not report its list. Learners of older versions never do.
     #[default]
     Unknown,
@@ -186,13 +186,13 @@ impl MemberState {
 
 /// What was known about the cluster before this query.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Remembered {
+pub struct LastKnownState {
     pub cluster_id: Option<Id>,
     /// The highest observed revision, or 0 if unknown.
     pub revision: u64,
     pub members: Vec<Member>,
-    #[serde(default, skip_serializing_if = "Earlier::is_empty")]
-    pub earlier: Earlier,
+    #[serde(default, skip_serializing_if = "FormerIds::is_empty")]
+    pub earlier: FormerIds,
     #[serde(default, skip_serializing_if = "Placement::is_empty")]
     pub placement: Placement,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -202,12 +202,12 @@ pub struct Remembered {
 /// The IDs that a cluster and its members had before restores and rebuilds, the oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Earlier {
+pub struct FormerIds {
     pub clusters: Vec<Id>,
     pub members: Vec<Id>,
 }
 
-impl Earlier {
+impl FormerIds {
     pub fn is_empty(&self) -> bool {
         self.clusters.is_empty() && self.members.is_empty()
     }
@@ -223,11 +223,11 @@ impl Earlier {
     }
 }
 
-impl Remembered {
+impl LastKnownState {
     /// Prepares a recovery from a host that the operator chose. If that host was retired, clears the list of retired
     /// hosts.
     #[must_use]
-    pub fn choosing(mut self, host: Option<&str>) -> Self {
+    pub fn with_chosen_host(mut self, host: Option<&str>) -> Self {
         if host.is_some_and(|host| self.placement.retired.contains_key(host)) {
             self.placement.retired.clear();
         }
@@ -307,7 +307,7 @@ impl Observed {
     }
 
     /// The entries of etcd's member list, each with its observed state.
-    fn listed(&self) -> impl Iterator<Item = (&MemberState, &Member)> {
+    fn listed_members(&self) -> impl Iterator<Item = (&MemberState, &Member)> {
         self.members.iter().filter_map(|state| Some((state, state.member.as_ref()?)))
     }
 
@@ -331,16 +331,16 @@ impl Observed {
 
     /// Whether etcd on this host has never had data: it has no member, or one that has never started.
     pub fn is_new_on(&self, host: &str) -> bool {
-        if let Some((_, member)) = self.listed().find(|(state, _)| state.host.as_deref() == Some(host)) {
+        if let Some((_, member)) = self.listed_members().find(|(state, _)| state.host.as_deref() == Some(host)) {
             return !member.started();
         }
         // A started member whose host is unknown may be on this one.
-        self.member_list_known && self.listed().all(|(state, member)| state.host.is_some() || !member.started())
+        self.member_list_known && self.listed_members().all(|(state, member)| state.host.is_some() || !member.started())
     }
 
     /// The current member list, falling back to the last known one.
-    pub fn members_or<'a>(&'a self, before: &'a Remembered) -> Vec<&'a Member> {
-        let listed: Vec<&Member> = self.listed().map(|(_, member)| member).collect();
+    pub fn members_or<'a>(&'a self, before: &'a LastKnownState) -> Vec<&'a Member> {
+        let listed: Vec<&Member> = self.listed_members().map(|(_, member)| member).collect();
         if listed.is_empty() {
             return before.members.iter().collect();
         }
@@ -355,12 +355,12 @@ impl Observed {
     }
 
     /// Merges this observation into the last known state.
-    pub fn or_remembered(&self, before: &Remembered) -> Remembered {
+    pub fn or_last_known(&self, before: &LastKnownState) -> LastKnownState {
         let mut earlier = before.earlier.clone();
         if before.cluster_id.zip(self.cluster_id).is_some_and(|(then, now)| then != now) {
             earlier.add(before.cluster_id, &before.members);
         }
-        Remembered {
+        LastKnownState {
             earlier,
             placement: before.placement.clone(),
             // Members that have lost their data start without authentication.
@@ -373,33 +373,34 @@ impl Observed {
 
     /// The model that a plan starts from: the members that etcd lists. Healthy ones are up.
     pub fn model(&self) -> Model {
-        let members = self.listed().map(|(state, member)| ModelMember {
+        let members = self.listed_members().map(|(state, member)| ModelMember {
             id: Some(member.id),
             name: member.name.clone(),
             host: state.host.clone(),
             peer_urls: member.peer_urls.clone(),
             client_urls: member.client_urls.clone(),
             learner: member.learner,
-            up: state.standing == Standing::Healthy,
+            up: state.standing == MemberHealth::Healthy,
             version: state.version,
         });
         let model = Model { cluster_id: self.cluster_id, members: members.collect(), ..Model::default() };
         let has_unobserved_quorum = self.quorum_verified && model.voter_count() > 0 && !model.has_quorum();
         let waiting = if self.quorum_verified { BTreeSet::new() } else { self.waiting_voters() };
         // If enough voters are running, the lack of quorum has another cause, and starting more would not help.
-        let too_few = model.healthy_voters() + waiting.len() < model.needed();
+        let too_few = model.healthy_voters() + waiting.len() < model.quorum_size();
         Model { has_unobserved_quorum, waiting: if too_few { waiting } else { BTreeSet::new() }, ..model }
     }
 
     /// Voters that respond but have no leader.
     fn waiting_voters(&self) -> BTreeSet<Id> {
-        let waits = |state: &MemberState| {
+        let is_waiting = |state: &MemberState| {
             // The others refuse a member with an expired certificate.
             let is_refused = state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
-            let is_separate = matches!(state.own_list, OwnList::Other(_));
-            state.standing == Standing::Unhealthy && state.leader.is_none() && !is_refused && !is_separate
+            let is_separate = matches!(state.own_list, MemberListView::Other(_));
+            state.standing == MemberHealth::Unhealthy && state.leader.is_none() && !is_refused && !is_separate
         };
-        let waiting = self.listed().filter(|(state, member)| waits(state) && member.started() && !member.learner);
+        let waiting =
+            self.listed_members().filter(|(state, member)| is_waiting(state) && member.started() && !member.learner);
         waiting.map(|(_, member)| member.id).collect()
     }
 }
@@ -409,7 +410,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_revision_of_another_cluster_does_not_count() {
+    fn foreign_revision_is_ignored() {
         let member = Member {
             id: Id(1),
             name: "etcd-1".to_owned(),

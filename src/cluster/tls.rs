@@ -49,7 +49,7 @@ impl TlsMaterial {
 
     /// The certificate with which we identify ourselves.
     pub fn own_certificate(&self) -> Option<Certificate> {
-        Certificate::read(self.identity.as_ref()?.chain.first()?)
+        Certificate::from_der(self.identity.as_ref()?.chain.first()?)
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 use serde_json::json;
 
 use crate::base::duration::Span;
-use crate::cluster::observed::{MemberState, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::findings::problem::{Code, Problem};
 use crate::observe::alarms::Alarm;
 use crate::observe::compare::{HashPolicy, compare_members};
@@ -61,7 +61,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let remaining = || Span(timeout.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;
     let mut evidence = observe_with_evidence(cluster, &transport, remaining(), Depth::Thorough).await;
-    let is_healthy = |state: &MemberState| state.standing == Standing::Healthy;
+    let is_healthy = |state: &MemberState| state.standing == MemberHealth::Healthy;
     if !evidence.observed.members.iter().any(is_healthy) {
         return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));
     }

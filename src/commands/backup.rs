@@ -5,7 +5,7 @@ use serde_json::json;
 use super::backups;
 use crate::base::duration::Span;
 use crate::base::quote::quote;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::connect::RealTransport;
 use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
@@ -15,7 +15,7 @@ use crate::session::remembered::save_observed;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};
 use crate::session::{Context, Exit, Failure, choose};
-use crate::ui::can_ask;
+use crate::ui::can_prompt;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct BackupArgs {
@@ -79,19 +79,19 @@ async fn choose_host(
     let example = names.first().map_or_else(|| "HOST".to_owned(), |name| quote(name));
     let missing = Failure::usage("--offline needs the host to stop and back up")
         .hint(format!("etcdops backup --offline {example}"));
-    if names.is_empty() || options.yes || options.is_dry_run() || !can_ask() {
+    if names.is_empty() || options.yes || options.is_dry_run() || !can_prompt() {
         return Err(missing);
     }
     let observed = choose::observe_members(settings, transport).await;
     let state = |name: &str| match observed.on_host(name) {
         None => (4, "not a member"),
         Some(state) => match state.standing {
-            Standing::Healthy if state.member.as_ref().map(|member| member.id) == observed.leader => {
+            MemberHealth::Healthy if state.member.as_ref().map(|member| member.id) == observed.leader => {
                 (1, "healthy, leader")
             }
-            Standing::Healthy => (0, "healthy"),
-            Standing::Unhealthy => (2, "unhealthy"),
-            Standing::Unreachable => (3, "unreachable"),
+            MemberHealth::Healthy => (0, "healthy"),
+            MemberHealth::Unhealthy => (2, "unhealthy"),
+            MemberHealth::Unreachable => (3, "unreachable"),
         },
     };
     let mut rows: Vec<(String, String)> =

@@ -12,7 +12,7 @@ use super::logs::select_hosts;
 use crate::base::duration::Span;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::quote::quote;
-use crate::cluster::certificate::{Certificate, CertificateAuthority, all};
+use crate::cluster::certificate::{Certificate, CertificateAuthority, decode_pem};
 use crate::cluster::host::{ClusterConfig, TlsFiles};
 use crate::observe::execute_query;
 use crate::op::host::{CertificateState, CertificatesState};
@@ -119,9 +119,9 @@ pub(super) fn key_location(given: &str) -> Result<String, Failure> {
     if given.split_once(':').is_some_and(|(host, path)| !host.contains('/') && path.starts_with('/')) {
         return Ok(given.to_owned());
     }
-    let whole = std::fs::canonicalize(given);
-    let whole = whole.map_err(|error| Failure::usage(format!("cannot read the CA key {given}: {error}")))?;
-    Ok(whole.display().to_string())
+    let absolute = std::fs::canonicalize(given);
+    let absolute = absolute.map_err(|error| Failure::usage(format!("cannot read the CA key {given}: {error}")))?;
+    Ok(absolute.display().to_string())
 }
 
 /// The text of a file that the operator has named.
@@ -198,7 +198,7 @@ fn client_certificates(tls: &TlsFiles) -> CertificatesState {
 async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let (name, text) = (args.ca.display(), read(&args.ca)?);
-    let found = Certificate::all(&text);
+    let found = Certificate::all_from_pem(&text);
     let [new] = found.as_slice() else {
         return Err(Failure::usage(format!("cannot use {name}: it contains {} certificates, expected 1", found.len())));
     };
@@ -209,7 +209,7 @@ async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failur
     require_key(&ca_key, &text, &args.ca)?;
     require_trust(&settings.cluster.tls, &text, &args.ca)?;
     let parameters = non_empty_parameters([
-        ("ca", json!(crate::cluster::certificate::pem(&all(&text)))),
+        ("ca", json!(crate::cluster::certificate::encode_pem(&decode_pem(&text)))),
         ("ca_key", json!(ca_key)),
         ("valid_for", json!(args.valid_for)),
     ]);
@@ -223,7 +223,7 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
     }
     let read = read_limited(Path::new(key), MAX_TEXT_FILE_SIZE)
         .map_err(|error| Failure::usage(format!("cannot read the CA key {key}: {error}")))?;
-    let found = CertificateAuthority::of(&read, &all(new));
+    let found = CertificateAuthority::of(&read, &decode_pem(new));
     found.map(drop).map_err(|reason| {
         Failure::refused(format!("{key} cannot sign for {}: {reason}", file.display())).cause("nothing was changed")
     })
@@ -233,7 +233,7 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
 fn require_trust(tls: &TlsFiles, new: &str, file: &Path) -> Result<(), Failure> {
     let Some(own) = &tls.ca else { return Ok(()) };
     let trusted = read(own)?;
-    if all(new).iter().all(|new| all(&trusted).contains(new)) {
+    if decode_pem(new).iter().all(|new| decode_pem(&trusted).contains(new)) {
         return Ok(());
     }
     let (own, file) = (own.display().to_string(), file.display().to_string());
@@ -252,7 +252,8 @@ async fn retire(context: &Context, options: &ActOptions) -> Result<Exit, Failure
 fn own_chains(cluster: &ClusterConfig) -> Vec<String> {
     let sets = std::iter::once(&cluster.tls).chain(cluster.hosts.iter().filter_map(|host| host.tls.as_ref()));
     let files = sets.flat_map(|tls| client_certificates(tls).files).filter(|file| file.setting == "cert");
-    let mut chains: Vec<String> = files.map(|file| crate::cluster::certificate::pem(&all(&file.pem))).collect();
+    let mut chains: Vec<String> =
+        files.map(|file| crate::cluster::certificate::encode_pem(&decode_pem(&file.pem))).collect();
     chains.sort();
     chains.dedup();
     chains
@@ -292,6 +293,6 @@ mod tests {
         let chains =
             own_chains(&ClusterConfig { tls: general, hosts: vec![host], ..ClusterConfig::default() }).concat();
         assert!(!chains.contains("PRIVATE KEY"));
-        assert!(all(&(first + &second)).iter().all(|certificate| all(&chains).contains(certificate)));
+        assert!(decode_pem(&(first + &second)).iter().all(|certificate| decode_pem(&chains).contains(certificate)));
     }
 }

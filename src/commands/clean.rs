@@ -24,7 +24,7 @@ use crate::session::confirm::confirm;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, misplaced};
 use crate::transport::Transport;
-use crate::ui::{can_ask, clean_view};
+use crate::ui::{can_prompt, clean_view};
 
 /// Long enough to read some pages of each data directory, and the digest of each file.
 const QUERY_TIMEOUT: Span = Span(Duration::from_secs(300));
@@ -55,22 +55,22 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
-    let fates = examine(context, &settings, &transport, &hosts, true).await?;
+    let decisions = examine(context, &settings, &transport, &hosts, true).await?;
     let ui = &context.ui;
     if ui.is_json() {
-        ui.json(&clean_view::json(&settings.cluster, &fates));
-    } else if !fates.is_empty() {
-        ui.data(&clean_view::table(&fates).render(ui.paint(), ui.screen.data_columns));
+        ui.json(&clean_view::json(&settings.cluster, &decisions));
+    } else if !decisions.is_empty() {
+        ui.data(&clean_view::table(&decisions).render(ui.paint(), ui.screen.data_columns));
     }
-    let going: Vec<&CleanupDecision> = fates.iter().filter(|fate| fate.goes).collect();
-    if going.is_empty() {
+    let removable: Vec<&CleanupDecision> = decisions.iter().filter(|decision| decision.is_removable).collect();
+    if removable.is_empty() {
         ui.info("Nothing to delete.");
         return Ok(Exit::Done);
     }
     if args.plan {
         return Ok(Exit::Done);
     }
-    remove(context, &settings, &transport, (&hosts, &going), args.yes).await
+    remove(context, &settings, &transport, (&hosts, &removable), args.yes).await
 }
 
 /// Lists what a given-up run has left on hosts, and offers to remove what is not needed. `yes` agreed to giving up the run, not to this: then
@@ -86,24 +86,24 @@ pub(super) async fn offer(
     if hosts.is_empty() {
         return Ok(());
     }
-    let mut fates = examine(context, settings, transport, hosts, true).await?;
-    fates.retain(|fate| fate.data_dir.run.as_deref() == Some(run.as_str()));
+    let mut decisions = examine(context, settings, transport, hosts, true).await?;
+    decisions.retain(|decision| decision.data_dir.run.as_deref() == Some(run.as_str()));
     let ui = &context.ui;
-    for fate in &fates {
-        let (host, data_dir) = (&fate.host, &fate.data_dir);
-        ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, format_bytes(data_dir.size), fate.reason));
+    for decision in &decisions {
+        let (host, data_dir) = (&decision.host, &decision.data_dir);
+        ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, format_bytes(data_dir.size), decision.reason));
     }
-    let going: Vec<&CleanupDecision> = fates.iter().filter(|fate| fate.goes).collect();
-    if going.is_empty() {
+    let removable: Vec<&CleanupDecision> = decisions.iter().filter(|decision| decision.is_removable).collect();
+    if removable.is_empty() {
         return Ok(());
     }
-    if yes || !can_ask() {
-        let named: BTreeSet<&str> = going.iter().map(|fate| fate.host.as_str()).collect();
+    if yes || !can_prompt() {
+        let named: BTreeSet<&str> = removable.iter().map(|decision| decision.host.as_str()).collect();
         let named = join(["etcdops", "clean"].into_iter().chain(named));
         ui.hint(&format!("to delete data that is no longer needed: {named}"));
         return Ok(());
     }
-    match remove(context, settings, transport, (hosts, &going), false).await {
+    match remove(context, settings, transport, (hosts, &removable), false).await {
         Err(failure) if failure.exit == Exit::Declined => {
             ui.info("Nothing was removed.");
             Ok(())
@@ -117,45 +117,48 @@ async fn remove(
     context: &Context,
     settings: &Settings,
     transport: &RealTransport,
-    (hosts, going): (&[Host], &[&CleanupDecision]),
+    (hosts, removable): (&[Host], &[&CleanupDecision]),
     yes: bool,
 ) -> Result<Exit, Failure> {
-    for fate in going.iter().filter(|fate| fate.put_back) {
-        let place = format!("{}:{}", fate.host, fate.data_dir.path);
+    for decision in removable.iter().filter(|decision| decision.put_back) {
+        let place = format!("{}:{}", decision.host, decision.data_dir.path);
         let then = if yes { "--yes keeps it." } else { "Deleting it removes that option." };
         context.ui.warn(&format!("`etcdops recover --put-back` could start etcd from {place}. {then}"));
     }
-    let going: Vec<&CleanupDecision> = going.iter().copied().filter(|fate| !(yes && fate.put_back)).collect();
-    if going.is_empty() {
+    let removable: Vec<&CleanupDecision> =
+        removable.iter().copied().filter(|decision| !(yes && decision.put_back)).collect();
+    if removable.is_empty() {
         context.ui.info("Nothing was removed.");
         return Ok(Exit::Done);
     }
-    let total = going.iter().map(|fate| fate.data_dir.size).sum();
+    let total = removable.iter().map(|decision| decision.data_dir.size).sum();
     let question = Question {
         text: format!(
             "Permanently delete {} ({}) from the hosts of {}?",
-            format_count(going.len() as u64, "old copy", "old copies"),
+            format_count(removable.len() as u64, "old copy", "old copies"),
             format_bytes(total),
             settings.cluster.name
         ),
-        detail: going.iter().map(|fate| format!("{}: {}", fate.host, fate.data_dir.path)).collect(),
+        detail: removable.iter().map(|decision| format!("{}: {}", decision.host, decision.data_dir.path)).collect(),
         kind: QuestionKind::Typed(settings.cluster.name.clone()),
     };
     confirm(context, &question, yes, "nothing was removed").await?;
     if !yes {
         // A member or a backup may have been lost while the prompt was open.
         let again = examine(context, settings, transport, hosts, false).await?;
-        let still = |fate: &&&CleanupDecision| {
-            again.iter().any(|now| now.goes && (&now.host, &now.data_dir.path) == (&fate.host, &fate.data_dir.path))
+        let still = |decision: &&&CleanupDecision| {
+            again.iter().any(|now| {
+                now.is_removable && (&now.host, &now.data_dir.path) == (&decision.host, &decision.data_dir.path)
+            })
         };
-        if let Some(changed) = going.iter().find(|fate| !still(fate)) {
+        if let Some(changed) = removable.iter().find(|decision| !still(decision)) {
             let place = format!("{}:{}", changed.host, changed.data_dir.path);
             return Err(Failure::refused(format!("cannot delete {place}: it is no longer safe to delete"))
                 .cause("nothing was removed")
                 .hint("to see why: etcdops clean --plan"));
         }
     }
-    delete(context, transport, &going).await
+    delete(context, transport, &removable).await
 }
 
 /// Decides for each data directory on these hosts whether it can be removed. Asks all hosts of the cluster: one may
@@ -189,16 +192,16 @@ async fn examine(
         return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint("etcdops config check"));
     }
     mark_other_histories(&mut found, &observed, transport, QUERY_TIMEOUT).await;
-    let mut fates = decide(&found, &observed, &backup_list);
-    fates.retain(|fate| hosts.iter().any(|host| host.name == fate.host));
-    find_put_back(&mut fates, &observed, transport, QUERY_TIMEOUT).await;
-    Ok(fates)
+    let mut decisions = decide(&found, &observed, &backup_list);
+    decisions.retain(|decision| hosts.iter().any(|host| host.name == decision.host));
+    find_put_back(&mut decisions, &observed, transport, QUERY_TIMEOUT).await;
+    Ok(decisions)
 }
 
-async fn delete(context: &Context, transport: &RealTransport, going: &[&CleanupDecision]) -> Result<Exit, Failure> {
+async fn delete(context: &Context, transport: &RealTransport, removable: &[&CleanupDecision]) -> Result<Exit, Failure> {
     let mut on: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for fate in going {
-        on.entry(&fate.host).or_default().push(fate.data_dir.path.clone());
+    for decision in removable {
+        on.entry(&decision.host).or_default().push(decision.data_dir.path.clone());
     }
     let removals = on.into_iter().map(async |(host, paths)| {
         let call = host_call(host, op::RemoveOldDataDirs { paths }, REMOVAL);
@@ -207,7 +210,7 @@ async fn delete(context: &Context, transport: &RealTransport, going: &[&CleanupD
     let failures: Vec<String> =
         join_all(removals).await.into_iter().filter_map(|ended| Some(ended.err()?.to_string())).collect();
     if failures.is_empty() {
-        context.ui.info(&format!("Deleted {}.", format_count(going.len() as u64, "old copy", "old copies")));
+        context.ui.info(&format!("Deleted {}.", format_count(removable.len() as u64, "old copy", "old copies")));
         return Ok(Exit::Done);
     }
     let failure = Failure::new(Exit::Failed, "failed to delete some of the old data")

@@ -13,7 +13,7 @@ use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, choose};
 use crate::transport::Transport;
-use crate::ui::can_ask;
+use crate::ui::can_prompt;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct ConvergeArgs {
@@ -37,7 +37,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     let version = args.to.or(settings.want_version);
     let mut members = args.members.or(settings.want_members);
     let is_declared = members.is_some() || version.is_some();
-    if !is_declared && (args.act.is_dry_run() || args.act.yes || !can_ask()) {
+    if !is_declared && (args.act.is_dry_run() || args.act.yes || !can_prompt()) {
         return Err(undeclared(&settings));
     }
     let install = args.install.parameters()?;
@@ -160,9 +160,9 @@ fn not_as_declared(cluster: &str, found: &[String], refused: Failure) -> Failure
     if found.is_empty() {
         return refused;
     }
-    let what = format!("{cluster} differs from the declared state and cannot converge now");
+    let message = format!("{cluster} differs from the declared state and cannot converge now");
     let causes = found.iter().cloned().chain([refused.message]).chain(refused.causes).collect();
-    Failure { exit: Exit::Differs, message: what, causes, ..refused }
+    Failure { exit: Exit::Differs, message, causes, ..refused }
 }
 
 /// Whether the version is older than that of a member. `None`: all have it.

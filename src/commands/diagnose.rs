@@ -35,7 +35,7 @@ pub struct DiagnoseArgs {
 
 pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure> {
     let ui = &context.ui;
-    if ui.manner.format == Format::Nagios {
+    if ui.options.format == Format::Nagios {
         return Err(Failure::usage("`diagnose` does not support -o nagios").hint("etcdops health -o nagios"));
     }
     if !(SHORTEST..=LONGEST).contains(&args.window) {
@@ -48,7 +48,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     let cluster = &settings.cluster;
     ui.status(Some(&format!("Sampling {} for {}", cluster.name, args.window)));
     if settings.knows_hosts {
-        transport.expect(&cluster.hosts.iter().map(|host| host.name.as_str()).collect::<Vec<_>>());
+        transport.preconnect(&cluster.hosts.iter().map(|host| host.name.as_str()).collect::<Vec<_>>());
     }
     let mut evidence = observe_with_evidence(cluster, &transport, timeout, Depth::Brief).await;
     if let Some(proxy) = evidence.observed.hidden_by_proxy() {

@@ -71,7 +71,7 @@ pub async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> 
         return fleet::run(context, args).await;
     }
     let (settings, transport, left) = context.load_and_connect_timed().await?;
-    let timeout = time_limit(context.ui.manner.format, settings.timeout, left);
+    let timeout = time_limit(context.ui.options.format, settings.timeout, left);
     let mut rounds = Rounds::new(args);
     let Some(interval) = args.watch else {
         let mode = match (args.accept_state, args.deep) {
@@ -111,7 +111,7 @@ pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec
     let mut rounds = Rounds::default();
     let (evidence, health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::Once).await;
     show(context, &settings, &evidence, &health, &advice(context, &settings, &evidence, &health, &rounds), false);
-    Ok((exit(context.ui.manner.format, &health), with_flags(&health, context.ui.cluster_flags()).problems()))
+    Ok((exit(context.ui.options.format, &health), with_flags(&health, context.ui.cluster_flags()).problems()))
 }
 
 async fn once(
@@ -130,7 +130,7 @@ async fn once(
     }
     let notes = if mode == Mode::Again { Vec::new() } else { advice(context, settings, &evidence, &health, rounds) };
     show(context, settings, &evidence, &health, &notes, mode == Mode::Again);
-    exit(context.ui.manner.format, &health)
+    exit(context.ui.options.format, &health)
 }
 
 /// The notes about a cluster. Only one of the inventory gets advice, and the playground is temporary.
@@ -175,7 +175,7 @@ fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &He
     let cluster = &settings.cluster;
     let observed = &evidence.with_last_known_members(cluster);
     let health = with_flags(health, ui.cluster_flags());
-    match ui.manner.format {
+    match ui.options.format {
         Format::Json => health_view::health_json(ui, cluster, observed, &health, again),
         Format::Nagios => ui.data(&health_view::nagios_line(cluster, observed, &health, nagios(&health))),
         Format::Prometheus => {

@@ -9,7 +9,7 @@ use super::backups::revision::described;
 use crate::base::hint::etcdops;
 use crate::base::id::RunId;
 use crate::base::printable::escape_key;
-use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::connect::RealTransport;
 use crate::etcd_files::keys::{DatabasePart, Selection};
 use crate::etcd_files::{Agreement, BackupList, How, StoredBackup};
@@ -62,7 +62,7 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
     let source = reader.open(&kept, None)?;
     let damaged = |damage| unreadable(&manifest.name, &damage);
     let (selection, similar) = select(ui, args, &source, &manifest.name)?;
-    let query = HistoryQuery::of(manifest, &source, &selection).map_err(damaged)?;
+    let query = HistoryQuery::for_backup(manifest, &source, &selection).map_err(damaged)?;
     let is_one_key = selection.key.is_some();
     let listing = Listing { limit: usize::from(args.rows), all: args.all || is_one_key, by_revision: is_one_key };
     let taken = (matches!(manifest.how, How::Live | How::History) && !manifest.is_altered()).then_some(manifest.taken);
@@ -152,13 +152,13 @@ pub(super) async fn save(context: &Context, settings: &Settings, transport: &Rea
 fn sources(observed: &Observed) -> Vec<&MemberState> {
     let is_source = |state: &&MemberState| {
         let is_foreign = state.cluster_id.zip(observed.cluster_id).is_some_and(|(own, cluster)| own != cluster);
-        state.standing != Standing::Unreachable
+        state.standing != MemberHealth::Unreachable
             && !is_foreign
             && state.member.as_ref().is_none_or(|member| !member.learner)
     };
     let mut found: Vec<&MemberState> = observed.members.iter().filter(is_source).collect();
     found.sort_by_key(|state| {
-        (state.standing != Standing::Healthy, Reverse(state.revision), state.role == Some(Role::Leader))
+        (state.standing != MemberHealth::Healthy, Reverse(state.revision), state.role == Some(Role::Leader))
     });
     found
 }

@@ -33,7 +33,7 @@ pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
     let (exit, problems) = match health::run_with_suggestions(context).await {
         Ok(found) => found,
         Err(failure) if failure.no_cluster == Some(NoCluster::NoneConfigured) => {
-            context.ui.talk(FIRST);
+            context.ui.eprint(FIRST);
             return Ok(FollowUp::End(Exit::Usage));
         }
         Err(failure) if failure.no_cluster == Some(NoCluster::Ambiguous) => {
@@ -42,9 +42,9 @@ pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
         }
         Err(failure) => return Err(failure),
     };
-    let is_for_people = context.ui.manner.format == Format::Table && context.ui.shows_data();
+    let is_for_people = context.ui.options.format == Format::Table && context.ui.is_stdout_terminal();
     let offers = offers(&problems);
-    if !is_for_people || context.ui.manner.quiet {
+    if !is_for_people || context.ui.options.quiet {
         return Ok(FollowUp::End(exit));
     }
     if offers.is_empty() {
@@ -53,7 +53,7 @@ pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
     }
     // Whatever changes something shows its plan and asks.
     let entries: Vec<(String, String)> = offers.iter().map(|offer| (join(&offer.argv), offer.reason.clone())).collect();
-    context.ui.talk("");
+    context.ui.eprint("");
     let chosen = Prompt::new(&context.ui).choose("What now?", &entries).await;
     Ok(match chosen {
         Ok(Some(place)) => FollowUp::Command(offers[place].argv.clone()),

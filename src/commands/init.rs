@@ -241,7 +241,7 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
         ]);
     }
     let ui = &context.ui;
-    ui.info(&format!("\n{}", table.render(ui.paint_talk(), ui.screen.talk_columns)));
+    ui.info(&format!("\n{}", table.render(ui.paint_stderr(), ui.screen.talk_columns)));
     for failure in problems::of_sudo(found).into_iter().chain(problems::of_ssh(found)) {
         ui.warn(&failure.text());
         if let Some(hint) = failure.error.remedy() {

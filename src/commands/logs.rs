@@ -19,7 +19,7 @@ use crate::op::{self, CallError};
 use crate::session::remembered::last_record;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, misplaced, signals};
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// The most lines that the first query reads from a host.
 const MAX_LINES: u32 = 20_000;
@@ -115,10 +115,13 @@ async fn query<'h>(
     timeout: Span,
     stream: &LogStream,
 ) -> Vec<Response<'h>> {
-    let queries = hosts.iter().map(|host| {
-        let query = stream.next_query(&host.name, args.grep.as_deref(), context.now(), timeout);
-        async move { Response { host, log: ask_host(&host.name, query, transport, timeout).await, now: context.now() } }
-    });
+    let queries =
+        hosts.iter().map(|host| {
+            let query = stream.next_query(&host.name, args.grep.as_deref(), context.now(), timeout);
+            async move {
+                Response { host, log: query_host(&host.name, query, transport, timeout).await, now: context.now() }
+            }
+        });
     join_all(queries).await
 }
 
@@ -208,7 +211,7 @@ impl LogStream {
         let from = log.from.filter(|from| log.truncated && from > read)?;
         let left_out = format!("the log of {} is too long, so lines before {} are omitted", host.name, rfc3339(from));
         let journal = |at: Timestamp| at.strftime("%F %T UTC").to_string();
-        let rest = log.detected_kind.map_or_else(|| service::manager(host), service::of_kind).log_command(
+        let rest = log.detected_kind.map_or_else(|| service::manager(host), service::manager_for_kind).log_command(
             host,
             &journal(*read),
             &journal(from),
@@ -327,7 +330,7 @@ mod tests {
         let began: Timestamp = "2026-11-20T12:00:00Z".parse().unwrap();
         let mut stream = LogStream::since(began, Span::seconds(600));
         let host = Host::named("etcd-1");
-        let log = |from: &str, cut| LogState { from: from.parse().ok(), truncated: cut, ..LogState::default() };
+        let log = |from: &str, truncated| LogState { from: from.parse().ok(), truncated, ..LogState::default() };
         let (told, rest) = stream.missed_lines(&host, &log("2026-11-20T11:58:00Z", true)).unwrap();
         assert_eq!(told, "the log of etcd-1 is too long, so lines before 2026-11-20T11:58:00Z are omitted");
         assert_eq!(

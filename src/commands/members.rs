@@ -8,7 +8,7 @@ use crate::ui::{Format, health_view};
 
 pub async fn run(context: &Context) -> Result<Exit, Failure> {
     let ui = &context.ui;
-    if ui.manner.format == Format::Nagios {
+    if ui.options.format == Format::Nagios {
         return Err(Failure::usage("`members` does not support -o nagios").hint("etcdops health -o nagios"));
     }
     let (settings, transport, timeout) = context.load_and_connect_timed().await?;

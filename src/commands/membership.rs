@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::connect::RealTransport;
 use crate::observe;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -186,7 +186,7 @@ impl<'a> ConnectedCluster<'a> {
         };
         let reason = match state.host.as_deref() {
             None => format!("the inventory has no host for {member}"),
-            Some(home) if may_ask && state.standing != Standing::Healthy && self.is_unreachable(home).await => {
+            Some(home) if may_ask && state.standing != MemberHealth::Healthy && self.is_unreachable(home).await => {
                 format!("{home} is unreachable")
             }
             Some(_) => return Ok(None),

@@ -26,7 +26,7 @@ pub async fn run(context: &Context, typed: &PlainCommand) -> Result<Exit, Failur
     if command.runbook == debug_log_status::RUNBOOK {
         let hosts = typed.parameters.get("hosts").and_then(Value::as_array).into_iter().flatten();
         let hosts: Vec<String> = hosts.filter_map(Value::as_str).map(str::to_owned).collect();
-        if context.ui.manner.format == Format::Table {
+        if context.ui.options.format == Format::Table {
             return debug_log_status::run(context, &hosts).await;
         }
         debug_log_status::require_services(context, &hosts).await?;

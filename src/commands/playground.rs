@@ -166,10 +166,10 @@ async fn status(context: &Context, root: &Path) -> Result<Exit, Failure> {
 }
 
 fn verdict(observed: &Observed, responses: &[(String, MemberResponse)]) -> Exit {
-    let whole = responses
+    let all_healthy = responses
         .iter()
         .all(|(_, response)| matches!(response, MemberResponse::Healthy { .. } | MemberResponse::NoMember));
-    match (observed.quorum_verified, whole) {
+    match (observed.quorum_verified, all_healthy) {
         (true, true) => Exit::Done,
         (true, false) => Exit::Degraded,
         (false, _) => Exit::NoQuorum,
@@ -188,7 +188,7 @@ fn status_table(status: &Status, responses: &[(String, MemberResponse)]) -> Tabl
     for (host, (_, response)) in status.hosts.iter().zip(responses) {
         let (member, version, tone) = match response {
             MemberResponse::Healthy { role, version } => (format!("healthy, {role}"), version.as_str(), Tone::Good),
-            MemberResponse::Ill(reason) => (reason.clone(), "", Tone::Bad),
+            MemberResponse::Unhealthy(reason) => (reason.clone(), "", Tone::Bad),
             MemberResponse::NoProcess => ("not running".to_owned(), "", Tone::Bad),
             MemberResponse::NoMember => ("none (spare)".to_owned(), "", Tone::Plain),
         };
@@ -208,7 +208,7 @@ fn status_json(root: &Path, status: &Status, responses: &[(String, MemberRespons
     let hosts = status.hosts.iter().zip(responses).map(|(host, (_, response))| {
         let (healthy, role, cause) = match response {
             MemberResponse::Healthy { role, .. } => (Some(true), Some(role), None),
-            MemberResponse::Ill(reason) => (Some(false), None, Some(reason.as_str())),
+            MemberResponse::Unhealthy(reason) => (Some(false), None, Some(reason.as_str())),
             MemberResponse::NoProcess => (Some(false), None, Some("its process does not run")),
             MemberResponse::NoMember => (None, None, None),
         };
@@ -230,11 +230,11 @@ fn status_json(root: &Path, status: &Status, responses: &[(String, MemberRespons
 
 fn failure(error: &PlaygroundError) -> Failure {
     let exit = match error {
-        PlaygroundError::Members { .. }
+        PlaygroundError::InvalidMemberCount { .. }
         | PlaygroundError::NotExecutable { .. }
         | PlaygroundError::NotEtcd { .. }
         | PlaygroundError::TooOld { .. } => Exit::Usage,
-        error if error.after_changes() => Exit::Failed,
+        error if error.has_made_changes() => Exit::Failed,
         _ => Exit::Refused,
     };
     Failure::from_error(exit, error).maybe_hint(error.hint())

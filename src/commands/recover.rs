@@ -26,7 +26,7 @@ use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
-use crate::ui::{Format, can_ask};
+use crate::ui::{Format, can_prompt};
 
 /// The time limit for reading and verifying a backup.
 const ADDING: Span = Span::seconds(3600);
@@ -121,7 +121,7 @@ pub struct RecoverArgs {
 
 pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure> {
     let method = args.method()?;
-    if matches!(method, Method::Guided | Method::Full) && context.ui.manner.format == Format::Nagios {
+    if matches!(method, Method::Guided | Method::Full) && context.ui.options.format == Format::Nagios {
         return Err(Failure::usage("`recover` has no nagios output").hint("etcdops health -o nagios"));
     }
     // `apply` runs a saved plan like any other.
@@ -134,9 +134,9 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
         args.check_without(&settings.cluster)?;
         let restorer = &Restorer { context, options, settings, transport, without: &args.without };
         match carry_out(restorer, args, method.clone(), None).await {
-            Err(failure) if failure.needs_new_plan && !options.yes && !options.is_dry_run() && can_ask() => {
+            Err(failure) if failure.needs_new_plan && !options.yes && !options.is_dry_run() && can_prompt() => {
                 context.ui.warn(&format!("{}. {}", failure.message, failure.causes.join(" ")));
-                context.ui.talk("\nPlanning again from the present state.\n");
+                context.ui.eprint("\nPlanning again from the present state.\n");
             }
             Err(failure) => return Err(Box::pin(reassess::advise(restorer, &method, failure)).await),
             ended => return ended,

@@ -66,7 +66,7 @@ pub struct RestoreKeysArgs {
 pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Failure> {
     let ui = &context.ui;
     let settings = context.settings().await?;
-    let Some(backup_store) = BackupStore::of(&settings.cluster) else {
+    let Some(backup_store) = BackupStore::for_cluster(&settings.cluster) else {
         return Err(Failure::usage(format!("{} has no backup store", settings.cluster.name))
             .hint("set one in the inventory: backups: {store: DIR}"));
     };
@@ -112,7 +112,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     if only_shown {
         // A plan in a file is carried out later.
         if args.act.plan_out.is_none() {
-            restorer.forget_list(&plan.run);
+            restorer.delete_list(&plan.run);
         }
         return Ok(Exit::Done);
     }
@@ -123,7 +123,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
     run_retention::prune(context, &settings);
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);
     if ended.as_ref().is_err_and(is_over) {
-        restorer.forget_list(&plan.run);
+        restorer.delete_list(&plan.run);
     }
     ended.map(|()| Exit::Done)
 }
@@ -138,7 +138,7 @@ fn backup(
     let backup_list = backups::backup_list_of(cluster)?;
     let found = match path_of(&backup_list, name) {
         Some(path) => {
-            let path = std::path::absolute(&path).map_or(path, |whole| whole.display().to_string());
+            let path = std::path::absolute(&path).map_or(path, |absolute| absolute.display().to_string());
             Some(block_in_place(|| backup_store.open_file(&path)).map_err(|error| unusable(name, &error))?)
         }
         None => backup_list.find(name).cloned(),
@@ -203,12 +203,12 @@ fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) 
 fn differences(context: &Context, restorer: KeyRestorer<'_>, plan: &Plan, is_result: bool) -> Result<(), CallError> {
     let ui = &context.ui;
     let list = find_restore_action(plan).and_then(|action| action.with["list"].as_str());
-    let listed = list.map(|list| restorer.listed(&plan.run, list)).transpose()?;
+    let listed = list.map(|list| restorer.open_list(&plan.run, list)).transpose()?;
     let Some(mut listed) = listed.flatten() else {
         return Ok(());
     };
-    let most = if ui.manner.verbose > 0 { usize::MAX } else { FEW };
-    let mut lines = Lines::new(|lines| if is_result { ui.data(lines) } else { ui.talk(lines) });
+    let most = if ui.options.verbose > 0 { usize::MAX } else { FEW };
+    let mut lines = Lines::new(|lines| if is_result { ui.data(lines) } else { ui.eprint(lines) });
     let mut count = 0;
     while let Some(difference) = listed.next_difference()? {
         if !difference.is_final() {

@@ -75,7 +75,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     let undone = find_undone_service_calls(&stored.plan, &stored.state, &transport).await;
     let state = stored.state.preview_resume(&stored.plan, undone.iter().map(|(step, call, _)| (*step, *call)));
     if !context.ui.is_json() {
-        context.ui.talk(&remaining_steps(stored, &state));
+        context.ui.eprint(&remaining_steps(stored, &state));
         for (_, call, saw) in &undone {
             context
                 .ui

@@ -71,9 +71,9 @@ pub fn run(context: &Context, what: &RunbooksCommand) -> Result<Exit, Failure> {
 impl From<CatalogueError> for Failure {
     fn from(error: CatalogueError) -> Self {
         match error {
-            CatalogueError::Unknown { name, suggestion: near } => {
+            CatalogueError::Unknown { name, suggestion } => {
                 let failure = Self::usage(format!("runbook `{name}` not found"));
-                match near {
+                match suggestion {
                     Some(near) => {
                         failure.hint(format!("did you mean `{near}`? List all runbooks with: etcdops runbooks list"))
                     }
@@ -154,9 +154,9 @@ fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {
         let shown = render(found, &entry.source, ui.screen.color_data, ui.screen.data_columns);
         ui.data(&format!("{shown}\n"));
     }
-    let mistakes: usize = checked.iter().map(|(_, found)| found.len()).sum();
+    let error_count: usize = checked.iter().map(|(_, found)| found.len()).sum();
     let runbooks = text::count(checked.len(), "runbook");
-    ui.data(&match mistakes {
+    ui.data(&match error_count {
         0 => format!("{runbooks} checked, no errors"),
         count => format!("{runbooks} checked, {}", text::count(count, "error")),
     });

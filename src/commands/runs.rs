@@ -129,7 +129,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
 async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Option<&Path>) -> Result<Exit, Failure> {
     let stored = crate::session::current_run::fetch_latest_record(context, find_anywhere(context, run).await?).await;
     let page = report::render(&stored, form);
-    if to.is_none() && !context.ui.shows_data() {
+    if to.is_none() && !context.ui.is_stdout_terminal() {
         context.ui.raw(page.as_bytes());
         return Ok(Exit::Done);
     }
@@ -154,7 +154,7 @@ fn show(context: &Context, stored: &StoredRun, plan: bool) {
     if plan {
         show_plan(ui, stored);
     }
-    if ui.manner.verbose > 0 {
+    if ui.options.verbose > 0 {
         let mut renderer = Lines::new(ui).from_record();
         stored.events.iter().for_each(|event| renderer.show(event));
     } else {

@@ -15,7 +15,7 @@ use crate::procedures::settings::effective::{self, Effective, Inspected};
 use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::ActOptions;
 use crate::session::{Context, Exit, Failure};
-use crate::transport::ask_host;
+use crate::transport::query_host;
 use crate::ui::health_view::not_checked_lines;
 use crate::ui::settings_view;
 
@@ -85,7 +85,7 @@ async fn show(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure> {
     ui.status(Some("Reading settings"));
     let inspections = hosts
         .iter()
-        .map(async |host| (host.name.as_str(), ask_host(&host.name, op::InspectService, &transport, timeout).await));
+        .map(async |host| (host.name.as_str(), query_host(&host.name, op::InspectService, &transport, timeout).await));
     let (observed, services) =
         tokio::join!(observe(&settings.cluster, &transport, timeout, Depth::Brief), join_all(inspections));
     ui.status(None);
@@ -130,16 +130,20 @@ fn sort_out<'a>(
         }
         let gap = match service {
             Err(error) => Some(error.message.clone()),
-            Ok(service) if !service.exists => service.lacks_unit(),
+            Ok(service) if !service.exists => service.missing_unit_error(),
             Ok(service) => {
                 members.push(Inspected { host, service, version: row.and_then(|row| row.version).or(service.version) });
-                service.process_unread.clone().or_else(|| service.config.doubt_about_start().map(ToString::to_string))
+                service
+                    .process_read_error
+                    .clone()
+                    .or_else(|| service.config.doubt_about_start().map(ToString::to_string))
             }
         };
         not_checked.extend(gap.map(|reason| ((*host).to_owned(), reason)));
     }
-    let strangers = observed.members.iter().filter(|row| row.host.is_none()).filter_map(|row| row.member.as_ref());
-    not_checked.extend(strangers.map(|member| (member.name.clone(), "not in the inventory".to_owned())));
+    let unknown_members =
+        observed.members.iter().filter(|row| row.host.is_none()).filter_map(|row| row.member.as_ref());
+    not_checked.extend(unknown_members.map(|member| (member.name.clone(), "not in the inventory".to_owned())));
     (members, not_checked)
 }
 

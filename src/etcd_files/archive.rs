@@ -203,13 +203,13 @@ mod tests {
         let mut archive = head("./member/", None, 7).unwrap().to_vec();
         add(&mut archive, "./member/wal/0.wal", &[7; 700]);
         add(&mut archive, "./member/snap/db", b"database");
-        let whole = [archive.clone(), vec![0; 1024]].concat();
-        let found = entries(whole.as_slice()).unwrap();
+        let intact = [archive.clone(), vec![0; 1024]].concat();
+        let found = entries(intact.as_slice()).unwrap();
         let names: Vec<&str> = found.iter().map(|entry| entry.path.as_str()).collect();
         assert_eq!(names, ["member/wal/0.wal", "member/snap/db"]);
         let start = usize::try_from(found[1].offset).unwrap();
-        assert_eq!((&whole[start..start + 8], found[1].size), (&b"database"[..], 8));
-        assert!(is_archive(whole.as_slice()) && !is_archive(&[0_u8; 600][..]));
+        assert_eq!((&intact[start..start + 8], found[1].size), (&b"database"[..], 8));
+        assert!(is_archive(intact.as_slice()) && !is_archive(&[0_u8; 600][..]));
 
         let cut = |end: usize| entries(&archive[..end]).unwrap_err().to_string();
         assert_eq!(cut(archive.len()), format!("archive, byte {}: it is cut off", archive.len()));
@@ -217,7 +217,7 @@ mod tests {
         for junk in [vec![0xff; 4000], vec![b'x'; 511], vec![]] {
             assert!(entries(junk.as_slice()).is_err());
         }
-        let mut changed = whole.clone();
+        let mut changed = intact.clone();
         changed[600] ^= 1;
         assert_eq!(
             entries(changed.as_slice()).unwrap_err().to_string(),

@@ -97,9 +97,9 @@ impl BackupList {
         let fits = |manifest: &Manifest| manifest.taken < time && (manifest.is_restorable() || manifest.is_cold());
         let newest = self.newest(whose, time, fits)?;
         let id = newest.manifest.source.cluster_id;
-        let is_whole = |manifest: &Manifest| manifest.is_good() && !manifest.is_incomplete() && !manifest.is_suspect();
+        let is_intact = |manifest: &Manifest| manifest.is_good() && !manifest.is_incomplete() && !manifest.is_suspect();
         let same = self.regular().filter(|kept| id.is_some() && kept.manifest.source.cluster_id == id);
-        let others = same.filter(|kept| fits(&kept.manifest) && is_whole(&kept.manifest));
+        let others = same.filter(|kept| fits(&kept.manifest) && is_intact(&kept.manifest));
         // The first of equal ones is the newest.
         std::iter::once(newest).chain(others).rev().max_by_key(|kept| kept.manifest.content.store_revision())
     }

@@ -72,7 +72,7 @@ pub fn inspect_any(file: File) -> Result<Inspected, Damage> {
     if let Some(kind) = Foreign::of(&source) {
         return Err(Damage::file(format!("it is {}, not a backup of etcd", kind.what)));
     }
-    if source.size() > 0 && !Database::begins(&source) {
+    if source.size() > 0 && !Database::has_valid_meta(&source) {
         let reason = "it is not a backup of etcd: neither a snapshot nor a database begins like this";
         return Err(Damage::file(reason));
     }

@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use super::bolt::{Bucket, Database};
 use super::damage::Damage;
 use super::key_value::Revision;
-use super::keys::bucket;
+use super::keys::find_key_bucket;
 use super::proto;
 use super::source::ReadAt;
 
@@ -14,7 +14,7 @@ use super::source::ReadAt;
 /// so its progress does not matter. `None`: nothing survives the compaction; versions of etcd then compute different hashes.
 pub fn hash_kv<S: ReadAt + ?Sized>(source: &S, revision: u64, compacted: Option<u64>) -> Result<Option<u32>, Damage> {
     let database = Database::open(source)?;
-    let (bucket, _) = bucket(&database)?;
+    let (bucket, _) = find_key_bucket(&database)?;
     let compacted = compacted.unwrap_or(0);
     let kept = Kept::at(&database, &bucket, revision)?;
     if compacted > 0 && kept.latest.is_empty() {

@@ -218,7 +218,7 @@ fn summary_json(summary: &Summary) -> String {
         ("removed", &list(&summary.removed, u64::to_string)),
         ("alarms", &list(&summary.alarms, |alarm| quoted(alarm))),
         ("auth", &summary.auth),
-        ("whole", &summary.whole),
+        ("whole", &summary.fully_verified),
         ("kubernetes", &summary.kubernetes),
         ("leased", &leased_json(&summary.leased)),
         ("recent_writes", &list(&summary.recent_writes, |(main, sub, checksum)| format!("[{main},{sub},{checksum}]"))),

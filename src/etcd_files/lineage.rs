@@ -6,7 +6,7 @@ use super::backup_list::BackupList;
 use super::manifest::{How, Manifest};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 
 /// Selects backups by the ID of their cluster.
 pub trait Whose: Copy {
@@ -38,7 +38,7 @@ pub struct Lineage {
 impl Lineage {
     /// Collects the IDs under which the cluster was seen, under which it was backed up, and from which it was restored. The last two are in
     /// the backup store, so a machine without a record knows them too.
-    pub fn of(store: &BackupList, cluster: &ClusterConfig, known: &Remembered) -> Self {
+    pub fn of(store: &BackupList, cluster: &ClusterConfig, known: &LastKnownState) -> Self {
         let mut lineage = Self {
             present: known.cluster_id,
             clusters: known.earlier.clusters.iter().copied().chain(known.cluster_id).collect(),
@@ -74,7 +74,7 @@ impl Lineage {
 
 /// Whether etcdops took the backup under this cluster's name, from members at this cluster's addresses. The name alone is not enough,
 /// because two inventories may use the same name and backup store.
-fn was_taken_from(manifest: &Manifest, cluster: &ClusterConfig, known: &Remembered) -> bool {
+fn was_taken_from(manifest: &Manifest, cluster: &ClusterConfig, known: &LastKnownState) -> bool {
     let configured = cluster.hosts.iter().filter_map(|host| host.peer_url.as_ref());
     let urls: Vec<&String> = configured.chain(known.members.iter().flat_map(|member| &member.peer_urls)).collect();
     let is_own = |member: &Member| {
@@ -107,7 +107,8 @@ mod tests {
 
     /// The cluster now has ID 9 and runs on the host `here`.
     fn lineage(backups: Vec<StoredBackup>) -> Lineage {
-        let known = Remembered { cluster_id: Some(Id(9)), members: vec![member(90, "here")], ..Remembered::default() };
+        let known =
+            LastKnownState { cluster_id: Some(Id(9)), members: vec![member(90, "here")], ..LastKnownState::default() };
         Lineage::of(&BackupList { backups, broken: Vec::new() }, &ClusterEntry::empty("c").config, &known)
     }
 

@@ -6,7 +6,7 @@ use std::io;
 
 use super::damage::Damage;
 use super::key_value::Revision;
-use super::keys::{Mark, Sorter, unsorted};
+use super::keys::{Mark, Sorter, sort_error};
 
 /// The most hashes that are kept in memory. They take 38 MB.
 const IN_MEMORY: usize = 3_000_000;
@@ -70,7 +70,7 @@ impl LiveKeys {
             Ok(count)
         };
         // A failure of the temporary file says nothing about the database.
-        let failed = |error: io::Error| Damage { unreadable: true, ..unsorted(&error) };
+        let failed = |error: io::Error| Damage { unreadable: true, ..sort_error(&error) };
         Ok(self.hashes.len() as u64 + self.overflow.map_or(Ok(0), count_sorted).map_err(failed)?)
     }
 }

@@ -43,10 +43,10 @@ pub struct Failed {
 impl SentTo {
     /// The state after a successful attempt.
     pub fn of(there: &[StoredBackup]) -> Self {
-        let whole = || there.iter().filter(|kept| kept.manifest.damage.is_none());
+        let intact = || there.iter().filter(|kept| kept.manifest.damage.is_none());
         Self {
-            backups: whole().map(|kept| kept.manifest.name.clone()).collect(),
-            newest: whole().map(|kept| kept.manifest.taken).max(),
+            backups: intact().map(|kept| kept.manifest.name.clone()).collect(),
+            newest: intact().map(|kept| kept.manifest.taken).max(),
             ..Self::default()
         }
     }

@@ -19,7 +19,7 @@ pub type FileSource = SourcePart<File>;
 impl FileSource {
     pub fn new(file: File) -> io::Result<Self> {
         let size = file.metadata()?.len();
-        Ok(Self { whole: file, offset: 0, size })
+        Ok(Self { inner: file, offset: 0, size })
     }
 }
 
@@ -60,16 +60,16 @@ impl<S: ReadAt + ?Sized> ReadAt for &S {
 /// A part of another source, such as one file of an archive, or a database before its trailer.
 #[derive(Debug)]
 pub struct SourcePart<S> {
-    whole: S,
+    inner: S,
     offset: u64,
     size: u64,
 }
 
 impl<S: ReadAt> SourcePart<S> {
     /// `size` bytes from `offset` on, cut at the end of the whole.
-    pub fn of(whole: S, offset: u64, size: u64) -> Self {
-        let size = size.min(whole.size().saturating_sub(offset));
-        Self { whole, offset, size }
+    pub fn of(inner: S, offset: u64, size: u64) -> Self {
+        let size = size.min(inner.size().saturating_sub(offset));
+        Self { inner, offset, size }
     }
 }
 
@@ -83,6 +83,6 @@ impl<S: ReadAt> ReadAt for SourcePart<S> {
         if !fits {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
-        self.whole.read_at(self.offset + offset, buffer)
+        self.inner.read_at(self.offset + offset, buffer)
     }
 }

@@ -50,7 +50,8 @@ pub struct Summary {
     /// The transaction that was read.
     pub transaction: u64,
     /// Every page in use was read and is valid.
-    pub whole: bool,
+    #[cfg_attr(not(etcdops_reader), serde(rename = "whole"))]
+    pub fully_verified: bool,
     /// It has keys of Kubernetes. Only found if all pages are read.
     pub kubernetes: bool,
     /// Its leased keys. Only found if all pages are read.
@@ -113,8 +114,8 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     if let ReadingDepth::All(until) = depth {
         let read = ["members", "members_removed", "alarm"].map(str::as_bytes);
         let rest = buckets.iter().filter(|bucket| !read.contains(&bucket.name.as_slice()));
-        found.whole = read_rest(&database, rest, &mut visited, until, &mut found, &mut scan)?;
-        if found.whole {
+        found.fully_verified = read_rest(&database, rest, &mut visited, until, &mut found, &mut scan)?;
+        if found.fully_verified {
             database.check_freelist(&mut visited)?;
             found.leased = scan.finish(&database, &buckets)?;
         }

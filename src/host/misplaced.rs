@@ -14,7 +14,7 @@ use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::host_of;
-use crate::cluster::observed::{Observed, Remembered};
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::host::service::ServiceState;
 
 /// The settings with the URLs of a member. Others find it there.
@@ -107,7 +107,7 @@ pub struct Homes<'a> {
 
 impl<'a> Homes<'a> {
     /// From the member list, or the last known one if no member reports it.
-    pub fn new(cluster: &'a ClusterConfig, observed: &'a Observed, before: &'a Remembered) -> Self {
+    pub fn new(cluster: &'a ClusterConfig, observed: &'a Observed, before: &'a LastKnownState) -> Self {
         let members = observed.members_or(before).into_iter();
         let members = members.map(|member| (member, host_of(cluster, member, observed))).collect();
         Self { cluster, observed, members }
@@ -286,7 +286,7 @@ mod tests {
             ..MemberState::unreachable("")
         };
         let observed = Observed { members: members.map(seen).collect(), ..Observed::default() };
-        let before = Remembered::default();
+        let before = LastKnownState::default();
         let homes = Homes::new(&cluster, &observed, &before);
         let services: BTreeMap<&str, &ServiceState> = machines.iter().map(|(at, service)| (*at, service)).collect();
         let units = |name: &str| match &cluster.host(name)?.shell {
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn shared_names_and_new_addresses_are_no_mistake() {
+    fn shared_names_and_new_addresses_are_valid() {
         let hosts = ["a", "b", "c"].map(|name| host(name, name));
         // One name for the clients of all, and etcd's default name for each.
         let behind_one = |at: &str| etcd("default", &format!("http://{at}:2380"), "http://etcd:2379");

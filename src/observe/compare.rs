@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::observe::hashes::AgreedHash;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, observe, observe_with_evidence, routine_comparison, stores};
@@ -106,7 +106,7 @@ fn record_comparison(
     if observed.doubt.loss.is_none() && record.findings.is_empty() && record.cluster_id == observed.cluster_id {
         record.hashes.agreed = agreed.or(record.hashes.agreed);
     }
-    let Some(dir) = transport.records() else { return };
+    let Some(dir) = transport.records_dir() else { return };
     let stored = LastKnown::read(dir, &cluster.name);
     if stored.as_ref().is_none_or(|stored| stored.hashes != record.hashes) {
         // The comparison is valid even if this machine cannot save it.
@@ -182,7 +182,7 @@ pub async fn compare_healthy(
     timeout: Span,
 ) -> Option<Comparison> {
     let mut observed = evidence.observed.clone();
-    observed.members.retain(|state| is_started_voter(state) && state.standing == Standing::Healthy);
+    observed.members.retain(|state| is_started_voter(state) && state.standing == MemberHealth::Healthy);
     if observed.members.len() < 2 {
         return None;
     }
@@ -239,7 +239,7 @@ fn group_by_revision(mut comparison: Comparison, evidence: &Evidence) -> Compari
 
 fn reachable_members(observed: &Observed) -> impl Iterator<Item = &MemberState> {
     let members = observed.members.iter();
-    members.filter(|state| state.member.is_some() && state.standing != Standing::Unreachable)
+    members.filter(|state| state.member.is_some() && state.standing != MemberHealth::Unreachable)
 }
 
 /// Whether two members have the same applied index but different revisions.
@@ -267,7 +267,7 @@ mod tests {
     fn row(number: u64, index: u64, revision: u64) -> MemberState {
         MemberState {
             member: Some(sample::member(number)),
-            standing: Standing::Healthy,
+            standing: MemberHealth::Healthy,
             raft_applied_index: Some(index),
             revision: Some(revision),
             ..MemberState::unreachable(&format!("http://e{number}"))

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::doubt::{Difference, KnownLoss};
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::op::StoreState;
 use crate::op::comparison::{Comparison, host_or_endpoint, is_started_voter};
 
@@ -68,7 +68,7 @@ impl HashHistory {
             .members
             .iter()
             .filter(|state| is_started_voter(state))
-            .all(|state| state.standing == Standing::Healthy)
+            .all(|state| state.standing == MemberHealth::Healthy)
         {
             self.closed_loss = None;
         }

@@ -7,7 +7,7 @@ use crate::base::clock::rfc3339;
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 
 /// A cluster with fewer keys than this can become empty in normal operation.
 const MIN_KEYS_FOR_TOTAL_LOSS: u64 = 10;
@@ -164,7 +164,7 @@ impl CurrentState<'_> {
     /// The hosts that had a member but are not serving now. This includes hosts where etcd runs but has not joined the
     /// cluster.
     fn absent_hosts(&self, before: &LastKnown) -> Vec<String> {
-        let serves = |state: &&MemberState| state.standing != Standing::Unreachable && state.revision.is_some();
+        let serves = |state: &&MemberState| state.standing != MemberHealth::Unreachable && state.revision.is_some();
         let serving = self.observed.members.iter().filter(serves);
         let serving: Vec<&String> = serving.filter_map(|state| state.host.as_ref()).collect();
         let hosts = before.members.iter().filter_map(|member| self.cluster.host_of_member(member));

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use super::responses::EndpointResponses;
 use crate::base::printable::escape_line;
 use crate::cluster::member::{EtcdMember, Id, Member};
-use crate::cluster::observed::OwnList;
+use crate::cluster::observed::MemberListView;
 use crate::op::HttpResponse;
 
 /// One version of the member list.
@@ -107,9 +107,9 @@ pub(super) fn most_reported_list(endpoints: &[EndpointResponses], cluster_id: Op
 }
 
 /// How one member's list differs from the common one.
-pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> OwnList {
+pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> MemberListView {
     if lists_agree(own, common) {
-        return OwnList::Same;
+        return MemberListView::Same;
     }
     let (mine, theirs) = (comparable_fields(own), comparable_fields(common));
     let named = |id: Id| {
@@ -132,7 +132,7 @@ pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> OwnList {
     }
     let lacks = theirs.iter().filter(|(id, ..)| !mine.iter().any(|(own, ..)| own == id));
     differences.extend(lacks.map(|(id, ..)| format!("it does not list {}", named(*id))));
-    OwnList::Other(differences.join(", "))
+    MemberListView::Other(differences.join(", "))
 }
 
 fn sort_by_id(members: Cow<'_, [Member]>) -> Vec<Member> {
@@ -163,7 +163,7 @@ pub(crate) fn member_label(member: &Member) -> String {
 mod tests {
     use super::compare_lists;
     use crate::cluster::member::Member;
-    use crate::cluster::observed::OwnList;
+    use crate::cluster::observed::MemberListView;
     use crate::observe::sample::member;
 
     fn list(ids: &[u64]) -> Vec<Member> {
@@ -173,7 +173,7 @@ mod tests {
     #[test]
     fn ids_peer_urls_and_learners_are_compared_and_names_are_not() {
         let other = |own: &[Member]| match compare_lists(own, &list(&[1, 2, 3])) {
-            OwnList::Other(differences) => differences,
+            MemberListView::Other(differences) => differences,
             same => format!("{same:?}"),
         };
         let mut named = list(&[3, 2, 1]);

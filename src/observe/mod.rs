@@ -35,13 +35,13 @@ use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::metrics::Metrics;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::Links;
 use crate::host::service::ServiceState;
 use crate::op::host::{HostOp, RecentLog};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{Call, CallError, CallTarget, EtcdOp, Fault, HostQuery, NoProgress, Observation, Query};
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 use self::alarms::Alarm;
 use self::compare::Comparison;
@@ -155,8 +155,9 @@ impl Evidence {
             let mut hosts = members.iter().filter_map(|member| cluster.host_of_member(member));
             hosts.any(|known| known.name == *host)
         };
-        let is_shown =
-            |state: &MemberState| state.standing != Standing::Unreachable || state.host.as_ref().is_none_or(had_member);
+        let is_shown = |state: &MemberState| {
+            state.standing != MemberHealth::Unreachable || state.host.as_ref().is_none_or(had_member)
+        };
         // All are kept if the inventory does not show which host has which member.
         if self.observed.members.iter().any(is_shown) {
             self.observed.members.retain(is_shown);
@@ -256,7 +257,7 @@ pub(crate) async fn query_hosts<Q: HostQuery + Clone>(
 ) -> Vec<(String, Result<Q::Response, CallError>)> {
     let requests = hosts
         .iter()
-        .map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, timeout).await));
+        .map(async |host| (host.name.clone(), query_host(&host.name, query.clone(), transport, timeout).await));
     join_all(requests).await
 }
 

@@ -13,7 +13,7 @@ use crate::base::ownership::{self, Kind};
 use crate::cluster::doubt::{Doubt, KnownLoss};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{Authentication, Earlier, Observed, Remembered, Standing};
+use crate::cluster::observed::{Authentication, FormerIds, LastKnownState, MemberHealth, Observed};
 use crate::cluster::runs::summary::RunSummary;
 use crate::op::comparison::is_started_voter;
 use crate::transport::Transport;
@@ -55,8 +55,8 @@ pub struct LastKnown {
     pub findings: Vec<UnexplainedLoss>,
     #[serde(default, skip_serializing_if = "HashHistory::is_empty")]
     pub hashes: HashHistory,
-    #[serde(default, skip_serializing_if = "Earlier::is_empty")]
-    pub earlier: Earlier,
+    #[serde(default, skip_serializing_if = "FormerIds::is_empty")]
+    pub earlier: FormerIds,
     /// Recent runs whose result is part of this state, so that they cannot explain a later loss.
     #[serde(rename = "seen_runs", default, skip_serializing_if = "Vec::is_empty")]
     pub applied_runs: Vec<RunId>,
@@ -202,14 +202,14 @@ impl LastKnown {
     }
 
     /// The fields that planning needs.
-    pub fn to_remembered(&self) -> Remembered {
-        Remembered {
+    pub fn to_remembered(&self) -> LastKnownState {
+        LastKnownState {
             cluster_id: self.cluster_id,
             revision: self.revision.unwrap_or_default(),
             members: self.members.clone(),
             earlier: self.earlier.clone(),
             authentication: self.authentication,
-            ..Remembered::default()
+            ..LastKnownState::default()
         }
     }
 
@@ -238,7 +238,7 @@ impl LastKnown {
 
     /// The record of the cluster, if the transport keeps records.
     pub fn load(cluster: &ClusterConfig, transport: &dyn Transport) -> Option<Self> {
-        Self::read(transport.records()?, &cluster.name)
+        Self::read(transport.records_dir()?, &cluster.name)
     }
 
     /// Whether the file exists, readable or not.
@@ -260,7 +260,11 @@ impl LastKnown {
 }
 
 fn all_voters_respond(observed: &Observed) -> bool {
-    observed.members.iter().filter(|state| is_started_voter(state)).all(|state| state.standing != Standing::Unreachable)
+    observed
+        .members
+        .iter()
+        .filter(|state| is_started_voter(state))
+        .all(|state| state.standing != MemberHealth::Unreachable)
 }
 
 /// The highest revision that a majority of the voters has reached. `None`: too few of them respond.

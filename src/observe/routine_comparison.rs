@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::record::LastKnown;
 use super::{Evidence, stores};
 use crate::base::duration::Span;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::op::comparison::{Comparison, host_or_endpoint, is_started_voter};
 use crate::transport::Transport;
 
@@ -40,7 +40,7 @@ pub(super) async fn suggests_difference(
     (timeout, large): (Span, LargeDatabasePolicy),
 ) -> bool {
     let mut observed = evidence.observed.clone();
-    observed.members.retain(|state| is_started_voter(state) && state.standing == Standing::Healthy);
+    observed.members.retain(|state| is_started_voter(state) && state.standing == MemberHealth::Healthy);
     let is_comparable = observed.quorum_verified && observed.members.len() > 1 && observed.doubt.difference.is_none();
     let Some(revision) = observed.members.iter().filter_map(|state| state.revision).min().filter(|_| is_comparable)
     else {

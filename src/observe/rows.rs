@@ -11,7 +11,7 @@ use super::responses::EndpointResponses;
 use super::separate_clusters::SeparateCluster;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{Cause, MemberState, OwnList, Role, Standing};
+use crate::cluster::observed::{Cause, MemberHealth, MemberListView, MemberState, Role};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Fault;
 use crate::op::etcd::EndpointStatus;
@@ -129,7 +129,7 @@ impl RowBuilder<'_> {
             row.alarms = self.alarms_reported_by_peers(member);
         }
         if !member.started() {
-            row.standing = Standing::Unhealthy;
+            row.standing = MemberHealth::Unhealthy;
             row.cause = Some(etcd_cause("the member was added, but has never started"));
         }
         row.member = Some(member.clone());
@@ -197,7 +197,7 @@ impl RowBuilder<'_> {
                 format!("another cluster ({:x}) responds there", status.cluster_id)
             }));
             if !belongs_to_cluster(status, self.cluster_id) {
-                row.standing = Standing::Unhealthy;
+                row.standing = MemberHealth::Unhealthy;
             }
         }
         Some(row)
@@ -229,7 +229,7 @@ fn set_role(row: &mut MemberState, leader: Option<Id>) {
         Some(Role::Learner)
     } else if leader == Some(member.id) {
         Some(Role::Leader)
-    } else if row.standing == Standing::Unreachable {
+    } else if row.standing == MemberHealth::Unreachable {
         None
     } else {
         Some(Role::Follower)
@@ -238,17 +238,17 @@ fn set_role(row: &mut MemberState, leader: Option<Id>) {
 
 /// Marks a member whose endpoint serves another cluster.
 fn mark_as_separate(row: &mut MemberState, found: &SeparateCluster) {
-    row.standing = Standing::Unhealthy;
+    row.standing = MemberHealth::Unhealthy;
     row.endpoint.clone_from(&found.endpoint);
     row.cause = Some(etcd_cause("etcd serves a separate cluster"));
-    row.own_list = OwnList::Other("a cluster of its own".to_owned());
+    row.own_list = MemberListView::Other("a cluster of its own".to_owned());
 }
 
 /// The row of a separate etcd process that has the same IDs as a member.
 fn duplicate_id_row(endpoint: &EndpointResponses, found: &SeparateCluster) -> MemberState {
     MemberState {
         host: found.host.clone(),
-        standing: Standing::Unhealthy,
+        standing: MemberHealth::Unhealthy,
         cause: Some(etcd_cause("etcd serves a separate cluster with the same IDs")),
         ..row_from_endpoint(endpoint)
     }

@@ -4,7 +4,7 @@ use super::Evidence;
 use super::responses::EndpointResponses;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Cause, CauseKind, MemberState, OwnList, Role, Standing};
+use crate::cluster::observed::{Cause, CauseKind, MemberHealth, MemberListView, MemberState, Role};
 use crate::cluster::side::ServingSide;
 use crate::op::comparison::host_or_endpoint;
 
@@ -84,11 +84,11 @@ pub(super) fn mark_fork(evidence: &mut Evidence) {
             state.role = Some(if member.id == side.leader { Role::Leader } else { Role::Follower });
         }
         if side == shown {
-            state.own_list = OwnList::Same;
+            state.own_list = MemberListView::Same;
         } else {
-            state.standing = Standing::Unhealthy;
+            state.standing = MemberHealth::Unhealthy;
             state.cause = Some(Cause::new(CauseKind::Etcd, "etcd serves a separate cluster with the same ID"));
-            state.own_list = OwnList::Other("a cluster of its own".to_owned());
+            state.own_list = MemberListView::Other("a cluster of its own".to_owned());
         }
     }
     evidence.other_member_lists.clear();

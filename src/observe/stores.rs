@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 
 use crate::base::duration::Span;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::comparison::host_or_endpoint;
 use crate::op::etcd::COMPACTED;
 use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, NoProgress, Reply, StoreState};
@@ -62,7 +62,7 @@ async fn hash_member(
     timeout: Span,
 ) -> (String, Result<StoreState, String>) {
     let name = host_or_endpoint(state);
-    if let (Standing::Unreachable, Some(cause)) = (state.standing, &state.cause) {
+    if let (MemberHealth::Unreachable, Some(cause)) = (state.standing, &state.cause) {
         return (name, Err(cause.message.clone()));
     }
     (name, StoreReader::new(state, transport, timeout).read(revision).await.map_err(|error| error.to_string()))

@@ -8,13 +8,13 @@ use futures_util::future::join_all;
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::metrics::Metrics;
-use crate::cluster::observed::{MemberState, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::observe::Evidence;
 use crate::op::SearchLog;
 use crate::op::comparison::host_or_endpoint;
 use crate::op::host::RecentLog;
 use crate::op::host::search_log::{FAILED_PROBE, STREAM_READER};
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// etcd logs a failing probe every 5 seconds.
 const MAX_PROBE_AGE_SECONDS: u64 = 12;
@@ -75,7 +75,7 @@ pub async fn check_streams(
     transport: &dyn Transport,
     timeout: Span,
 ) -> Vec<Stream> {
-    let healthy = evidence.observed.members.iter().filter(|state| state.standing == Standing::Healthy);
+    let healthy = evidence.observed.members.iter().filter(|state| state.standing == MemberHealth::Healthy);
     let members: Vec<(&MemberState, Id)> =
         healthy.filter_map(|state| Some((state, state.member.as_ref()?.id))).collect();
     let outgoing = members.iter().map(async |&(source, own)| {
@@ -83,7 +83,7 @@ pub async fn check_streams(
         let metric = |peer: Id| is_active(evidence.metrics.get(&source.endpoint)?, source, own, peer);
         let needs_log = peers().any(|(_, peer)| logs.always || metric(*peer) != Some(true));
         let log = match source.host.as_ref().filter(|host| needs_log && logs.hosts.contains(host)) {
-            Some(host) => ask_host(host, SearchLog::PEER_STREAMS, transport, timeout).await.unwrap_or_default(),
+            Some(host) => query_host(host, SearchLog::PEER_STREAMS, transport, timeout).await.unwrap_or_default(),
             None => RecentLog::default(),
         };
         let streams = peers().map(|(target, peer)| Stream {

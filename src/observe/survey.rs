@@ -24,7 +24,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::Metrics;
 use crate::op::{Call, CallError, EtcdResponse, Fault, NoProgress, Reply, extract_response};
-use crate::transport::{SUSPICIOUS, Transport};
+use crate::transport::{SILENCE_THRESHOLD, Transport};
 
 /// The minimum time that a brief survey gives unresponsive members if the others have confirmed quorum.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
@@ -169,7 +169,9 @@ impl<'a> Survey<'a> {
             let entry = &self.responses.endpoints[*endpoint];
             let is_spare = match self.depth {
                 Depth::Thorough => !entry.configured && entry.expected_member.is_none(),
-                Depth::Brief => self.member(*endpoint).is_none() && self.transport.silent_for(&entry.url) < SUSPICIOUS,
+                Depth::Brief => {
+                    self.member(*endpoint).is_none() && self.transport.silent_for(&entry.url) < SILENCE_THRESHOLD
+                }
             };
             is_spare && entry.status_error().is_none()
         })
@@ -185,7 +187,7 @@ impl<'a> Survey<'a> {
             self.transport.silent_for(&self.responses.endpoints[*endpoint].url)
         };
         let shortest = self.outstanding.iter().map(silent_for).min().unwrap_or_default();
-        let were_silent = shortest >= SUSPICIOUS + elapsed;
+        let were_silent = shortest >= SILENCE_THRESHOLD + elapsed;
         let min_wait = if were_silent { STILL_SILENT_WAIT } else { SILENT_WAIT };
         let wait = min_wait.max(self.max_latency * LATENCY_FACTOR);
         let left = wait.saturating_sub(elapsed);

@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 
 use crate::base::duration::Span;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::op::comparison::{host_or_endpoint, is_started_voter};
 use crate::op::{Call, CallError, CallTarget, EtcdOp, Fault, NoProgress};
 use crate::transport::Transport;
@@ -13,7 +13,8 @@ use crate::transport::Transport;
 /// Do not call this while a database exceeds its quota: older versions of etcd would raise NOSPACE.
 pub async fn find_failures(observed: &Observed, transport: &dyn Transport, timeout: Span) -> Vec<(String, CallError)> {
     let mut writes = Vec::new();
-    for state in observed.members.iter().filter(|state| is_started_voter(state) && state.standing == Standing::Healthy)
+    for state in
+        observed.members.iter().filter(|state| is_started_voter(state) && state.standing == MemberHealth::Healthy)
     {
         let call = Call { to: CallTarget::Etcd { endpoint: state.endpoint.clone(), op: EtcdOp::TestWrite }, timeout };
         writes.push(async move {

@@ -175,7 +175,7 @@ pub struct ManualContext<'a> {
 impl ManualContext<'_> {
     /// The commands for `intent` under the host's service manager.
     fn service_commands(&self, intent: Intent<'_>) -> Option<Vec<String>> {
-        manager(self.host).typed(self.host, self.fence, intent, self.service)
+        manager(self.host).manual_commands(self.host, self.fence, intent, self.service)
     }
 }
 

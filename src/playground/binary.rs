@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{PlaygroundError, failed};
+use super::{PlaygroundError, map_io_error};
 use crate::cluster::version::ALLOW_ARM64;
 use crate::cluster::version::Version;
 use crate::transport::process;
@@ -36,7 +36,7 @@ pub(super) fn locate(given: Option<&Path>) -> Result<PathBuf, PlaygroundError> {
     if !is_executable(&binary) {
         return Err(PlaygroundError::NotExecutable { path: binary });
     }
-    std::path::absolute(&binary).map_err(failed("find the absolute path of", &binary))
+    std::path::absolute(&binary).map_err(map_io_error("find the absolute path of", &binary))
 }
 
 fn on_path(path: Option<&OsStr>) -> Option<PathBuf> {

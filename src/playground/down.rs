@@ -10,7 +10,7 @@ use super::layout::host_dir;
 use super::lock::lock;
 use super::process::{RecordedProcess, holders, read_pid_file, revert_timer_processes};
 use super::state::PlaygroundState;
-use super::{PlaygroundError, failed};
+use super::{PlaygroundError, map_io_error};
 use crate::base::ownership::{self, Kind};
 
 /// The time that etcd has to stop: it hands over its leadership first.
@@ -49,9 +49,9 @@ pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
     let killed = stop_all(&running).await?;
     // Others may still have something of the playground open.
     if let Some(pid) = left_after(KILL_TIMEOUT, || holders(root)).await.first().copied() {
-        return Err(PlaygroundError::StillHeld { pid, path: root.to_owned() });
+        return Err(PlaygroundError::DirStillInUse { pid, path: root.to_owned() });
     }
-    ownership::delete(root, Kind::Playground).map_err(failed("remove", root))?;
+    ownership::delete(root, Kind::Playground).map_err(map_io_error("remove", root))?;
     Ok(Some(Down { stopped: running.into_iter().map(|(host, _)| host).collect(), killed, removed: root.to_owned() }))
 }
 
@@ -80,7 +80,7 @@ async fn stop_all(running: &[(String, RecordedProcess)]) -> Result<Vec<String>, 
 async fn kill_all(processes: &[(String, RecordedProcess)]) -> Result<(), PlaygroundError> {
     signal_all(processes, Signal::KILL)?;
     match left_after(KILL_TIMEOUT, || alive(processes)).await.into_iter().next() {
-        Some((host, process)) => Err(PlaygroundError::WillNotEnd { host, pid: process.pid }),
+        Some((host, process)) => Err(PlaygroundError::StopFailed { host, pid: process.pid }),
         None => Ok(()),
     }
 }
@@ -88,7 +88,7 @@ async fn kill_all(processes: &[(String, RecordedProcess)]) -> Result<(), Playgro
 fn signal_all(processes: &[(String, RecordedProcess)], signal: Signal) -> Result<(), PlaygroundError> {
     for (_, process) in processes {
         let place = PathBuf::from(format!("/proc/{}", process.pid));
-        process.signal(signal).map_err(failed("signal the process", &place))?;
+        process.signal(signal).map_err(map_io_error("signal the process", &place))?;
     }
     Ok(())
 }
@@ -111,11 +111,11 @@ async fn left_after<T>(timeout: Duration, query: impl Fn() -> Vec<T>) -> Vec<T> 
 
 /// Refuses a directory without a state that holds more than `up` leaves when it is ended early.
 pub(super) fn refuse_foreign_files(root: &Path) -> Result<(), PlaygroundError> {
-    for entry in fs::read_dir(root).map_err(failed("read the directory", root))? {
-        let name = entry.map_err(failed("read the directory", root))?.file_name().to_string_lossy().into_owned();
+    for entry in fs::read_dir(root).map_err(map_io_error("read the directory", root))? {
+        let name = entry.map_err(map_io_error("read the directory", root))?.file_name().to_string_lossy().into_owned();
         // Half-written files of `write_private`.
         if !name.starts_with(".etcdops-") {
-            return Err(PlaygroundError::Foreign { path: root.to_owned(), example: name });
+            return Err(PlaygroundError::ForeignFiles { path: root.to_owned(), example: name });
         }
     }
     Ok(())

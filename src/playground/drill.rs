@@ -25,7 +25,7 @@ pub async fn end(root: &Path) -> Result<(), PlaygroundError> {
         let running: Vec<RecordedProcess> = running.map(|(process, _)| process).collect();
         let Some(first) = running.first() else { return Ok(()) };
         if Instant::now() >= until {
-            return Err(PlaygroundError::StillHeld { pid: first.pid, path: root.to_owned() });
+            return Err(PlaygroundError::DirStillInUse { pid: first.pid, path: root.to_owned() });
         }
         for process in running {
             // An error is ignored: a process that still runs is found again.

@@ -6,7 +6,7 @@ use super::layout::{cluster_config, host_dir};
 use super::process::{RecordedProcess, read_pid_file};
 use super::state::{PlayHost, PlaygroundState};
 use crate::base::duration::Span;
-use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::connect::RealTransport;
 use crate::observe::{Depth, observe};
 use crate::transport::Transport;
@@ -22,7 +22,7 @@ pub enum MemberResponse {
         version: String,
     },
     /// Contains the reason.
-    Ill(String),
+    Unhealthy(String),
     /// Its process does not run.
     NoProcess,
     /// The cluster lists no member here.
@@ -47,7 +47,7 @@ pub fn member_responses(root: &Path, state: &PlaygroundState, observed: &Observe
         match observed.on_host(&host.name) {
             _ if !has_member(root, host, observed, runs) => MemberResponse::NoMember,
             _ if !runs => MemberResponse::NoProcess,
-            None => MemberResponse::Ill("it is unknown".to_owned()),
+            None => MemberResponse::Unhealthy("it is unknown".to_owned()),
             Some(state) => judge(state),
         }
     };
@@ -70,11 +70,11 @@ fn had_member(root: &Path, host: &PlayHost) -> bool {
 
 fn judge(state: &MemberState) -> MemberResponse {
     match (state.standing, state.role) {
-        (Standing::Healthy, Some(role)) => MemberResponse::Healthy {
+        (MemberHealth::Healthy, Some(role)) => MemberResponse::Healthy {
             role,
             version: state.version.map_or_else(|| "?".to_owned(), |version| version.to_string()),
         },
-        _ => MemberResponse::Ill(match (&state.cause, &state.alarms) {
+        _ => MemberResponse::Unhealthy(match (&state.cause, &state.alarms) {
             (Some(cause), _) => cause.message.clone(),
             (None, Some(alarms)) if !alarms.is_empty() => format!("alarm {}", alarms.join(", ")),
             _ if state.leader.is_none() => "it knows no leader".to_owned(),
@@ -94,7 +94,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
         let state = PlaygroundState::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2, 3, 4], 1);
-        let stranger = |host: &str| MemberState {
+        let foreign_member = |host: &str| MemberState {
             host: Some(host.to_owned()),
             member: Some(Member {
                 id: Id(1),
@@ -108,7 +108,7 @@ mod tests {
         };
         let observed = Observed {
             member_list_known: true,
-            members: vec![stranger("etcd-1"), stranger("etcd-2")],
+            members: vec![foreign_member("etcd-1"), foreign_member("etcd-2")],
             ..Observed::default()
         };
         let reported: Vec<MemberResponse> =

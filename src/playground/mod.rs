@@ -45,13 +45,13 @@ pub enum PlaygroundError {
     #[error("{} cannot be read: {reason}", path.display())]
     BrokenState { path: PathBuf, reason: String },
     #[error("cannot use {}: it contains files that are not from a playground, such as `{example}`", path.display())]
-    Foreign { path: PathBuf, example: String },
+    ForeignFiles { path: PathBuf, example: String },
     #[error("another `etcdops playground` is running in {}", path.display())]
     Busy { path: PathBuf },
     #[error("cannot create a playground with {asked}: one with {there} already exists")]
-    Different { there: String, asked: String },
+    ConfigMismatch { there: String, asked: String },
     #[error("a playground has 1 to 9 members, not {asked}")]
-    Members { asked: usize },
+    InvalidMemberCount { asked: usize },
     #[error("no {count} free ports on 127.0.0.1 could be found")]
     NoPorts { count: usize },
     #[error("no certificates could be made: {reason}")]
@@ -59,7 +59,7 @@ pub enum PlaygroundError {
     #[error("{host} cannot be started: port {port} on 127.0.0.1 is taken by another program")]
     PortTaken { host: String, port: u16 },
     #[error("{host} cannot be started: process {pid} already works in {}", path.display())]
-    Held { host: String, pid: u32, path: PathBuf },
+    DirInUse { host: String, pid: u32, path: PathBuf },
     #[error("{host} cannot be started: {source}")]
     Start { host: String, source: CallError },
     #[error("etcd on {host} exited during startup{}", format_log_tail(log))]
@@ -67,9 +67,9 @@ pub enum PlaygroundError {
     #[error("the playground is not healthy after {}: {status}", Span(*waited))]
     NotHealthy { waited: std::time::Duration, status: String },
     #[error("{host} does not end: process {pid} still runs; nothing was removed")]
-    WillNotEnd { host: String, pid: u32 },
+    StopFailed { host: String, pid: u32 },
     #[error("process {pid}, which is none of the recorded ones, still works in {}; nothing was removed", path.display())]
-    StillHeld { pid: u32, path: PathBuf },
+    DirStillInUse { pid: u32, path: PathBuf },
 }
 
 impl PlaygroundError {
@@ -87,7 +87,7 @@ impl PlaygroundError {
                 let dir = path.parent().unwrap_or(path).display();
                 return Some(format!("check that no etcd is running in {dir}, then remove that directory"));
             }
-            Self::Different { .. } => "delete the existing playground first: etcdops playground down",
+            Self::ConfigMismatch { .. } => "delete the existing playground first: etcdops playground down",
             Self::PortTaken { .. } => {
                 "free the port, or type `etcdops playground down` and `etcdops playground up`: a new playground takes \
                  other ports"
@@ -96,32 +96,34 @@ impl PlaygroundError {
             Self::Start { .. } | Self::Died { .. } | Self::NotHealthy { .. } => {
                 "to inspect it: etcdops playground status\nto delete it: etcdops playground down"
             }
-            Self::Held { pid, .. } | Self::StillHeld { pid, .. } | Self::WillNotEnd { pid, .. } => {
+            Self::DirInUse { pid, .. } | Self::DirStillInUse { pid, .. } | Self::StopFailed { pid, .. } => {
                 return Some(format!("check it with `ps -fp {pid}`, stop it, and try again"));
             }
-            Self::Foreign { path, .. } => {
+            Self::ForeignFiles { path, .. } => {
                 return Some(format!("move {} away and try again", path.display()));
             }
-            Self::Members { .. } | Self::NoPorts { .. } | Self::Certificates { .. } | Self::File(_) => return None,
+            Self::InvalidMemberCount { .. } | Self::NoPorts { .. } | Self::Certificates { .. } | Self::File(_) => {
+                return None;
+            }
         };
         Some(text.to_owned())
     }
 
     /// Whether the playground had been changed before this error.
-    pub fn after_changes(&self) -> bool {
+    pub fn has_made_changes(&self) -> bool {
         matches!(
             self,
             Self::Start { .. }
                 | Self::Died { .. }
                 | Self::NotHealthy { .. }
-                | Self::WillNotEnd { .. }
-                | Self::StillHeld { .. }
+                | Self::StopFailed { .. }
+                | Self::DirStillInUse { .. }
         )
     }
 }
 
 /// Returns a `map_err` closure that adds the action and path to an I/O error.
-fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> PlaygroundError {
+fn map_io_error(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> PlaygroundError {
     let path = path.to_owned();
     move |source| PlaygroundError::File(FileError::Io { action, path, source })
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{PlaygroundError, failed};
+use super::{PlaygroundError, map_io_error};
 use crate::base::files::write_private;
 use crate::cluster::version::Version;
 
@@ -97,7 +97,7 @@ impl PlaygroundState {
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(failed("read", &path)(error)),
+            Err(error) => return Err(map_io_error("read", &path)(error)),
         };
         let broken = |reason: String| PlaygroundError::BrokenState { path: path.clone(), reason };
         let state: Self = serde_json::from_str(&text).map_err(|error| broken(error.to_string()))?;

@@ -58,7 +58,7 @@ pub struct Up {
 pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) -> Result<Up, PlaygroundError> {
     let members = options.members.unwrap_or(MEMBERS);
     if !(1..=9).contains(&members) || options.spare.is_some_and(|spare| spare > 9) {
-        return Err(PlaygroundError::Members { asked: members });
+        return Err(PlaygroundError::InvalidMemberCount { asked: members });
     }
     let _lock = make_and_lock(root)?;
     let (state, new) = if let Some(state) = PlaygroundState::load(root)? {
@@ -106,7 +106,7 @@ async fn make(root: &Path, members: usize, options: &Options) -> Result<Playgrou
 fn check_same(state: &PlaygroundState, options: &Options) -> Result<(), PlaygroundError> {
     let members = state.members().count();
     let spare = state.hosts.len() - members;
-    let different = |there: String, asked: String| Err(PlaygroundError::Different { there, asked });
+    let different = |there: String, asked: String| Err(PlaygroundError::ConfigMismatch { there, asked });
     if options.members.is_some_and(|asked| asked != members) || options.spare.is_some_and(|asked| asked != spare) {
         let asked_members = options.members.unwrap_or(members);
         let asked_spare = options.spare.unwrap_or(spare);
@@ -167,7 +167,7 @@ async fn start_all(
 fn check_startable(root: &Path, host: &PlayHost) -> Result<(), PlaygroundError> {
     let data = host_dir(root, &host.name).join("data");
     if let Some(&pid) = holders(&data).first() {
-        return Err(PlaygroundError::Held { host: host.name.clone(), pid, path: data });
+        return Err(PlaygroundError::DirInUse { host: host.name.clone(), pid, path: data });
     }
     match [host.client_port, host.peer_port].into_iter().find(|port| !ports::is_free(*port)) {
         Some(port) => Err(PlaygroundError::PortTaken { host: host.name.clone(), port }),
@@ -184,7 +184,7 @@ async fn wait_until_healthy(
     let end = Instant::now() + timeout;
     loop {
         let observed = query_members(root, state, transport).await;
-        let mut ill = Vec::new();
+        let mut unhealthy = Vec::new();
         for (host, response) in member_responses(root, state, &observed) {
             match response {
                 MemberResponse::Healthy { .. } | MemberResponse::NoMember => {}
@@ -192,14 +192,14 @@ async fn wait_until_healthy(
                     let log = log::last_lines(&log_path(root, &host), 5);
                     return Err(PlaygroundError::Died { host, log });
                 }
-                MemberResponse::Ill(reason) => ill.push(format!("{host}: {reason}")),
+                MemberResponse::Unhealthy(reason) => unhealthy.push(format!("{host}: {reason}")),
             }
         }
-        if ill.is_empty() {
+        if unhealthy.is_empty() {
             return Ok(());
         }
         if Instant::now() >= end {
-            return Err(PlaygroundError::NotHealthy { waited: timeout, status: ill.join("; ") });
+            return Err(PlaygroundError::NotHealthy { waited: timeout, status: unhealthy.join("; ") });
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

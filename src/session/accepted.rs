@@ -36,7 +36,7 @@ impl<'a> IntendedLosses<'a> {
 }
 
 fn shared_store(cluster: &ClusterConfig) -> Option<BackupStore> {
-    cluster.backups.group.as_ref().and_then(|_| BackupStore::of(cluster))
+    cluster.backups.group.as_ref().and_then(|_| BackupStore::for_cluster(cluster))
 }
 
 fn read_accepted_state(cluster: &ClusterConfig) -> Option<LastKnown> {

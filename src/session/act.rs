@@ -22,7 +22,7 @@ use crate::base::id::RunId;
 use crate::base::quote::quote;
 use crate::base::yaml;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{Observed, Remembered};
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::engine::event::{Event, Renderer, RunOutcome};
 use crate::engine::plan::request::Request;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
@@ -202,7 +202,7 @@ pub(crate) async fn make_plan(
     caught_up.check_cluster(settings, options)?;
     let placement = caught_up.placement.clone();
     let replan = async || {
-        let remembered = &Remembered { placement: placement.clone(), ..last_known(&settings.cluster.name) };
+        let remembered = &LastKnownState { placement: placement.clone(), ..last_known(&settings.cluster.name) };
         prepare_plan(&Request { remembered, ..request }, transport).await
     };
     if caught_up.is_changed() {
@@ -305,7 +305,7 @@ pub(crate) async fn show_plan(
         if options.is_dry_run() {
             ui.data(&json()?);
         }
-    } else if options.plan && ui.manner.verbose > 0 {
+    } else if options.plan && ui.options.verbose > 0 {
         print(&view());
     } else if options.plan {
         let view = View::new(ui.screen.prose_width().min(MAX_PLAN_WIDTH), ui.paint());
@@ -334,24 +334,24 @@ pub(crate) fn show_before_confirmation(
     yes: bool,
 ) {
     let ui = &context.ui;
-    if yes && ui.manner.quiet {
+    if yes && ui.options.quiet {
         return;
     }
-    if ui.manner.verbose > 0 {
-        ui.talk(&render_full_plan(context, plan, done));
+    if ui.options.verbose > 0 {
+        ui.eprint(&render_full_plan(context, plan, done));
     } else {
-        let view = View { done, now, ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_talk()) };
-        ui.talk(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, !yes)));
+        let view = View { done, now, ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_stderr()) };
+        ui.eprint(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, !yes)));
     }
     // A prompt brings its own empty line.
     if yes {
-        ui.talk("");
+        ui.eprint("");
     }
 }
 
 /// The full plan, for stderr.
 fn render_full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
-    let view = View { done, ..View::new(context.ui.screen.talk_width(), context.ui.paint_talk()) };
+    let view = View { done, ..View::new(context.ui.screen.talk_width(), context.ui.paint_stderr()) };
     context.ui.with_cluster_flags(&plan_view::render(plan, &view))
 }
 
@@ -390,7 +390,7 @@ pub(crate) async fn confirm_and_execute(
 /// Refuses a plan that takes a backup if this account cannot add one to the backup store.
 fn check_store(plan: &Plan) -> Result<(), Failure> {
     let takes_backup = plan.calls().any(|(_, call)| matches!(call.action.name.as_str(), "backup.take" | "backup.copy"));
-    let Some(store) = BackupStore::of(&plan.cluster).filter(|_| takes_backup) else { return Ok(()) };
+    let Some(store) = BackupStore::for_cluster(&plan.cluster).filter(|_| takes_backup) else { return Ok(()) };
     store
         .check_access()
         .map_err(|denied| Failure::refused(denied.reason).cause("nothing was changed").hint(denied.hint))
@@ -432,7 +432,7 @@ pub(crate) async fn obtain_confirmation<'p>(
             }
         })?;
     if mode == ConfirmMode::Prompt && !confirmation::list_questions(plan, state).is_empty() {
-        context.ui.talk("");
+        context.ui.eprint("");
     }
     Ok(confirmation)
 }

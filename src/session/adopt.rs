@@ -10,7 +10,7 @@ use crate::engine::run::operator;
 use crate::engine::run::store::{Store, StoredRun};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{self};
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// A run that can be resumed here. Nothing is written until the operator confirms.
 pub(crate) struct AdoptedRun {
@@ -211,7 +211,7 @@ pub(super) async fn read_host_journals(
 }
 
 async fn read_host_journal(host: &str, run: &RunId, transport: &dyn Transport) -> Result<Option<String>, Failure> {
-    Ok(ask_host(host, op::ReadJournal { run: run.clone() }, transport, HOST_QUERY_TIMEOUT).await?)
+    Ok(query_host(host, op::ReadJournal { run: run.clone() }, transport, HOST_QUERY_TIMEOUT).await?)
 }
 
 /// The record that hosts have of the run, if another bastion has continued it. It replaces the one on this machine if the run has ended.

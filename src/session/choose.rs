@@ -6,7 +6,7 @@ use super::settings::Settings;
 use super::{Context, Exit, Failure};
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
-use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::observe::{Depth, observe};
 use crate::transport::Transport;
 use crate::ui::prompt::Prompt;
@@ -78,7 +78,7 @@ pub(crate) async fn select_hosts(context: &Context, options: &ActOptions, verb: 
     let missing = Failure::usage(format!("missing argument: `{verb}` needs a HOST"))
         .cause(format!("Hosts of {}: {}", settings.cluster.name, names.join(", ")))
         .hint(format!("etcdops {verb} {}", names.first().map_or("HOST", String::as_str)));
-    if options.is_dry_run() || options.yes || !crate::ui::can_ask() {
+    if options.is_dry_run() || options.yes || !crate::ui::can_prompt() {
         return Err(missing);
     }
     let transport = context.connect(&settings).await?;
@@ -87,7 +87,7 @@ pub(crate) async fn select_hosts(context: &Context, options: &ActOptions, verb: 
     let mut choices: Vec<(String, String)> = names.iter().map(|name| (name.clone(), state(name))).collect();
     // First the hosts on which the command has an effect.
     let is_healthy = |row: &(String, String)| {
-        observed.on_host(&row.0).is_some_and(|row_state| row_state.standing == Standing::Healthy)
+        observed.on_host(&row.0).is_some_and(|row_state| row_state.standing == MemberHealth::Healthy)
     };
     choices.sort_by_key(|row| is_healthy(row) == (verb == "start"));
     if choices.len() > 1 {
@@ -122,7 +122,7 @@ pub(crate) async fn select_runbook(
 fn member_choices(observed: &Observed, wanted: impl Fn(&MemberState) -> bool) -> Vec<(Id, (String, String))> {
     let mut members: Vec<&MemberState> =
         observed.members.iter().filter(|row_state| row_state.member.is_some() && wanted(row_state)).collect();
-    members.sort_by_key(|row_state| row_state.standing == Standing::Healthy);
+    members.sort_by_key(|row_state| row_state.standing == MemberHealth::Healthy);
     members
         .iter()
         .filter_map(|row_state| {
@@ -141,9 +141,9 @@ fn unambiguous_name(observed: &Observed, row_state: &MemberState) -> Option<Stri
 
 fn describe_health(row_state: &MemberState) -> String {
     let state = match row_state.standing {
-        Standing::Healthy => "healthy",
-        Standing::Unhealthy => "unhealthy",
-        Standing::Unreachable => "unreachable",
+        MemberHealth::Healthy => "healthy",
+        MemberHealth::Unhealthy => "unhealthy",
+        MemberHealth::Unreachable => "unreachable",
     };
     match row_state.role {
         Some(Role::Leader) => format!("{state}, leader"),

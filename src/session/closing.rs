@@ -5,7 +5,7 @@ use super::settings::Settings;
 use super::shared_runs::LocalRuns;
 use super::{Context, Exit, Failure, inventory_change};
 use crate::base::duration::Span;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::Plan;
 use crate::engine::run::driver::RunResult;
@@ -85,7 +85,7 @@ pub(crate) async fn report_outcome(
     };
     let health = at_risk.clone().or_else(|| Some(closing::health(&plan.cluster.name, observed.as_ref()?)));
     let screen = Closing { plan, took: closing::elapsed(&events), health: health.as_deref() };
-    let is_full = !ui.is_json() && !ui.manner.quiet;
+    let is_full = !ui.is_json() && !ui.options.quiet;
     if is_full {
         if let Some(head) = screen.head(ui, &events) {
             ui.event(&head);
@@ -115,7 +115,7 @@ pub(crate) async fn report_outcome(
             ui.event(&tail);
         }
     } else if let Some(next_steps) = closing::next_steps(&amended, ui) {
-        ui.talk(&next_steps);
+        ui.eprint(&next_steps);
     }
     updated.map(|_| ())
 }
@@ -125,7 +125,7 @@ pub async fn observe_after_run(plan: &Plan, transport: &dyn Transport) -> Observ
     let mut retries = if plan.calls().any(|(_, call)| call.starts_member()) { SETTLE_SECONDS } else { 0 };
     loop {
         let observed = observe(&plan.cluster, transport, CLUSTER_CHECK_TIMEOUT, Depth::Brief).await;
-        let is_settling = observed.members.iter().all(|state| state.standing != Standing::Unreachable);
+        let is_settling = observed.members.iter().all(|state| state.standing != MemberHealth::Unreachable);
         if retries == 0 || !is_settling || summary::is_healthy(&observed) {
             return observed;
         }
@@ -165,7 +165,7 @@ fn warn_if_unhealthy(ui: &Ui, observed: &Observed, health: Option<&str>) {
     if summary::is_healthy(observed) {
         return;
     }
-    let unhealthy = observed.members.iter().filter(|state| state.standing != Standing::Healthy);
+    let unhealthy = observed.members.iter().filter(|state| state.standing != MemberHealth::Healthy);
     let names = unhealthy.filter_map(|state| Some(state.member.as_ref()?.name.as_str()));
     let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
     let members = match names.as_slice() {
@@ -203,7 +203,7 @@ pub fn failure_from_ending(ending: RunResult, cluster: Option<(&str, &Observed)>
 /// Whether clients are still served.
 fn describe_availability(cluster: &str, observed: &Observed) -> String {
     let model = observed.model();
-    match model.tolerates().filter(|_| observed.member_list_known && !summary::is_unverified(observed)) {
+    match model.fault_tolerance().filter(|_| observed.member_list_known && !summary::is_unverified(observed)) {
         Some(spare) => {
             let (up, voters) = (model.healthy_voters(), model.voter_count());
             format!("{cluster} is still serving: {up} of {voters} voters up, can lose {spare}.")
@@ -223,7 +223,7 @@ mod tests {
     fn observed(up: &[bool]) -> Observed {
         let members = up.iter().zip(1..).map(|(up, id)| MemberState {
             member: Some(sample::member(id)),
-            standing: if *up { Standing::Healthy } else { Standing::Unreachable },
+            standing: if *up { MemberHealth::Healthy } else { MemberHealth::Unreachable },
             role: Some(Role::Follower),
             ..MemberState::unreachable("")
         });

@@ -22,7 +22,7 @@ pub struct Context {
 impl Context {
     pub fn new(global: GlobalOptions) -> Self {
         Self {
-            ui: Ui::about(global.output_options(), global.cluster_flags()),
+            ui: Ui::for_cluster(global.output_options(), global.cluster_flags()),
             global,
             simulation: None,
             skips_password: false,

@@ -21,7 +21,7 @@ use crate::observe::{Depth, execute_query, observe};
 use crate::op::{Observation, Query};
 use crate::procedures::health::unfenced;
 use crate::transport::Transport;
-use crate::ui::can_ask;
+use crate::ui::can_prompt;
 use crate::ui::prompt::Prompt;
 
 /// The timeout is short because the run has just found these hosts unreachable.
@@ -62,7 +62,7 @@ impl UpdateMode {
     pub(crate) fn from_flags(write: bool, yes: bool) -> Self {
         if write {
             Self::Write
-        } else if yes || !can_ask() {
+        } else if yes || !can_prompt() {
             Self::Suggest
         } else {
             Self::Ask
@@ -91,7 +91,7 @@ pub(crate) async fn update_after_run(
         (&context.ui, &plan.cluster, matches!(update, UpdateMode::Write | UpdateMode::WriteOnly));
     if !changes_members(plan) {
         if write {
-            ui.talk("The run changed no members, so the inventory is unchanged.");
+            ui.eprint("The run changed no members, so the inventory is unchanged.");
         }
         return Ok(None);
     }
@@ -132,7 +132,7 @@ pub(crate) async fn update_after_run(
     };
     if edited == text {
         if write {
-            ui.talk(&describe_skipped_write(cluster, file));
+            ui.eprint(&describe_skipped_write(cluster, file));
         }
         return Ok(None);
     }
@@ -148,8 +148,8 @@ async fn save(
     update: UpdateMode,
 ) -> Result<Option<NextStep>, Failure> {
     let (ui, is_writable) = (&context.ui, can_replace(Path::new(file)));
-    if update != UpdateMode::Ask || ui.manner.verbose > 0 || !is_writable {
-        ui.talk(&format!("\n{}", edit::diff(file, text, edited)));
+    if update != UpdateMode::Ask || ui.options.verbose > 0 || !is_writable {
+        ui.eprint(&format!("\n{}", edit::diff(file, text, edited)));
     }
     let (advice, command) = if is_writable {
         ("Update the inventory to match", etcdops("resume").args([plan.run.as_str(), "--write-inventory"]).to_string())
@@ -172,7 +172,7 @@ async fn save(
         return Ok(next_step(&format!("{file} changed meanwhile. Update it")));
     }
     match (replace(Path::new(file), edited.as_bytes()), update) {
-        (Ok(()), UpdateMode::Write | UpdateMode::WriteOnly) => ui.talk(&format!("Updated {file}.")),
+        (Ok(()), UpdateMode::Write | UpdateMode::WriteOnly) => ui.eprint(&format!("Updated {file}.")),
         (Ok(()), _) => {}
         (Err(error), UpdateMode::Write | UpdateMode::WriteOnly) => {
             let advice = if is_writable { "fix the cause, then run" } else { "apply the diff above" };
@@ -191,13 +191,13 @@ async fn save(
 pub(super) async fn confirm_edit(context: &Context, question: &str) -> bool {
     const MAX_ATTEMPTS: usize = 3;
     let prompt = Prompt::new(&context.ui);
-    context.ui.talk("");
+    context.ui.eprint("");
     for _ in 0..MAX_ATTEMPTS {
         let Ok(Some(answer)) = prompt.text(&format!("{question} [Y/n] ")).await else { break };
         match answer.trim().to_lowercase().as_str() {
             "" | "y" | "yes" => return true,
             "n" | "no" => break,
-            _ => context.ui.talk("Type y or n."),
+            _ => context.ui.eprint("Type y or n."),
         }
     }
     false

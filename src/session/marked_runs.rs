@@ -4,7 +4,7 @@ use super::shared_runs::{self, LocalRuns};
 use super::{Context, Failure, takeover};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::engine::plan::types::Plan;
 use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::engine::runbook::command::COMMANDS;
@@ -175,7 +175,7 @@ pub(crate) fn prioritize_unfinished_runs(health: &mut Health, evidence: &Evidenc
 /// Whether the host has a member, and responds neither to etcd requests nor to SSH.
 fn is_host_down(evidence: &Evidence, host: &str) -> bool {
     let state = evidence.observed.on_host(host);
-    state.is_some_and(|state| state.member.is_some() && state.standing == Standing::Unreachable)
+    state.is_some_and(|state| state.member.is_some() && state.standing == MemberHealth::Unreachable)
         && matches!(evidence.services.get(host), Some(Err(error)) if error.is_unreachable())
 }
 

@@ -9,7 +9,7 @@ use super::{Context, Failure};
 use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
 use crate::cluster::member_lookup::spare_hosts_serving;
-use crate::cluster::observed::{Observed, Remembered};
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, IDENTITY, Misplaced, Wrong};
 use crate::host::service::identity::ServiceName;
@@ -40,7 +40,7 @@ pub(crate) fn filter_misplaced(
     observed: &Observed,
     units: &ServiceStates,
 ) -> Vec<Misplaced> {
-    let before = Remembered::default();
+    let before = LastKnownState::default();
     let homes = Homes::new(&settings.cluster, observed, &before);
     let unit = |host: &str| units.get(host);
     hosts.iter().filter_map(|host| homes.misplaced(host, &unit)).collect()

@@ -9,14 +9,14 @@ use super::{Context, Exit, Failure};
 use crate::cluster::host::Host;
 use crate::cluster::inventory::edit;
 use crate::cluster::member::Member;
-use crate::ui::can_ask;
+use crate::ui::can_prompt;
 use crate::ui::prompt::Prompt;
 
 pub(crate) fn can_offer(settings: &Settings, options: &ActOptions) -> bool {
     settings.file.as_ref().is_some_and(|file| crate::base::files::can_replace(Path::new(file)))
         && !options.yes
         && !options.is_dry_run()
-        && can_ask()
+        && can_prompt()
 }
 
 /// Asks for the name of a host, and offers to add it. Returns whether it was added.

@@ -55,7 +55,7 @@ fn find_stores(surroundings: &ProcessEnv, settings: &Settings) -> (Vec<OtherStor
 pub(super) fn warn_of_hidden_inventory(context: &Context, settings: &Settings) {
     let surroundings = context.process_env();
     let is_named = context.global.config.is_some() || surroundings.environment.get("ETCDOPS_CONFIG").is_some();
-    let Some(used) = settings.file.as_ref().filter(|_| !is_named && !context.ui.manner.quiet) else { return };
+    let Some(used) = settings.file.as_ref().filter(|_| !is_named && !context.ui.options.quiet) else { return };
     for other in find_stores(&surroundings, settings).0 {
         if let Some(hidden) = other.inventory.filter(|_| is_same_cluster(&settings.cluster, &other.cluster)) {
             let (hidden, name) = (hidden.display(), &settings.cluster.name);
@@ -67,7 +67,7 @@ pub(super) fn warn_of_hidden_inventory(context: &Context, settings: &Settings) {
 /// The local and off-site backups of an entry, and the errors of the locations that cannot be listed.
 async fn list_backups(cluster: &ClusterConfig) -> (BackupList, Vec<String>) {
     let (mut all, mut errors) = (BackupList::default(), Vec::new());
-    let Some(store) = BackupStore::of(cluster) else { return (all, errors) };
+    let Some(store) = BackupStore::for_cluster(cluster) else { return (all, errors) };
     let read = |store: &BackupStore| list(store.directory()).map_err(|error| error.to_string());
     let local = match store.clone().unless_hung(STORE_TIMEOUT, read) {
         Ok(local) => local,

@@ -18,7 +18,7 @@ use crate::procedures::backup::store::{BackupStore, Pin, STORE_TIMEOUT};
 fn store_for_plan(context: &Context, plan: &Plan) -> Option<BackupStore> {
     let mut actions = plan.calls().map(|(_, call)| &call.action);
     let uses_store = actions.any(|action| action.name.starts_with("backup.") || !action.with["backup"].is_null());
-    BackupStore::of(&plan.cluster).filter(|_| uses_store && context.simulation.is_none())
+    BackupStore::for_cluster(&plan.cluster).filter(|_| uses_store && context.simulation.is_none())
 }
 
 fn with_store_timeout<T: Send + 'static>(
@@ -67,7 +67,7 @@ pub(crate) async fn remove_ended(context: &Context, plan: &Plan) {
 
 /// The pin of a run, from the backup store or an off-site location.
 pub(crate) async fn find(cluster: &ClusterConfig, run: &RunId) -> Option<(BackupStore, Pin)> {
-    let store = BackupStore::of(cluster)?;
+    let store = BackupStore::for_cluster(cluster)?;
     let local = with_store_timeout(&store, |store| Ok(store.pins())).unwrap_or_default();
     let pin = match local.into_iter().find(|pin| pin.run == *run) {
         Some(pin) => pin,

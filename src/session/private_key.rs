@@ -18,7 +18,7 @@ use crate::engine::run::store::StoredRun;
 use crate::etcd_files::StoredBackup;
 use crate::op::Fault;
 use crate::procedures::backup::store::list;
-use crate::ui::can_ask;
+use crate::ui::can_prompt;
 use crate::ui::prompt::Prompt;
 
 /// The number of files that may be tried.
@@ -40,7 +40,7 @@ impl Context {
             Err(error) if error.fault == Fault::Auth => Some(error.message),
             _ => None,
         };
-        if !can_ask() {
+        if !can_prompt() {
             return Ok(());
         }
         self.find_key(settings, &format!("backup {}", backup.manifest.name), &decrypt_error).await
@@ -110,13 +110,13 @@ impl Context {
         // Try the configured key first. It may only need its passphrase.
         let mut file = settings.cluster.backups.encrypt.identity.clone();
         for _ in 0..MAX_ATTEMPTS {
-            if !can_ask() {
+            if !can_prompt() {
                 break;
             }
             let path = match file.take() {
                 Some(path) => path,
                 None => {
-                    self.ui.talk(&reason);
+                    self.ui.eprint(&reason);
                     let question = format!("Private key file for {backup} (Enter to cancel): ");
                     match prompt.text(&question).await.ok().flatten() {
                         Some(line) if !line.trim().is_empty() => PathBuf::from(line.trim()),

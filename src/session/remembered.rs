@@ -5,7 +5,7 @@ use super::settings::Settings;
 use super::shared_runs::LocalRuns;
 use super::{Context, dirs};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{Observed, Remembered};
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::cluster::runs::summary::{Effect, RunSummary};
 use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::engine::run::summary;
@@ -139,7 +139,7 @@ pub(crate) fn last_record(cluster: &str) -> Option<LastKnown> {
 }
 
 /// The last known state of the cluster, as plans use it.
-pub(crate) fn last_known(cluster: &str) -> Remembered {
+pub(crate) fn last_known(cluster: &str) -> LastKnownState {
     last_record(cluster).map(|record| record.to_remembered()).unwrap_or_default()
 }
 

@@ -20,9 +20,9 @@ pub(crate) fn find_restore_action(plan: &Plan) -> Option<&Invocation> {
 /// Deletes a finished run's list of differences. Returns an error if keys were skipped, or deleted again by Kubernetes.
 pub(super) fn finish_key_restore(plan: &Plan) -> Option<Failure> {
     let action = find_restore_action(plan)?;
-    let backup_store = BackupStore::of(&plan.cluster)?;
+    let backup_store = BackupStore::for_cluster(&plan.cluster)?;
     let restored = KeyRestorer(&backup_store).restored(&plan.run);
-    KeyRestorer(&backup_store).forget_list(&plan.run);
+    KeyRestorer(&backup_store).delete_list(&plan.run);
     let backup = action.with["backup"].as_str().unwrap_or("BACKUP");
     let revision = action.with["revision"].as_u64();
     let change = plan.parameters.get("change").and_then(serde_json::Value::as_u64);

@@ -20,7 +20,7 @@ use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::findings::Gap;
 use crate::observe::known_runs::{HostLeftovers, KnownRun, KnownRuns};
 use crate::op::{self, NoProgress};
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// The time limit of each host.
 const LEFTOVERS_TIMEOUT: Span = Span::seconds(4);
@@ -60,10 +60,11 @@ pub(crate) async fn query_leftovers(
     dead: &[String],
     transport: &dyn Transport,
 ) -> Vec<HostLeftovers> {
-    let hosts = cluster.hosts.iter().filter(|host| transport.reaches_hosts() && !dead.contains(&host.name));
+    let hosts = cluster.hosts.iter().filter(|host| transport.can_reach_hosts() && !dead.contains(&host.name));
     let query = op::Leftovers { any_freeze: false };
-    let asked = hosts
-        .map(async |host| (host.name.clone(), ask_host(&host.name, query.clone(), transport, LEFTOVERS_TIMEOUT).await));
+    let asked = hosts.map(async |host| {
+        (host.name.clone(), query_host(&host.name, query.clone(), transport, LEFTOVERS_TIMEOUT).await)
+    });
     let (mut pending, mut responses): (FuturesUnordered<_>, Vec<HostLeftovers>) = (asked.collect(), Vec::new());
     let began = transport.now();
     while responses.iter().all(|(_, left)| left.is_err()) {

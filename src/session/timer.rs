@@ -271,7 +271,7 @@ async fn show_and_confirm(
     } else if is_dry_run {
         ui.data(&work.text());
     } else {
-        ui.talk(&work.text());
+        ui.eprint(&work.text());
     }
     if is_dry_run {
         return Ok(false);

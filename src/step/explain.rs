@@ -279,7 +279,7 @@ fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanatio
     if is_new || logged_cause(service, is_new).is_some_and(|cause| cause.reason != Reason::DataLost) {
         return None;
     }
-    let (directory, files) = (missing_data_dir(service, is_new)?, service.ground.needs.stored.as_ref()?);
+    let (directory, files) = (missing_data_dir(service, is_new)?, service.start_environment.needs.stored.as_ref()?);
     let has = files.missing().filter(|_| files.has_db || !files.wal.is_empty())?;
     let text = format!("etcd is not running, and the data directory {directory} has {has}");
     Some(new_explanation(Reason::DataLost, text, signs::replace_empty()))

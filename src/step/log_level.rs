@@ -49,7 +49,7 @@ pub(crate) fn current(service: &ServiceState, log: &LogState) -> Level {
     });
     let after_start = |at: jiff::Timestamp| at.as_second() - since;
     // At debug level, the log grows so fast that the line about the change is soon no longer in the searched part.
-    let unchanged = || match (&service.process_unread, log.from) {
+    let unchanged = || match (&service.process_read_error, log.from) {
         (Some(reason), _) => Level::Unknown(reason.clone()),
         (None, None) => Level::Unknown("its log holds nothing".to_owned()),
         (None, Some(from)) if after_start(from) > MAX_FIRST_LINE_DELAY_SECS => Level::Unknown(format!(

@@ -8,7 +8,7 @@ use crate::base::quote::quote;
 use crate::cluster::inventory::address::address;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
-use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations};
 
 /// How long a change may still take effect after its response was lost. This exceeds etcd's proposal timeout of 5 s
@@ -25,7 +25,7 @@ pub fn require_member_list(observations: &Observations) -> Result<&Observed, Str
 }
 
 pub(crate) fn is_healthy_voter(state: &MemberState) -> bool {
-    state.standing == Standing::Healthy && matches!(state.role, Some(Role::Leader | Role::Follower))
+    state.standing == MemberHealth::Healthy && matches!(state.role, Some(Role::Leader | Role::Follower))
 }
 
 /// A call to the leader, or to any healthy voter if no leader is known.
@@ -121,7 +121,7 @@ pub(crate) fn check_urls(urls: &[String], own: Option<&ModelMember>, model: &Mod
 pub(crate) fn check_can_add(model: &Model) -> Result<(), String> {
     let voters = model.voter_count();
     let enough = match model.lowest_version() {
-        Some(version) if version.add_needs_only_quorum() => crate::cluster::model::needed(voters + 1),
+        Some(version) if version.add_needs_only_quorum() => crate::cluster::model::quorum_size(voters + 1),
         _ => voters,
     };
     if voters < 2 || model.healthy_voters() >= enough {
@@ -180,7 +180,7 @@ pub(crate) mod tests {
     use crate::base::id::RunId;
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::member::{Id, Member};
-    use crate::cluster::observed::{MemberState, Observed, OwnList, Role, Standing};
+    use crate::cluster::observed::{MemberHealth, MemberListView, MemberState, Observed, Role};
     use crate::cluster::version::Version;
     use crate::op::{Call, Observation, Observations, Query};
     use crate::step::{Action, Probe, StepContext};
@@ -248,7 +248,7 @@ pub(crate) mod tests {
                 learner,
             }),
             host: Some(format!("etcd-{number}")),
-            standing: if started { Standing::Healthy } else { Standing::Unreachable },
+            standing: if started { MemberHealth::Healthy } else { MemberHealth::Unreachable },
             role: Some(match (started, learner, number) {
                 (false, ..) => Role::Unstarted,
                 (_, true, _) => Role::Learner,
@@ -258,7 +258,7 @@ pub(crate) mod tests {
             version: Some(Version::new(3, 5, 16)),
             leader: Some(Id(1)),
             raft_term: started.then_some(2),
-            own_list: if started { OwnList::Same } else { OwnList::Unknown },
+            own_list: if started { MemberListView::Same } else { MemberListView::Unknown },
             ..MemberState::unreachable(&format!("http://etcd-{number}:2379"))
         }
     }

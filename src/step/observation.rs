@@ -16,7 +16,7 @@ pub(crate) fn require_unit<'s>(
     observations: &'s Observations,
 ) -> Result<&'s ServiceState, NotDone> {
     let service = observations.service(context.host_name())?;
-    service.lacks_unit().map_or(Ok(service), |reason| Err(NotDone::Conflict(reason)))
+    service.missing_unit_error().map_or(Ok(service), |reason| Err(NotDone::Conflict(reason)))
 }
 
 /// The members in the member list.

@@ -7,7 +7,7 @@ use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{CauseKind, MemberState, Observed, Standing};
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Observed};
 use crate::findings::{Gap, Outcome};
 use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
 use crate::host::settings::called::FOR_PEERS;
@@ -21,7 +21,7 @@ pub fn member_label(state: &MemberState) -> &str {
 pub fn responsive_members(observed: &Observed) -> impl Iterator<Item = &MemberState> {
     observed.members.iter().filter(move |state| {
         let rejects_tls = state.cause.as_ref().is_some_and(|cause| cause.kind == CauseKind::Tls);
-        let responds = state.standing != Standing::Unreachable || state.version.is_some() || rejects_tls;
+        let responds = state.standing != MemberHealth::Unreachable || state.version.is_some() || rejects_tls;
         let is_foreign = state.cluster_id.zip(observed.cluster_id).is_some_and(|(own, cluster)| own != cluster);
         responds && !is_foreign && state.member.as_ref().is_some_and(Member::started)
     })
@@ -147,9 +147,9 @@ impl<'a> LinkTests<'a> {
         let (address, port) = (link.address?, parse_url(&link.url)?.port);
         let source = self.service(from)?;
         let listens = |service: &ServiceState| {
-            let same_machine = service.ground.addresses == source.ground.addresses;
+            let same_machine = service.start_environment.addresses == source.start_environment.addresses;
             let is_local = |own: &Vec<IpAddr>| address.is_loopback() || own.contains(&address);
-            let has_address = service.ground.addresses.as_ref().is_some_and(is_local);
+            let has_address = service.start_environment.addresses.as_ref().is_some_and(is_local);
             let urls = service.setting(FOR_PEERS).unwrap_or_default().split(',').filter_map(parse_url);
             let mut own = urls.filter(|own| own.port == port).map(|own| own.host.parse::<IpAddr>().ok());
             let binds =
@@ -157,7 +157,10 @@ impl<'a> LinkTests<'a> {
             service.main_pid.is_some() && binds && (same_machine || !address.is_loopback())
         };
         let destination = self.service(to.host.as_deref()?).filter(|service| service.setting(FOR_PEERS).is_some())?;
-        if listens(destination) || destination.ground.addresses.is_none() || destination.config.container.is_some() {
+        if listens(destination)
+            || destination.start_environment.addresses.is_none()
+            || destination.config.container.is_some()
+        {
             return None;
         }
         let other = self.hosts.iter().find(|(_, service)| listens(service));

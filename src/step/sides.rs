@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::etcd_files::{Agreement, BackupList, Manifest, StoredBackup};
 use crate::op::comparison::{Comparison, host_or_endpoint};
 
@@ -27,7 +27,7 @@ impl Side {
     pub fn all(observed: &Observed, compared: &Comparison, loss: &KnownLoss) -> Vec<Self> {
         let row = |place: &String| observed.members.iter().find(|state| host_or_endpoint(state) == *place);
         // A member with a longer history agrees with the others up to their revision, but does not follow their leader.
-        let is_serving = |place: &String| row(place).is_some_and(|state| state.standing == Standing::Healthy);
+        let is_serving = |place: &String| row(place).is_some_and(|state| state.standing == MemberHealth::Healthy);
         let is_placed =
             |place: &String| is_serving(place) && compared.groups.iter().any(|group| group.names.contains(place));
         let apart: Vec<&String> = loss.away.iter().filter(|host| !is_placed(host)).collect();
@@ -37,7 +37,7 @@ impl Side {
                 observed
                     .members
                     .iter()
-                    .filter(|state| state.standing == Standing::Healthy)
+                    .filter(|state| state.standing == MemberHealth::Healthy)
                     .map(host_or_endpoint)
                     .collect(),
             );

@@ -127,7 +127,7 @@ impl Dialer {
             .await
             .map_err(|error| tls_failure(&error, target, notes, tls, forward.as_ref()))?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        let certificate = chain.first().and_then(|leaf| Certificate::read(leaf));
+        let certificate = chain.first().and_then(|leaf| Certificate::from_der(leaf));
         let trusted_ca = tls.trusted_ca(chain).map(Arc::new);
         with_notes(notes, |notes| {
             notes.stage = Stage::Secured;

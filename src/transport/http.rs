@@ -10,8 +10,8 @@ use reqwest::header::CONTENT_TYPE;
 use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
 
-use super::causes;
 use super::dial::{Dialer, SharedNotes, timeout_error, with_notes};
+use super::error_chain;
 use super::target::{DialError, target_of};
 use super::tls::Protocol;
 use crate::cluster::inventory::address::Address;
@@ -140,7 +140,7 @@ impl SentRequest<'_> {
 }
 
 fn to_dial_error(url: &str, error: &reqwest::Error) -> DialError {
-    let root = causes(error).last().unwrap_or(error);
+    let root = error_chain(error).last().unwrap_or(error);
     if error.is_builder() {
         return DialError::new(Fault::Refused, format!("`{url}` cannot be requested: {root}"));
     }

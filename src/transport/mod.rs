@@ -30,7 +30,7 @@ pub type FutureReply<'a> = Pin<Box<dyn Future<Output = Result<Reply, CallError>>
 pub type FutureLogin<'a> = Pin<Box<dyn Future<Output = bool> + Send + 'a>>;
 
 /// A port that has not responded for this long may be unreachable. TCP is about to retransmit at this point.
-pub const SUSPICIOUS: Duration = Duration::from_millis(900);
+pub const SILENCE_THRESHOLD: Duration = Duration::from_millis(900);
 
 /// Executes calls against real hosts, a simulation, or a mock.
 pub trait Transport: Send + Sync {
@@ -38,7 +38,7 @@ pub trait Transport: Send + Sync {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a>;
 
     /// Hints that these hosts will be called soon, so that slow connections can be opened early. Sends no requests.
-    fn expect(&self, _hosts: &[&str]) {}
+    fn preconnect(&self, _hosts: &[&str]) {}
 
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
     /// the call. `None`: the call does not use ssh.
@@ -47,7 +47,7 @@ pub trait Transport: Send + Sync {
     }
 
     /// Whether hosts can be called at all, besides etcd's own ports.
-    fn reaches_hosts(&self) -> bool {
+    fn can_reach_hosts(&self) -> bool {
         true
     }
 
@@ -57,7 +57,7 @@ pub trait Transport: Send + Sync {
     }
 
     /// The directory with the last known state of each cluster, or `None` if no state is stored.
-    fn records(&self) -> Option<&Path> {
+    fn records_dir(&self) -> Option<&Path> {
         None
     }
 
@@ -65,11 +65,11 @@ pub trait Transport: Send + Sync {
     fn now(&self) -> jiff::Timestamp;
 
     /// Sleeps. A simulation advances its clock instead.
-    fn pause<'a>(&'a self, how_long: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
+    fn pause<'a>(&'a self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 }
 
 /// Iterates over the error and its sources.
-pub(crate) fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+pub(crate) fn error_chain<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     std::iter::successors(Some(error), |&error| error.source())
 }
 
@@ -79,7 +79,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 /// Sends one query to a host and returns its typed response.
-pub async fn ask_host<Q: HostQuery>(
+pub async fn query_host<Q: HostQuery>(
     host: &str,
     query: Q,
     transport: &dyn Transport,

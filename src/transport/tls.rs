@@ -55,9 +55,9 @@ pub struct OwnCertificate {
 impl OwnCertificate {
     fn of(identity: &tls::Identity, bundle: &[CertificateDer<'static>]) -> Option<Self> {
         let first = identity.chain.first()?;
-        let chain = certificate::chain(first, &[identity.chain.as_slice(), bundle].concat());
-        let cas = chain.iter().skip(1).filter(|ca| bundle.contains(ca)).filter_map(|ca| Certificate::read(ca));
-        Some(Self { certificate: Certificate::read(first)?, cas: cas.collect() })
+        let chain = certificate::build_chain(first, &[identity.chain.as_slice(), bundle].concat());
+        let cas = chain.iter().skip(1).filter(|ca| bundle.contains(ca)).filter_map(|ca| Certificate::from_der(ca));
+        Some(Self { certificate: Certificate::from_der(first)?, cas: cas.collect() })
     }
 
     fn expired_ca(&self) -> Option<&Certificate> {
@@ -296,7 +296,7 @@ mod tests {
             params.not_after = rcgen::date_time_ymd(until, 1, 1);
             let made = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap().pem();
             let alert = rustls::Error::AlertReceived(AlertDescription::CertificateExpired);
-            let own = OwnCertificate { certificate: Certificate::first(&made).unwrap(), cas: Vec::new() };
+            let own = OwnCertificate { certificate: Certificate::first_from_pem(&made).unwrap(), cas: Vec::new() };
             explain(&alert, "etcd-1", Some(&own))
         };
         let said = |from, until| explained(from, until).message;

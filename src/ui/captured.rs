@@ -49,6 +49,6 @@ impl Ui {
         let captured = Captured::default();
         let data = Box::new(captured.data.clone());
         let talk = Box::new(captured.talk.clone());
-        (Arc::new(Self::with(manner, screen, data, talk)), captured)
+        (Arc::new(Self::with_streams(manner, screen, data, talk)), captured)
     }
 }

@@ -20,7 +20,7 @@ pub fn table(fates: &[CleanupDecision]) -> Table {
             Cell::new(fate.host.as_str()),
             Cell::new(fate.data_dir.path.as_str()),
             Cell::new(format_bytes(fate.data_dir.size)),
-            Cell::fate(!fate.goes),
+            Cell::fate(!fate.is_removable),
             Cell::new(fate.reason.as_str()),
         ]);
     }
@@ -36,7 +36,7 @@ pub fn json(cluster: &ClusterConfig, fates: &[CleanupDecision]) -> Value {
                 "path": fate.data_dir.path,
                 "size": fate.data_dir.size,
                 "run": fate.data_dir.run,
-                "keep": !fate.goes,
+                "keep": !fate.is_removable,
                 "why": fate.reason,
                 "put_back": fate.put_back,
             })

@@ -87,7 +87,7 @@ pub fn requested_backups(plan: &Plan, events: &[Event]) -> Vec<Backup> {
 /// The state of the cluster after a run. A healthy cluster that tolerates no failure is reported as such.
 pub fn health(cluster: &str, observed: &Observed) -> String {
     let sentence = summary::sentence(cluster, observed);
-    if summary::is_healthy(observed) && observed.model().tolerates() == Some(0) {
+    if summary::is_healthy(observed) && observed.model().fault_tolerance() == Some(0) {
         return format!("{}, can lose 0.", sentence.trim_end_matches('.'));
     }
     sentence

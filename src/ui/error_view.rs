@@ -14,16 +14,16 @@ pub struct ErrorView<'a> {
 impl Ui {
     /// Prints an error on stderr.
     pub fn error(&self, view: ErrorView<'_>) {
-        let paint = self.paint_talk();
+        let paint = self.paint_stderr();
         let exhibit = view.exhibit.map(|shown| format!("{}\n", shown.trim_end()));
         let mut parts = Vec::from_iter(exhibit);
-        parts.push(self.wrap_talk(&format!("{} ", paint.red("error:")), &text::escape_controls(view.what)));
+        parts.push(self.wrap_for_stderr(&format!("{} ", paint.red("error:")), &text::escape_controls(view.what)));
         parts.extend(view.causes.iter().map(|cause| {
             let (head, body) = cause.strip_prefix("- ").map_or(("  ", cause.as_str()), |item| ("  - ", item));
-            self.wrap_talk(head, &text::escape_controls(body))
+            self.wrap_for_stderr(head, &text::escape_controls(body))
         }));
-        parts.extend(view.hint.map(|hint| self.wrap_talk(&format!("{} ", paint.cyan("hint:")), hint)));
-        self.talk(&parts.join("\n"));
+        parts.extend(view.hint.map(|hint| self.wrap_for_stderr(&format!("{} ", paint.cyan("hint:")), hint)));
+        self.eprint(&parts.join("\n"));
     }
 
     /// Reports a bug in etcdops itself.

@@ -16,7 +16,7 @@ use crate::base::clock;
 use crate::base::hint::Hint;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::metrics::milliseconds;
-use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::findings::problem::{Problem, Severity};
 use crate::procedures::health::notes::Note;
 use crate::procedures::health::problems::{and_list, name};
@@ -28,12 +28,12 @@ const WIDE: usize = 140;
 
 fn status(state: &MemberState) -> Cell {
     match state.standing {
-        Standing::Healthy => Cell::toned("healthy", Tone::Good),
-        Standing::Unhealthy if state.raft_term.is_some() && state.leader.is_none() => {
+        MemberHealth::Healthy => Cell::toned("healthy", Tone::Good),
+        MemberHealth::Unhealthy if state.raft_term.is_some() && state.leader.is_none() => {
             Cell::toned("no leader", Tone::Bad)
         }
-        Standing::Unhealthy => Cell::toned("unhealthy", Tone::Bad),
-        Standing::Unreachable => Cell::toned("unreachable", Tone::Bad),
+        MemberHealth::Unhealthy => Cell::toned("unhealthy", Tone::Bad),
+        MemberHealth::Unreachable => Cell::toned("unreachable", Tone::Bad),
     }
 }
 
@@ -97,7 +97,7 @@ fn columns() -> Vec<MemberColumn> {
 }
 
 fn health_table(observed: &Observed, ui: &Ui) -> String {
-    let (max_width, verbose) = (ui.screen.data_columns, ui.manner.verbose > 0);
+    let (max_width, verbose) = (ui.screen.data_columns, ui.options.verbose > 0);
     let is_wide = max_width.is_none_or(|max_width| max_width >= WIDE);
     let mut shown = columns();
     shown.retain(|one| (is_wide || !one.wide) && (verbose || !one.detail));
@@ -186,7 +186,7 @@ pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health
     let prose = ui.screen.prose_width();
     let mut parts = vec![overview(ui, cluster, observed, health)];
     parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
-    if ui.manner.verbose > 0 {
+    if ui.options.verbose > 0 {
         parts.insert(1, checks::table(ui, &health.report));
     }
     parts.extend(ignored_lines(ui, health));

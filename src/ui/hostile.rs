@@ -237,13 +237,13 @@ fn runbooks() {
     }
     let (name, parameter) = runbook.parameters.pop_first().unwrap();
     runbook.parameters.insert(format!("{name} {line}"), parameter);
-    let mistakes =
+    let errors =
         parse_runbook(SourceFile::new(NAME, format!("title: {line}\nsteps: [{{id: \"{line}\"}}]\n"))).unwrap_err();
     entry.name = line.clone();
     entry.origin = RunbookOrigin::User(line.clone().into());
     entry.source.text = format!("# {line}\n{}", entry.source.text);
     let mut broken = entry.clone();
-    broken.document = Err(mistakes.clone());
+    broken.document = Err(errors.clone());
     for columns in [50, 100, 300] {
         for (view, rows) in
             [("runbooks", vec![RunbookRow::of(&entry)]), ("a broken runbook", vec![RunbookRow::of(&broken)])]
@@ -256,13 +256,13 @@ fn runbooks() {
         ui.runbook(&entry, &runbook);
         is_harmless("the text of a runbook", &captured.data());
         is_harmless("what a runbook is for", &captured.talk());
-        ui.data(&render(&mistakes, &broken.source, true, Some(columns)));
+        ui.data(&render(&errors, &broken.source, true, Some(columns)));
         is_harmless("mistakes in a runbook", &captured.data());
         ui.error(ErrorView {
             what: "it cannot be read",
             causes: &[],
             hint: None,
-            exhibit: Some(&render(&mistakes, &broken.source, true, Some(columns))),
+            exhibit: Some(&render(&errors, &broken.source, true, Some(columns))),
         });
         is_harmless("a runbook that cannot be used", &captured.talk());
     }
@@ -282,12 +282,12 @@ fn questions_and_talk() {
             let question =
                 Question { text: format!("Delete the data of {NAME}?"), kind, detail: vec![NAME.to_owned()] };
             let DrawnQuestion { above, tail } = shown(&question, &ui, true);
-            ui.talk(&above);
-            ui.talk(&tail);
+            ui.eprint(&above);
+            ui.eprint(&tail);
             is_harmless("question", &captured.talk());
         }
         let (ui, captured) = ui(columns);
-        ui.talk(&rows(&options, columns).join("\n"));
+        ui.eprint(&rows(&options, columns).join("\n"));
         is_harmless("choice", &captured.talk());
     }
     let (ui, captured) = ui(80);

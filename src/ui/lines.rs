@@ -117,7 +117,7 @@ impl Lines {
     /// The lines that a successful call says. They are prefixed with `host` if it is given.
     fn output_lines(&self, output: &Value, host: Option<&str>) -> Vec<String> {
         match &self.plan {
-            Some(plan) if self.ui.manner.verbose == 0 => step_output::lines(plan, output, host),
+            Some(plan) if self.ui.options.verbose == 0 => step_output::lines(plan, output, host),
             _ => step_output::all_lines(output, host),
         }
     }
@@ -259,7 +259,7 @@ impl Lines {
                 self.timed(event.at, &format!("{}: {how}", self.ui.paint().yellow("interrupted")));
             }
             EventKind::Verified { broken, unverified, .. }
-                if broken.is_empty() && unverified.is_empty() && !self.ui.manner.quiet =>
+                if broken.is_empty() && unverified.is_empty() && !self.ui.options.quiet =>
             {
                 self.timed(event.at, "verified the promises of the plan");
             }
@@ -276,7 +276,7 @@ impl Lines {
 
     /// Whether `--quiet` hides the event: it leaves failures and the end of the run.
     fn is_hidden(&self, event: &Event) -> bool {
-        self.ui.manner.quiet
+        self.ui.options.quiet
             && !matches!(
                 &event.kind,
                 EventKind::CallEnded { end: CallEnd::Failed { .. } | CallEnd::InDoubt { .. }, .. }
@@ -315,7 +315,7 @@ impl Renderer for Lines {
             EventKind::Progress { step, host, done, total } => {
                 self.waiting(event.at, step, host.as_deref(), &step_output::transferred(*done, *total));
             }
-            EventKind::Output { host, line, .. } if self.ui.manner.verbose > 0 => {
+            EventKind::Output { host, line, .. } if self.ui.options.verbose > 0 => {
                 let on = host.as_ref().map_or_else(String::new, |host| format!("{host} "));
                 self.put(&format!("{UNDER_TIME}  {on}| "), &escape_controls(line));
             }

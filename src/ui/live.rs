@@ -95,7 +95,7 @@ pub fn renderer(ui: &Arc<Ui>, earlier: &[Event]) -> Box<dyn Renderer> {
     if ui.is_json() {
         return Box::new(JsonEvents::new(ui).after(earlier));
     }
-    if ui.manner.verbose == 0 {
+    if ui.options.verbose == 0 {
         return Box::new(Progress::new(ui).after(earlier));
     }
     by_step(ui, Lines::new(ui).after(earlier))
@@ -103,5 +103,5 @@ pub fn renderer(ui: &Arc<Ui>, earlier: &[Event]) -> Box<dyn Renderer> {
 
 /// The renderer that shows every step.
 pub fn by_step(ui: &Arc<Ui>, lines: Lines) -> Box<dyn Renderer> {
-    if ui.screen.live && !ui.manner.quiet { Box::new(Live::new(ui, lines)) } else { Box::new(lines) }
+    if ui.screen.live && !ui.options.quiet { Box::new(Live::new(ui, lines)) } else { Box::new(lines) }
 }

@@ -83,17 +83,17 @@ pub struct OutputOptions {
 
 /// The destination of all output, shared by renderers, prompts and commands.
 pub struct Ui {
-    pub manner: OutputOptions,
+    pub options: OutputOptions,
     /// The size and capabilities of the terminal.
     pub screen: Screen,
     /// The flags that selected the cluster. They are added to suggested commands.
     flags: ClusterFlags,
-    talk: Talk,
+    stderr: Talk,
     bars: Bars,
-    results: Mutex<Results>,
+    stdout: Mutex<StdoutState>,
 }
 
-struct Results {
+struct StdoutState {
     data: Box<dyn Write + Send>,
     /// Stdout was closed, or could not be written to: nothing more is written there.
     data_closed: bool,
@@ -107,15 +107,15 @@ struct Results {
 
 impl Ui {
     /// Creates a `Ui` that writes to stdout and stderr.
-    pub fn new(manner: OutputOptions) -> Arc<Self> {
-        Self::about(manner, ClusterFlags::default())
+    pub fn new(options: OutputOptions) -> Arc<Self> {
+        Self::for_cluster(options, ClusterFlags::default())
     }
 
     /// Like `new`, but adds `flags` to suggested commands.
-    pub fn about(manner: OutputOptions, flags: ClusterFlags) -> Arc<Self> {
-        let screen = Screen::detect(manner.color);
-        let (data, talk) = (Box::new(std::io::stdout()), Box::new(std::io::stderr()));
-        Arc::new(Self { flags, ..Self::with(manner, screen, data, talk) })
+    pub fn for_cluster(options: OutputOptions, flags: ClusterFlags) -> Arc<Self> {
+        let screen = Screen::detect(options.color);
+        let (data, stderr) = (Box::new(std::io::stdout()), Box::new(std::io::stderr()));
+        Arc::new(Self { flags, ..Self::with_streams(options, screen, data, stderr) })
     }
 
     /// Adds the cluster flags to the commands suggested in `text`.
@@ -128,15 +128,26 @@ impl Ui {
         &self.flags
     }
 
-    fn with(manner: OutputOptions, screen: Screen, data: Box<dyn Write + Send>, talk: Box<dyn Write + Send>) -> Self {
-        let talk = Arc::new(Mutex::new(talk));
+    fn with_streams(
+        options: OutputOptions,
+        screen: Screen,
+        data: Box<dyn Write + Send>,
+        stderr: Box<dyn Write + Send>,
+    ) -> Self {
+        let stderr = Arc::new(Mutex::new(stderr));
         Self {
-            manner,
+            options,
             screen,
             flags: ClusterFlags::default(),
-            bars: Bars::new(screen, &talk),
-            talk,
-            results: Mutex::new(Results { data, data_closed: false, data_lost: false, paged: false, preview_rows: 0 }),
+            bars: Bars::new(screen, &stderr),
+            stderr,
+            stdout: Mutex::new(StdoutState {
+                data,
+                data_closed: false,
+                data_lost: false,
+                paged: false,
+                preview_rows: 0,
+            }),
         }
     }
 
@@ -183,7 +194,7 @@ impl Ui {
 
     fn write_results(&self, is_result: bool, write: impl FnOnce(&mut dyn Write) -> std::io::Result<()>) {
         let error = self.bars.above(|| {
-            let mut results = lock(&self.results);
+            let mut results = lock(&self.stdout);
             if results.data_closed {
                 return None;
             }
@@ -193,8 +204,8 @@ impl Ui {
             Some(error)
         });
         if let Some(error) = error.filter(|error| error.kind() != std::io::ErrorKind::BrokenPipe) {
-            let head = self.paint_talk().red("error:");
-            self.talk(&format!("{head} the results cannot be written: {error}"));
+            let head = self.paint_stderr().red("error:");
+            self.eprint(&format!("{head} the results cannot be written: {error}"));
         }
     }
 
@@ -205,64 +216,64 @@ impl Ui {
 
     /// Replaces the results on the terminal. `text` gets the present size of the terminal.
     pub fn refresh(&self, text: impl Fn(&Self) -> String) {
-        let now = Self::about(self.manner, self.flags.clone());
-        let first = !std::mem::replace(&mut lock(&self.results).paged, true);
+        let now = Self::for_cluster(self.options, self.flags.clone());
+        let first = !std::mem::replace(&mut lock(&self.stdout).paged, true);
         let size = (now.screen.data_rows, now.screen.data_width());
         self.write_data(&page::page(&sanitize_for_terminal(&text(&now)), size, first), true);
     }
 
     /// Whether results were lost, for example because of a full disk.
     pub fn data_lost(&self) -> bool {
-        lock(&self.results).data_lost
+        lock(&self.stdout).data_lost
     }
 
     /// Whether stdout was closed: endless output (`--watch`, `--follow`) ends then.
     pub fn data_closed(&self) -> bool {
-        lock(&self.results).data_closed
+        lock(&self.stdout).data_closed
     }
 
-    pub fn shows_data(&self) -> bool {
+    pub fn is_stdout_terminal(&self) -> bool {
         std::io::stdout().is_terminal()
     }
 
     /// Prints a message on stderr, unless `--quiet` is set.
     pub fn info(&self, text: &str) {
-        if !self.manner.quiet {
-            self.talk(text);
+        if !self.options.quiet {
+            self.eprint(text);
         }
     }
 
     /// Prints a warning on stderr, even with `--quiet`.
     pub fn warn(&self, text: &str) {
-        let head = self.paint_talk().yellow("warning:");
-        self.talk(&self.wrap_talk(&format!("{head} "), text));
+        let head = self.paint_stderr().yellow("warning:");
+        self.eprint(&self.wrap_for_stderr(&format!("{head} "), text));
     }
 
     /// Suggests the next command or action.
     pub fn hint(&self, hint: &(impl std::fmt::Display + ?Sized)) {
-        let head = self.paint_talk().cyan("hint:");
-        self.info(&self.wrap_talk(&format!("{head} "), &hint.to_string()));
+        let head = self.paint_stderr().cyan("hint:");
+        self.info(&self.wrap_for_stderr(&format!("{head} "), &hint.to_string()));
     }
 
     /// Prints a message on stderr if `-v` is set.
     pub fn detail(&self, text: &str) {
-        if self.manner.verbose > 0 {
-            self.talk(text);
+        if self.options.verbose > 0 {
+            self.eprint(text);
         }
     }
 
     /// Prints a message on stderr, even with `--quiet`.
-    pub fn talk(&self, text: &str) {
+    pub fn eprint(&self, text: &str) {
         self.bars.above(|| {
             // An error cannot be reported: stderr is gone.
-            let _ = write_line(&mut *lock(&self.talk), &sanitize_for_terminal(text));
+            let _ = write_line(&mut *lock(&self.stderr), &sanitize_for_terminal(text));
         });
     }
 
     /// Sets the status line at the bottom of the terminal, or clears it with `None`. Does nothing without a terminal.
     pub fn status(&self, line: Option<&str>) {
         match line {
-            Some(line) if self.screen.live && !self.manner.quiet => self.bars.wait("", line),
+            Some(line) if self.screen.live && !self.options.quiet => self.bars.wait("", line),
             _ => self.bars.end_all(),
         }
     }
@@ -273,15 +284,15 @@ impl Ui {
     }
 
     /// Colours for stderr.
-    pub fn paint_talk(&self) -> Paint {
+    pub fn paint_stderr(&self) -> Paint {
         Paint { on: self.screen.color_talk }
     }
 
     pub fn is_json(&self) -> bool {
-        self.manner.format == Format::Json
+        self.options.format == Format::Json
     }
 
-    fn wrap_talk(&self, head: &str, body: &str) -> String {
+    fn wrap_for_stderr(&self, head: &str, body: &str) -> String {
         text::wrap(head, &self.with_cluster_flags(body), self.screen.talk_width())
     }
 }
@@ -292,16 +303,16 @@ fn lock<T: ?Sized>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 fn write_line(out: &mut dyn Write, text: &str) -> std::io::Result<()> {
-    let mut whole = text.to_owned();
-    if !whole.ends_with('\n') {
-        whole.push('\n');
+    let mut line = text.to_owned();
+    if !line.ends_with('\n') {
+        line.push('\n');
     }
-    out.write_all(whole.as_bytes())?;
+    out.write_all(line.as_bytes())?;
     out.flush()
 }
 
 /// Whether prompts can be shown. They are drawn on stderr and read from the terminal.
-pub fn can_ask() -> bool {
+pub fn can_prompt() -> bool {
     std::io::stderr().is_terminal()
 }
 
@@ -311,9 +322,9 @@ mod tests {
     use super::*;
 
     /// Returns these errors in reverse order, and then `BrokenPipe`.
-    struct Failing(Vec<std::io::ErrorKind>);
+    struct FailingWriter(Vec<std::io::ErrorKind>);
 
-    impl Write for Failing {
+    impl Write for FailingWriter {
         fn write(&mut self, _bytes: &[u8]) -> std::io::Result<usize> {
             Err(self.0.pop().unwrap_or(std::io::ErrorKind::BrokenPipe).into())
         }
@@ -331,9 +342,9 @@ mod tests {
             (std::io::ErrorKind::StorageFull, "error: the results cannot be written: no storage space\n"),
         ] {
             for write in writers {
-                let talk = Buffer::default();
-                let (data, screen) = (Box::new(Failing(vec![kind])), Screen::plain(80));
-                let ui = Ui::with(OutputOptions::default(), screen, data, Box::new(talk.clone()));
+                let stderr = Buffer::default();
+                let (data, screen) = (Box::new(FailingWriter(vec![kind])), Screen::plain(80));
+                let ui = Ui::with_streams(OutputOptions::default(), screen, data, Box::new(stderr.clone()));
                 write(&ui, "one");
                 assert!(ui.data_closed());
                 // Another attempt would end with a closed pipe, and the loss would be forgotten.
@@ -342,15 +353,15 @@ mod tests {
                 }
                 assert_eq!(ui.data_lost(), !error.is_empty());
                 ui.info("still talking");
-                assert_eq!(talk.text(), format!("{error}still talking\n"));
+                assert_eq!(stderr.text(), format!("{error}still talking\n"));
             }
         }
     }
 
     #[test]
     fn quiet_keeps_data_warnings_and_errors() {
-        let manner = OutputOptions { quiet: true, ..OutputOptions::default() };
-        let (ui, captured) = Ui::captured(manner, Screen::plain(80));
+        let options = OutputOptions { quiet: true, ..OutputOptions::default() };
+        let (ui, captured) = Ui::captured(options, Screen::plain(80));
         ui.data("data");
         ui.info("talk");
         ui.hint("hint");
@@ -366,11 +377,11 @@ mod tests {
         ui.status(Some("waiting"));
         ui.info("line");
         ui.status(None);
-        let talk = captured.talk();
-        let (before, after) = talk.split_once("line\n").unwrap();
+        let stderr = captured.talk();
+        let (before, after) = stderr.split_once("line\n").unwrap();
         for drawn in [before, after] {
             let last = drawn.rfind("waiting").unwrap();
-            assert!(drawn[last..].contains("\r\x1b[2K"), "{talk:?}");
+            assert!(drawn[last..].contains("\r\x1b[2K"), "{stderr:?}");
         }
     }
 }

@@ -9,7 +9,7 @@ const ERASE_ROW: &str = "\x1b[1A\x1b[2K";
 impl Ui {
     /// Whether `preview` shows anything. The lines of `-v` would get between the cursor and the preview.
     pub fn can_preview(&self) -> bool {
-        self.manner.format == Format::Table && self.manner.verbose == 0 && self.can_refresh()
+        self.options.format == Format::Table && self.options.verbose == 0 && self.can_refresh()
     }
 
     /// Shows `text` instead of the previous preview. Nothing else may be printed until `end_preview`.
@@ -25,7 +25,7 @@ impl Ui {
     }
 
     fn replace_preview(&self, lines: &str, rows: usize) {
-        let before = std::mem::replace(&mut lock(&self.results).preview_rows, rows);
+        let before = std::mem::replace(&mut lock(&self.stdout).preview_rows, rows);
         if before + rows > 0 {
             self.raw(format!("\r{}{lines}", ERASE_ROW.repeat(before)).as_bytes());
         }

@@ -90,7 +90,7 @@ impl Progress {
     }
 
     fn is_live(&self) -> bool {
-        self.ui.screen.live && !self.ui.manner.quiet
+        self.ui.screen.live && !self.ui.options.quiet
     }
 
     fn wrapped(&self, head: &str, body: &str, reserved: usize) -> String {
@@ -100,7 +100,7 @@ impl Progress {
     }
 
     fn print(&self, text: &str) {
-        if !self.ui.manner.quiet {
+        if !self.ui.options.quiet {
             self.ui.event(text);
         }
     }
@@ -111,7 +111,7 @@ impl Progress {
             return;
         }
         self.warnings.push(warning.to_owned());
-        if self.ui.manner.quiet {
+        if self.ui.options.quiet {
             self.ui.warn(&escape_controls(warning));
         } else {
             self.print(&self.wrapped(&format!("{} ", self.ui.paint().yellow("!")), warning, 0));

@@ -82,7 +82,7 @@ impl Prompt {
         };
         let offered = self.plan.as_ref().filter(|_| plan_key(&question.kind).is_some());
         let DrawnQuestion { above, tail } = shown(question, &self.ui, offered.is_some());
-        self.ui.talk(&above);
+        self.ui.eprint(&above);
         let mut tries = 0;
         while tries < TRIES {
             let line = match self.line(&terminal, &tail).await {
@@ -91,14 +91,14 @@ impl Prompt {
                 Typed::Late => return self.unanswered(),
             };
             if let Some(plan) = offered.filter(|_| asks_for_plan(&question.kind, &line)) {
-                self.ui.talk(&format!("\n{plan}\n"));
+                self.ui.eprint(&format!("\n{plan}\n"));
                 continue;
             }
             tries += 1;
             match judge(&question.kind, &line) {
                 TypedAnswer::Agreed => return OperatorAnswer::Yes,
                 TypedAnswer::Declined => return OperatorAnswer::No,
-                TypedAnswer::Again(reason) => self.ui.talk(&reason),
+                TypedAnswer::Again(reason) => self.ui.eprint(&reason),
             }
         }
         OperatorAnswer::No
@@ -108,7 +108,7 @@ impl Prompt {
     async fn line(&self, terminal: &Terminal, tail: &str) -> Typed<String> {
         let (above, prompt) = tail.rsplit_once('\n').unwrap_or(("", tail));
         if !above.is_empty() {
-            self.ui.talk(above);
+            self.ui.eprint(above);
         }
         let prompt = sanitize_for_terminal(prompt).into_owned();
         let typed = terminal.ask(self.timeout, move |term| {
@@ -127,7 +127,7 @@ impl Prompt {
         let Some(chosen) = self.closed(chosen.await).answer().flatten() else {
             return Ok(None);
         };
-        self.ui.talk(&menu::render_answer(question, &options[chosen].0, columns));
+        self.ui.eprint(&menu::render_answer(question, &options[chosen].0, columns));
         Ok(Some(chosen))
     }
 
@@ -157,14 +157,14 @@ impl Prompt {
     /// Ends the line of a question without an answer.
     fn closed<T>(&self, typed: Typed<T>) -> Typed<T> {
         if !matches!(typed, Typed::Answer(_)) {
-            self.ui.talk("");
+            self.ui.eprint("");
         }
         typed
     }
 
     fn unanswered(&self) -> OperatorAnswer {
         let minutes = self.timeout.as_secs().div_ceil(60);
-        self.ui.talk(&format!("No answer within {}.", text::count(usize::try_from(minutes).unwrap_or(0), "minute")));
+        self.ui.eprint(&format!("No answer within {}.", text::count(usize::try_from(minutes).unwrap_or(0), "minute")));
         OperatorAnswer::TimedOut
     }
 }
@@ -225,7 +225,7 @@ fn line_with(question: &Question, plan_key: Option<&str>) -> String {
 
 /// The question with its detail, wrapped between words; names stay whole.
 pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQuestion {
-    let (width, paint) = (ui.screen.talk_width(), ui.paint_talk());
+    let (width, paint) = (ui.screen.talk_width(), ui.paint_stderr());
     let sentence = paragraph("", &question.text, width);
     let mut lines: Vec<String> = sentence.lines().map(|line| paint.bold(line)).collect();
     lines.insert(0, String::new());

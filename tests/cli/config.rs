@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 
 use crate::support::cli::Cli;
-use crate::support::schema::mistakes;
+use crate::support::schema::validation_errors;
 
 const ONE: &str = "\
 clusters:
@@ -53,7 +53,7 @@ fn the_schema_and_the_reader_agree() {
     let wrong = changes.map(|(from, to)| FORMS.replace(from, to));
     let right = [ONE, FORMS, include_str!("../released/etcdops.yaml")];
     let all: Vec<&str> = right.into_iter().chain(wrong.iter().map(String::as_str)).collect();
-    for (text, mistake) in all.iter().zip(mistakes(&schema, &all)) {
+    for (text, mistake) in all.iter().zip(validation_errors(&schema, &all)) {
         let read =
             etcdops::cluster::inventory::Inventory::load(&etcdops::base::yaml::SourceFile::new("etcdops.yaml", *text));
         let is_right = right.contains(text);
@@ -67,14 +67,14 @@ fn inventories_are_looked_for_in_order() {
     let named = |name: &str| ONE.replace("tools-k8s", name);
     cli.run(["config", "show"]).code(2).stderr_contains(&["no cluster is configured", "./etcdops.yaml", "--endpoints"]);
     cli.write("../config/etcdops/etcdops.yaml", &named("of-the-user"));
-    cli.run(["config", "show"]).code(0).shows(&["cluster of-the-user"]);
+    cli.run(["config", "show"]).code(0).stdout_contains(&["cluster of-the-user"]);
     cli.write("etcdops.yaml", &named("of-the-folder"));
-    cli.run(["config", "show"]).code(0).shows(&["cluster of-the-folder (etcdops.yaml)"]);
+    cli.run(["config", "show"]).code(0).stdout_contains(&["cluster of-the-folder (etcdops.yaml)"]);
     cli.write("variable.yaml", &named("of-the-variable"));
     cli.write("flag.yaml", &named("of-the-flag"));
     cli.set("ETCDOPS_CONFIG", "variable.yaml");
-    cli.run(["config", "show"]).code(0).shows(&["cluster of-the-variable"]);
-    cli.run(["config", "show", "--config", "flag.yaml"]).code(0).shows(&["cluster of-the-flag"]);
+    cli.run(["config", "show"]).code(0).stdout_contains(&["cluster of-the-variable"]);
+    cli.run(["config", "show", "--config", "flag.yaml"]).code(0).stdout_contains(&["cluster of-the-flag"]);
     cli.run(["config", "show", "--config", "none.yaml"])
         .code(2)
         .stderr_contains(&["cannot read the inventory none.yaml", "check the path in --config"]);
@@ -91,9 +91,9 @@ fn an_inventory_that_others_may_have_planted_is_used_only_by_name() {
         "is world-writable",
         "--config ./etcdops.yaml",
     ]);
-    cli.run(["config", "show", "--config", "./etcdops.yaml"]).code(0).shows(&["cluster tools-k8s"]);
+    cli.run(["config", "show", "--config", "./etcdops.yaml"]).code(0).stdout_contains(&["cluster tools-k8s"]);
     mode(0o775);
-    cli.run(["config", "show"]).code(0).shows(&["cluster tools-k8s"]);
+    cli.run(["config", "show"]).code(0).stdout_contains(&["cluster tools-k8s"]);
 }
 
 #[test]
@@ -143,11 +143,13 @@ fn secrets_are_refused_where_others_can_read_them() {
     let password = cli.write("password", "hunter2\n");
     std::fs::set_permissions(&password, std::fs::Permissions::from_mode(0o644)).unwrap();
     let words = ["--user", "root", "--password-file", "password", "--timeout", "2s"];
-    cli.run(["config", "check"].into_iter().chain(words)).code(2).shows(&["readable by other users", "chmod 600"]);
+    cli.run(["config", "check"].into_iter().chain(words))
+        .code(2)
+        .stdout_contains(&["readable by other users", "chmod 600"]);
     std::fs::set_permissions(&password, std::fs::Permissions::from_mode(0o600)).unwrap();
     let shown = cli.run(["config", "show"].into_iter().chain(words)).code(0);
     assert!(!shown.stdout.contains("hunter2"));
-    let _ = shown.shows(&["auth.password_file", "--password-file"]);
+    let _ = shown.stdout_contains(&["auth.password_file", "--password-file"]);
 }
 
 #[test]
@@ -156,7 +158,7 @@ fn a_wrong_key_file_is_found_before_anything_is_asked() {
     cli.write("etcdops.yaml", ONE);
     cli.write("not-a-key", "hello\n");
     let words = ["config", "check", "--cert", "not-a-key", "--key", "none", "--timeout", "1s"];
-    cli.run(words).code(2).shows(&["the certificate not-a-key contains no certificate"]);
+    cli.run(words).code(2).stdout_contains(&["the certificate not-a-key contains no certificate"]);
 }
 
 #[test]

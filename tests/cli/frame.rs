@@ -12,9 +12,9 @@ fn help_goes_to_stdout_and_points_to_the_topics() {
         assert!(line.chars().count() <= 100, "{line}");
         assert_eq!(line, line.trim_end());
     }
-    let _ = ran.shows(&["Usage: etcdops", "completions", "etcdops help exit-codes", "etcdops help flags"]);
-    let _ = Cli::new().run(["help", "flags"]).code(0).shows(&["--discovery-srv"]);
-    let _ = Cli::new().run(["help", "exit-codes"]).code(0).shows(&["Exit codes:", "70  Internal error"]);
+    let _ = ran.stdout_contains(&["Usage: etcdops", "completions", "etcdops help exit-codes", "etcdops help flags"]);
+    let _ = Cli::new().run(["help", "flags"]).code(0).stdout_contains(&["--discovery-srv"]);
+    let _ = Cli::new().run(["help", "exit-codes"]).code(0).stdout_contains(&["Exit codes:", "70  Internal error"]);
 }
 
 #[test]
@@ -22,7 +22,7 @@ fn a_leading_tilde_in_a_file_flag_is_the_home_directory() {
     let cli = Cli::new();
     cli.write("../home/mine.yaml", INVENTORY);
     let ran = cli.run(["config", "show", "--config=~/mine.yaml", "--cluster", "paws", "--cacert", "~/ca.crt"]);
-    let _ = ran.code(0).shows(&["$ROOT/home/ca.crt"]);
+    let _ = ran.code(0).stdout_contains(&["$ROOT/home/ca.crt"]);
 }
 
 #[test]

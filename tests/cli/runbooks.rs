@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::support::schema::mistakes;
+use crate::support::schema::validation_errors;
 use etcdops::base::yaml::{SourceFile, render};
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::check::check_runbook;
@@ -108,8 +108,10 @@ fn the_reference_starts_with_an_index_and_covers_the_language() {
     for word in ["Actions:", "service.restart", "Conditions:", "expressions", "filters", "variables"] {
         assert!(index.contains(word), "{word}: {index}");
     }
-    let _ =
-        cli.run(["runbooks", "reference", "host", "filters"]).code(0).shows(&["leads: true or false", "selectattr:"]);
+    let _ = cli
+        .run(["runbooks", "reference", "host", "filters"])
+        .code(0)
+        .stdout_contains(&["leads: true or false", "selectattr:"]);
     let both: Value =
         serde_json::from_str(&cli.run(["runbooks", "reference", "member", "-o", "json"]).code(0).stdout).unwrap();
     assert_eq!(both["pages"][0]["sort"], "condition");
@@ -229,7 +231,7 @@ fn the_schema_file_is_current() {
 #[test]
 fn the_schema_accepts_the_embedded_runbooks_and_refuses_mistakes() {
     let right: Vec<&str> = EMBEDDED.iter().chain(PARTS).map(|(_, text)| *text).collect();
-    for ((name, _), wrong) in EMBEDDED.iter().chain(PARTS).zip(mistakes(&json_schema(), &right)) {
+    for ((name, _), wrong) in EMBEDDED.iter().chain(PARTS).zip(validation_errors(&json_schema(), &right)) {
         assert_eq!(wrong, None, "{name}");
     }
     let wrong = [
@@ -239,7 +241,7 @@ fn the_schema_accepts_the_embedded_runbooks_and_refuses_mistakes() {
         "title: x\nsteps: [{id: a, hold: {service.start: {}}, steps: [{id: b, do: {wait: {}}}]}]",
         "title: x\nstep: []",
     ];
-    for (text, found) in wrong.iter().zip(mistakes(&json_schema(), &wrong)) {
+    for (text, found) in wrong.iter().zip(validation_errors(&json_schema(), &wrong)) {
         assert!(found.is_some(), "{text}");
     }
 }
@@ -299,7 +301,7 @@ fn includes_in_a_circle_are_shown_as_a_chain() {
     write("one.yaml", "two");
     write("two.yaml", "three");
     write("three.yaml", "one");
-    let _ = cli.run(["runbooks", "check", "one"]).code(2).shows(&[
+    let _ = cli.run(["runbooks", "check", "one"]).code(2).stdout_contains(&[
         "includes form a cycle",
         "one → two → three → one",
         "one.yaml:3:22",
@@ -323,12 +325,12 @@ fn a_runbook_of_ones_own_is_begun_checked_and_wins() {
     let _ = cli.run(["runbooks", "check", "restart"]).code(0).stdout("1 runbook checked, no errors\n");
     let current: serde_json::Value = serde_json::from_str(&std::fs::read_to_string(schema).unwrap()).unwrap();
     assert_eq!(current, json_schema());
-    let _ = cli.run(["runbooks", "list"]).code(0).shows(&["user (override)", "Stop etcd on HOSTS"]);
+    let _ = cli.run(["runbooks", "list"]).code(0).stdout_contains(&["user (override)", "Stop etcd on HOSTS"]);
     let _ = cli
         .run(["runbooks", "show", "restart"])
         .code(0)
         .stderr_contains(&["overrides the built-in runbook"])
-        .shows(&["leader.move"]);
+        .stdout_contains(&["leader.move"]);
     let _ = cli.run(["runbooks", "new", "restart"]).code(2).stderr_contains(&["already exists"]);
     let _ = cli
         .run(["runbooks", "new", "mine"])
@@ -355,7 +357,7 @@ fn runbooks_are_told_as_json_and_unknown_ones_with_the_nearest_name() {
         .code(2)
         .stderr_contains(&["runbook `restrat` not found", "did you mean `restart`?"]);
     let _ = cli.run(["runbooks", "show", "/nowhere.yaml"]).code(2).stderr_contains(&["cannot read /nowhere.yaml"]);
-    let _ = cli.run(["runbooks", "reference", "service.stop"]).code(0).shows(&[
+    let _ = cli.run(["runbooks", "reference", "service.stop"]).code(0).stdout_contains(&[
         "fence: true or false",
         "Output:",
         "data_dir: text. The data directory.",

@@ -141,5 +141,5 @@ fn kubernetes_objects_are_found_by_name_and_described() {
     );
     let shown = on_terminal(&cli, "backups diff old new --prefix /registry/");
     assert!(shown.contains(event), "{shown}");
-    let _ = cli.run(["backups", "diff", "old", "new"]).code(0).shows(&[event]);
+    let _ = cli.run(["backups", "diff", "old", "new"]).code(0).stdout_contains(&[event]);
 }

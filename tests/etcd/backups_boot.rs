@@ -161,7 +161,7 @@ fn what_etcd_says_of_the_data_is_held_against_the_backup() {
         .run(["backups", "verify", "corrupt", "--boot"])
         .code(1)
         .stderr_contains(&["1 backup failed verification", "crc mismatch"]);
-    let _ = cli.run(["backups", "show", "corrupt"]).shows(&["DAMAGED"]);
+    let _ = cli.run(["backups", "show", "corrupt"]).stdout_contains(&["DAMAGED"]);
     fs::remove_file(cli.work().join("bin/etcd")).unwrap();
 
     let stranger = Etcds::start(USUAL, 1, false, &[]);
@@ -300,8 +300,8 @@ fn what_etcdctl_backup_made_is_booted_with_its_keys() {
             };
             let told = cli.run(["backups", "verify", "--all", "--boot"]).code(0);
             assert_eq!(told.stderr.matches(&message).count(), 2, "{wrote} {version}: {told:?}");
-            let _ = cli.run(["backups", "show", "whole"]).shows(&["keys            1"]);
-            let _ = cli.run(["backups", "show", "old"]).shows(&["keys            0"]);
+            let _ = cli.run(["backups", "show", "whole"]).stdout_contains(&["keys            1"]);
+            let _ = cli.run(["backups", "show", "old"]).stdout_contains(&["keys            0"]);
         }
     }
 }

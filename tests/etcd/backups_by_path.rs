@@ -71,7 +71,7 @@ fn every_form_is_read_without_an_inventory() {
         let _ = cli.run(["backups", "keys", path]).code(0).stdout("/app/a\nfirst\n");
         let _ = cli.run(["backups", "get", "/app/b", "--from", path, "--revision", "4"]).code(0).stdout("kept");
         let _ = cli.run(["backups", "diff", "old.db", path]).code(0).stdout("- /app/b\n");
-        let _ = cli.run(["top", "--backup", path, "--since", "old.db"]).code(0).shows(&["/app/", "GROWTH"]);
+        let _ = cli.run(["top", "--backup", path, "--since", "old.db"]).code(0).stdout_contains(&["/app/", "GROWTH"]);
         assert_eq!(json(&cli, &["history", "--backup", path])["changes"][0]["key"], "/app/b", "{path}");
     }
     let booted = json(&cli, &["backups", "verify", "--boot", "a b.gz"]);

@@ -78,7 +78,7 @@ fn a_database_is_taken_out_with_what_only_the_log_has() {
     assert_eq!(made["members"][0]["name"], "e1");
     let own = cli.work().join("library/c/cold-db");
     assert_eq!((mode(&own), mode(&own.join("snapshot.db"))), (0o700, 0o600));
-    let _ = cli.run(["backups", "show", "cold-db"]).code(0).shows(&["extracted from  cold", from_log]);
+    let _ = cli.run(["backups", "show", "cold-db"]).code(0).stdout_contains(&["extracted from  cold", from_log]);
     let _ = cli
         .run(["backups", "verify", "cold-db", "--boot"])
         .code(0)

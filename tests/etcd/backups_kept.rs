@@ -167,14 +167,14 @@ fn a_backup_deletes_only_the_backups_that_its_plan_names() {
     let _ = cli.run(["backup", "--yes"]).code(0);
     let planned = names(&cli)[0].clone();
     inventory(&cli, &etcds, "{store: library, keep: {last: 1}}");
-    let _ = cli.run(["backup", "--plan"]).code(0).shows(&["delete expired backups", &planned]);
+    let _ = cli.run(["backup", "--plan"]).code(0).stdout_contains(&["delete expired backups", &planned]);
     let _ = cli.run(["backup", "--plan-out", "plan.json"]).code(0);
 
     inventory(&cli, &etcds, "{store: library}");
     let _ = cli.run(["backup", "--yes"]).code(0);
     let later = names(&cli)[0].clone();
     inventory(&cli, &etcds, "{store: library, keep: {last: 1}}");
-    let _ = cli.run(["apply", "plan.json", "--yes"]).code(0).shows(&["1 removed:", &planned]);
+    let _ = cli.run(["apply", "plan.json", "--yes"]).code(0).stdout_contains(&["1 removed:", &planned]);
     assert_eq!(names(&cli)[1..], [later]);
 }
 

@@ -68,7 +68,7 @@ fn a_large_backup_is_read_in_a_small_part_of_its_size() {
     let cli = Cli::new();
     // The database is large enough here to reveal a quota below the default: only the metrics contain it.
     let health = cli.run(["health", "-o", "json", "--endpoints", &etcds.url(0)]).code(0);
-    let _ = health.shows(&["of the quota of 134 MiB"]);
+    let _ = health.stdout_contains(&["of the quota of 134 MiB"]);
     cli.write("etcdops.yaml", &inventory(&key(&cli.work().join("key"))));
     let taken_in = |cluster: &str, path: &Path, name: &str| {
         let path = path.to_string_lossy();

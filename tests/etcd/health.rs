@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{ClusterConfig, TlsFiles};
-use etcdops::cluster::observed::{CauseKind, MemberState, Observed, Role, Standing};
+use etcdops::cluster::observed::{CauseKind, MemberHealth, MemberState, Observed, Role};
 use etcdops::connect::RealTransport;
 use etcdops::observe::{Depth, Evidence, observe_with_evidence};
 use etcdops::op::{Call, CallTarget, EtcdOp, EtcdResponse, NoProgress, Reply};
@@ -72,7 +72,7 @@ pub async fn until(cluster: &ClusterConfig, what: &str, wanted: impl Fn(&Observe
 pub fn all_healthy(observed: &Observed) -> bool {
     observed.quorum_verified
         && observed.leader.is_some()
-        && observed.members.iter().all(|state| state.standing == Standing::Healthy)
+        && observed.members.iter().all(|state| state.standing == MemberHealth::Healthy)
 }
 
 fn judged(evidence: &Evidence, cluster: &ClusterConfig) -> Health {
@@ -155,7 +155,7 @@ async fn a_frozen_member_costs_the_bound_and_is_a_row() {
     let health = judged(&evidence, &cluster);
     assert_eq!(health.verdict, ClusterVerdict::Degraded, "{health:#?}");
     let state = row(&evidence, "e2");
-    assert_eq!(state.standing, Standing::Unreachable);
+    assert_eq!(state.standing, MemberHealth::Unreachable);
     assert_eq!(cause(state).0, CauseKind::Timeout);
     assert!(evidence.stalled_endpoints.is_empty(), "a frozen process does not wait for quorum");
     etcds.thaw(1);
@@ -258,20 +258,24 @@ async fn the_commands_print_documents_and_their_exit_codes() {
     assert_eq!((&document["verdict"], &document["quorum"]["tolerates"]), (&"healthy".into(), &1.into()));
     assert_eq!(document["members"].as_array().unwrap().len(), 3);
     assert!(document["members"][0]["id"].is_string());
-    run(&["health"]).code(0).shows(&["is healthy: 3 of 3 members up, can lose 1", "e1", "leader"]);
-    run(&["health", "-o", "nagios"]).code(0).shows(&["ETCD OK - ", " | voters=3"]);
-    run(&["members", "-o", "json"]).code(0).shows(&["etcdops/members/v1", "peer_urls"]);
+    run(&["health"]).code(0).stdout_contains(&["is healthy: 3 of 3 members up, can lose 1", "e1", "leader"]);
+    run(&["health", "-o", "nagios"]).code(0).stdout_contains(&["ETCD OK - ", " | voters=3"]);
+    run(&["members", "-o", "json"]).code(0).stdout_contains(&["etcdops/members/v1", "peer_urls"]);
 
     etcds.kill(2);
     until(&cluster, "two go on", |observed| observed.quorum_verified && observed.leader.is_some()).await;
-    run(&["health"]).code(10).shows(&["degraded: 2 of 3", "e3 is unreachable", "connection refused"]);
-    run(&["health", "-o", "nagios"]).code(1).shows(&["ETCD WARNING - "]);
+    run(&["health"]).code(10).stdout_contains(&["degraded: 2 of 3", "e3 is unreachable", "connection refused"]);
+    run(&["health", "-o", "nagios"]).code(1).stdout_contains(&["ETCD WARNING - "]);
     etcds.kill(1);
     until(&cluster, "no leader", |observed| observed.leader.is_none()).await;
-    run(&["health"]).code(11).shows(&["has no quorum: 1 of 3 members up, 2 needed", "Quorum is lost", " recover"]);
-    run(&["health", "-o", "nagios"]).code(2).shows(&["ETCD CRITICAL - "]);
-    run(&["members"]).code(0).shows(&["e1", "e2", "e3"]);
+    run(&["health"]).code(11).stdout_contains(&[
+        "has no quorum: 1 of 3 members up, 2 needed",
+        "Quorum is lost",
+        " recover",
+    ]);
+    run(&["health", "-o", "nagios"]).code(2).stdout_contains(&["ETCD CRITICAL - "]);
+    run(&["members"]).code(0).stdout_contains(&["e1", "e2", "e3"]);
     etcds.kill(0);
-    run(&["health"]).code(12).shows(&["unknown"]);
+    run(&["health"]).code(12).stdout_contains(&["unknown"]);
     run(&["members"]).code(12);
 }

@@ -171,7 +171,7 @@ fn later_writes_are_overwritten_only_on_request() {
     etcds.control(0, &["del", "/acct/a"]);
     let partly = cli.run(&first).code(0).stderr_contains(&["skips 1 key that was written since: /acct/b."]);
     assert_eq!(values(), ["100", "7", "250", ""]);
-    let _ = cli.run(&first).code(0).shows(&["Nothing to write", "/acct/b"]);
+    let _ = cli.run(&first).code(0).stdout_contains(&["Nothing to write", "/acct/b"]);
     let forced = cli.run(suggested(&partly, "To revert the skipped keys")).code(0);
     assert_eq!(values(), ["100", "100", "250", ""]);
     let _ = cli.run(suggested(&forced, "To undo")).code(0);
@@ -207,7 +207,7 @@ fn every_printed_command_works_for_any_key() {
         assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "{line}");
         writer.delete(key);
     }
-    let _ = cli.run(["history", "nothing"]).code(0).shows(&["nothing did not exist"]);
+    let _ = cli.run(["history", "nothing"]).code(0).stdout_contains(&["nothing did not exist"]);
 }
 
 #[test]

@@ -71,7 +71,7 @@ fn init_asks_for_everything_that_is_missing() {
     assert_eq!(text.matches("cannot connect over SSH").count(), 1, "{text}");
     let key = cli.dir("home").join("pki/client.key").display().to_string();
     assert!(text.contains("  prod:\n") && text.contains(&key) && !text.contains("http://"), "{text}");
-    let _ = cli.run(["members"]).code(0).shows(&["e1", "e2"]);
+    let _ = cli.run(["members"]).code(0).stdout_contains(&["e1", "e2"]);
 }
 
 #[test]

@@ -158,16 +158,16 @@ fn a_replaced_host_stays_known_until_it_is_fenced_or_declared_dead() {
         let _ = run(&format!("stop {old} --yes"));
         world.edit(&entry(old), &cut_off(old));
         let replaced = run(&format!("replace-member {old} --host {new} --no-backup --write-inventory --yes"));
-        let _ = replaced.shows(&[&format!("etcdops remove-member {old}")]);
+        let _ = replaced.stdout_contains(&[&format!("etcdops remove-member {old}")]);
         assert!(!world.endpoints().contains(&world.client_url(old)), "{}", world.endpoints());
         assert!(world.warns_of_unfenced());
     };
 
     replace("etcd-3", "etcd-4");
-    let _ = run("remove-member etcd-3 --yes").shows(&["If etcd-3 comes back"]);
+    let _ = run("remove-member etcd-3 --yes").stdout_contains(&["If etcd-3 comes back"]);
     assert!(world.warns_of_unfenced(), "the host is still unreachable");
     world.edit(&cut_off("etcd-3"), &entry("etcd-3"));
-    let _ = run("remove-member etcd-3 --yes").shows(&["Fenced etcd-3"]);
+    let _ = run("remove-member etcd-3 --yes").stdout_contains(&["Fenced etcd-3"]);
     assert!(!world.warns_of_unfenced());
 
     replace("etcd-4", "etcd-3");

@@ -80,10 +80,12 @@ impl World {
 fn backups_come_back_from_their_copies_when_the_library_is_lost() {
     let world = World::new("");
     let cli = &world.cli;
-    let _ = cli.run(["config", "check"]).shows(&["s3://etcd-backups/etcd is readable and writable"]);
+    let _ = cli.run(["config", "check"]).stdout_contains(&["s3://etcd-backups/etcd is readable and writable"]);
     assert_eq!(entries(&world.storage.copies("c")), [""; 0], "the trial leaves nothing");
-    let _ =
-        cli.run(["backup", "--plan", "-v"]).code(0).shows(&["copy new backups, encrypted, to s3://etcd-backups/etcd"]);
+    let _ = cli
+        .run(["backup", "--plan", "-v"])
+        .code(0)
+        .stdout_contains(&["copy new backups, encrypted, to s3://etcd-backups/etcd"]);
     world.backup();
     let [name] = world.copies().try_into().unwrap();
     let dir = world.storage.copies("c").join(&name);
@@ -93,10 +95,10 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
         assert!(!bytes.windows(VALUE.len()).any(|part| part == VALUE.as_bytes()));
     }
     assert_eq!(world.complaint(), None);
-    let _ = cli.run(["backups", "list"]).code(0).shows(&["has copies of 1 of 1 backup"]);
+    let _ = cli.run(["backups", "list"]).code(0).stdout_contains(&["has copies of 1 of 1 backup"]);
 
     world.lose_backup_store();
-    let _ = cli.run(["backups", "list"]).code(0).shows(&["Only in s3://etcd-backups/etcd:", &name]);
+    let _ = cli.run(["backups", "list"]).code(0).stdout_contains(&["Only in s3://etcd-backups/etcd:", &name]);
     let listed: Value = serde_json::from_str(&cli.run(["backups", "list", "-o", "json"]).code(0).stdout).unwrap();
     assert_eq!(listed["copies"][0]["backups"][0]["name"], name.as_str(), "{listed:#}");
     let _ = cli.run(["backups", "fetch"]).code(0).stderr_contains(&["(SHA-256 verified)"]);
@@ -125,7 +127,7 @@ fn backups_come_back_from_their_copies_when_the_library_is_lost() {
         .stderr_contains(&["the copy is damaged", "backup store is unchanged"]);
     assert_eq!(entries(&cli.work().join("library/c")), [""; 0]);
     etcdops::base::files::replace(&file, &bytes[..last]).unwrap();
-    let _ = cli.run(["backups", "list"]).code(0).shows(&["DAMAGED: the copy"]);
+    let _ = cli.run(["backups", "list"]).code(0).stdout_contains(&["DAMAGED: the copy"]);
     let _ = cli.run(["backups", "fetch", &name]).code(3).stderr_contains(&["the copy has"]);
 }
 
@@ -147,7 +149,7 @@ fn a_copy_that_fails_is_reported_until_it_succeeds() {
 
     // What is wrong is said in words, and what to do about it.
     let check = |words: &str| {
-        let _ = world.cli.run(["config", "check"]).code(2).shows(&[words]);
+        let _ = world.cli.run(["config", "check"]).code(2).stdout_contains(&[words]);
     };
     credentials(&world.cli, "another-secret");
     check("the secret key of profile default");
@@ -255,7 +257,7 @@ fn the_role_of_this_machine_is_used_only_if_the_inventory_says_so() {
     let mut world = World::new("");
     fs::remove_dir_all(world.cli.dir("home").join(".aws")).unwrap();
     world.cli.set("AWS_EC2_METADATA_SERVICE_ENDPOINT", &metadata());
-    let _ = world.cli.run(["config", "check"]).code(2).shows(&["there are no credentials"]);
+    let _ = world.cli.run(["config", "check"]).code(2).stdout_contains(&["there are no credentials"]);
     world.inventory(&world.storage.place(", instance_role: true"));
-    let _ = world.cli.run(["config", "check"]).shows(&["s3://etcd-backups/etcd is readable and writable"]);
+    let _ = world.cli.run(["config", "check"]).stdout_contains(&["s3://etcd-backups/etcd is readable and writable"]);
 }

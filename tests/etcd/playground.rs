@@ -85,7 +85,7 @@ fn up_twice_status_and_down_twice() {
     let _ = play
         .up("3.4.23")
         .code(0)
-        .shows(&[
+        .stdout_contains(&[
             "The playground is up: 3 members, etcd 3.4.23",
             "etcdops --cluster playground health",
             "etcdops playground down",
@@ -93,18 +93,18 @@ fn up_twice_status_and_down_twice() {
         .stderr_contains(&["not systemd units", "boot"]);
     assert_eq!(fs::metadata(play.dir()).unwrap().permissions().mode() & 0o777, 0o700);
     let pids: Vec<u32> = (1..=3).map(|number| play.pid(number)).collect();
-    let _ = play.run(&["playground", "up"]).code(0).shows(&["is already up", "all healthy"]);
+    let _ = play.run(&["playground", "up"]).code(0).stdout_contains(&["is already up", "all healthy"]);
     assert_eq!(pids, (1..=3).map(|number| play.pid(number)).collect::<Vec<_>>());
     let status = play.run(&["playground", "status"]).code(0);
     assert_eq!(status.stdout.matches("running").count(), 3, "{}", status.stdout);
     assert_eq!(status.stdout.matches("healthy, leader").count(), 1, "{}", status.stdout);
     let _ = play.run(&["health", "--cluster", "playground"]).code(0);
 
-    let _ = play.run(&["playground", "down"]).code(0).shows(&["Stopped etcd-1, etcd-2, etcd-3", "Removed"]);
+    let _ = play.run(&["playground", "down"]).code(0).stdout_contains(&["Stopped etcd-1, etcd-2, etcd-3", "Removed"]);
     assert!(pids.iter().all(|pid| !attempts(*pid)));
     let left: Vec<_> = fs::read_dir(play.cli.dir("data").join("etcdops")).unwrap().collect();
     assert!(left.is_empty(), "{left:?}");
-    let _ = play.run(&["playground", "down"]).code(0).shows(&["No playground to delete"]);
+    let _ = play.run(&["playground", "down"]).code(0).stdout_contains(&["No playground to delete"]);
     let _ =
         play.run(&["playground", "status"]).code(3).stderr_contains(&["no playground found", "etcdops playground up"]);
 }
@@ -120,14 +120,14 @@ fn a_killed_member_is_shown_and_started_again_with_its_data() {
     let row = observed.stdout.lines().find(|line| line.starts_with("etcd-2")).unwrap();
     assert!(row.contains("dead") && row.contains("not running"), "{row}");
     let others = [play.pid(1), play.pid(3)];
-    let _ = play.run(&["playground", "up"]).code(0).shows(&["up again: started etcd-2"]);
+    let _ = play.run(&["playground", "up"]).code(0).stdout_contains(&["up again: started etcd-2"]);
     assert_eq!(others, [play.pid(1), play.pid(3)]);
     // As after a power cut: nothing runs, everything is on the disk.
     for number in 1..=3 {
         play.kill(number);
     }
     let _ = play.run(&["playground", "status"]).code(11);
-    let _ = play.run(&["playground", "up"]).code(0).shows(&["started etcd-1, etcd-2, etcd-3"]);
+    let _ = play.run(&["playground", "up"]).code(0).stdout_contains(&["started etcd-1, etcd-2, etcd-3"]);
     let status = play.status();
     assert!(status["hosts"].as_array().unwrap().iter().all(|host| host["healthy"] == true), "{status:#}");
 }
@@ -154,11 +154,11 @@ fn every_version_one_member_and_a_spare() {
         let play = Play::new();
         let program = dir.join("etcd");
         let words = ["playground", "up", "--members", "1", "--spare", "1", "--etcd", program.to_str().unwrap()];
-        let _ = play.run(&words).code(0).shows(&[&format!("1 member, etcd {version}")]);
+        let _ = play.run(&words).code(0).stdout_contains(&[&format!("1 member, etcd {version}")]);
         let status = play.status();
         assert_eq!(status["hosts"][0]["role"], "leader", "{status:#}");
         assert_eq!(status["hosts"][1]["process"], "stopped", "{status:#}");
-        let _ = play.run(&["playground", "up"]).code(0).shows(&["is already up"]);
+        let _ = play.run(&["playground", "up"]).code(0).stdout_contains(&["is already up"]);
         let _ = play
             .run(&["playground", "up", "--members", "3"])
             .code(3)
@@ -207,7 +207,7 @@ fn a_port_that_was_taken_meanwhile_is_named() {
         "playground down",
     ]);
     drop(holder);
-    let _ = play.run(&["playground", "up"]).code(0).shows(&["started etcd-2"]);
+    let _ = play.run(&["playground", "up"]).code(0).stdout_contains(&["started etcd-2"]);
 }
 
 #[test]

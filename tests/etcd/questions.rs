@@ -369,8 +369,8 @@ fn a_failed_run_is_listed_shown_and_given_up_by_typing_the_cluster() {
     assert_eq!((&run["state"], &run["resumable"]), (&"failed".into(), &true.into()), "{run}");
     let id = run["id"].as_str().unwrap();
 
-    let _ = world.0.run(["runs", "list"]).code(0).shows(&[id, "failed", "2/3"]).stderr_contains(&["resume"]);
-    let _ = world.0.run(["runs", "show", id]).code(0).shows(&["etcd-3: stop etcd", "✗", "(failed)"]);
+    let _ = world.0.run(["runs", "list"]).code(0).stdout_contains(&[id, "failed", "2/3"]).stderr_contains(&["resume"]);
+    let _ = world.0.run(["runs", "show", id]).code(0).stdout_contains(&["etcd-3: stop etcd", "✗", "(failed)"]);
     let lines = world.0.run(["runs", "show", "-o", "json"]).code(0).stdout;
     for (number, line) in lines.lines().enumerate() {
         let event: Value = serde_json::from_str(line).unwrap();

@@ -166,8 +166,8 @@ fn what_is_stopped_is_started_when_the_operator_says_so_and_nothing_else_is_done
         "etcdops recover --from-backup",
         "(none known)",
     ];
-    let _ = asked.shows(&options);
-    let _ = play.run(&["recover", "--plan"]).code(0).shows(&options);
+    let _ = asked.stdout_contains(&options);
+    let _ = play.run(&["recover", "--plan"]).code(0).stdout_contains(&options);
     play.answering("recover --plan", &[], 0);
     assert_eq!(play.runs(), runs, "nothing was begun");
     assert!(matches!(play.run(&["health"]).code, 11 | 12), "nobody was started");
@@ -214,7 +214,7 @@ fn a_file_is_a_backup_once_and_one_that_is_not_ours_is_never_taken_without_a_wor
     let flat = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(flat.contains(strange) && flat.contains("--accept backup"), "{flat}");
     let accepted = play.0.run(and(&["--accept", "backup", "--plan"])).code(0);
-    let _ = accepted.shows(&["by-hand"]).stderr_contains(&["is not in the backup store yet"]);
+    let _ = accepted.stdout_contains(&["by-hand"]).stderr_contains(&["is not in the backup store yet"]);
     let _ = play.0.run(and(&["--accept", "backup", "--manual"])).code(0);
     let kept = play.0.run(and(&["--accept", "backup", "--plan-out", "plan.json"])).code(3);
     let _ = kept.stderr_contains(&["etcdops backups add", "nothing was changed"]);

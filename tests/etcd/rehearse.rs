@@ -57,13 +57,13 @@ fn nothing_is_left(cli: &Cli) -> bool {
 #[test]
 fn a_rehearsal_shows_the_times_and_leaves_nothing() {
     let (etcds, cli) = backed_up();
-    let _ = cli.run(["rehearse", "--plan"]).code(0).shows(&[
+    let _ = cli.run(["rehearse", "--plan"]).code(0).stdout_contains(&[
         "etcd 3.5.35",
         "recover --from-backup",
         "Differences in a real recovery:",
     ]);
     assert!(drafts(&cli).is_empty());
-    let done = cli.run(["rehearse"]).code(0).shows(&[
+    let done = cli.run(["rehearse"]).code(0).stdout_contains(&[
         "The recovery took ",
         "of them without service",
         "Differences in a real recovery:",
@@ -73,7 +73,10 @@ fn a_rehearsal_shows_the_times_and_leaves_nothing() {
     assert!(etcds.control(0, &["get", "first"]).contains('1'));
     let runs = cli.run(["runs", "list", "-o", "json"]).code(0).stdout;
     assert!(!runs.contains("recover-from-backup"), "{runs}");
-    let _ = cli.run(["health", "--no-ssh"]).code(0).shows(&["A recovery was last rehearsed ", "without service."]);
+    let _ = cli
+        .run(["health", "--no-ssh"])
+        .code(0)
+        .stdout_contains(&["A recovery was last rehearsed ", "without service."]);
     let health: Value = serde_json::from_str(&cli.run(["health", "--no-ssh", "-o", "json"]).stdout).unwrap();
     assert_eq!(health["rehearsed"]["backup"], backup(&cli).as_str());
     assert_eq!(health["rehearsed"]["failure"], Value::Null);
@@ -182,7 +185,10 @@ fn a_failed_rehearsal_is_a_warning() {
     let _ =
         cli.run(["rehearse", "--etcd", &broken]).code(1).stderr_contains(&["the rehearsal failed; c was not touched"]);
     assert!(nothing_is_left(&cli));
-    let _ = cli.run(["health", "--no-ssh"]).code(0).shows(&["The last recovery rehearsal failed", "etcdops rehearse"]);
+    let _ = cli
+        .run(["health", "--no-ssh"])
+        .code(0)
+        .stdout_contains(&["The last recovery rehearsal failed", "etcdops rehearse"]);
 }
 
 #[test]
@@ -197,6 +203,6 @@ fn an_encrypted_backup_needs_its_key_here_too() {
     let _ = cli.run(["backup", "--yes"]).code(0);
     let _ = cli.run(["rehearse"]).code(3).stderr_contains(&["cannot be decrypted here", "--identity FILE"]);
     assert!(nothing_is_left(&cli));
-    let _ = cli.run(["rehearse", "--identity", "key"]).code(0).shows(&["The recovery took "]);
+    let _ = cli.run(["rehearse", "--identity", "key"]).code(0).stdout_contains(&["The recovery took "]);
     assert!(nothing_is_left(&cli));
 }

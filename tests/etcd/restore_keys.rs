@@ -70,7 +70,7 @@ Keys
   + /registry/secrets/shop/token
 ";
         let plan = cli.run(words.iter().chain(&["--plan"])).code(0);
-        let plan = plan.shows(&["add 2, change 1, delete 0", "the current values of 1 key", keys]);
+        let plan = plan.stdout_contains(&["add 2, change 1, delete 0", "the current values of 1 key", keys]);
         assert!(plan.stdout.contains("deletes an object whose owner"), "{}", plan.stdout);
         let refused = cli.run(words).code(3);
         let _ = refused.stderr_contains(&["not a terminal"]);
@@ -88,7 +88,7 @@ Keys
         assert_eq!(hidden.count(), 0);
         let records = cli.command_at("grep".as_ref()).args(["-r", "SECRET"]).arg(cli.dir("state")).output();
         assert!(records.unwrap().stdout.is_empty());
-        let _ = cli.run(words.iter().chain(&["--plan"])).code(0).shows(&["Nothing differs"]);
+        let _ = cli.run(words.iter().chain(&["--plan"])).code(0).stdout_contains(&["Nothing differs"]);
     }
 }
 
@@ -151,7 +151,7 @@ fn leased_keys_in_the_cluster_are_neither_overwritten_nor_deleted() {
         let values = || ["/app/a", "/app/extra", "/app/leader", "/app/lock"].map(|key| value(&etcds, key));
 
         let plan = cli.run(words.iter().chain(&["--plan"])).code(0);
-        let _ = plan.shows(&["change 1, delete 1", "belong to a lease"]);
+        let _ = plan.stdout_contains(&["change 1, delete 1", "belong to a lease"]);
         let _ = cli.run(words.iter().chain(&["--yes"])).code(0);
         assert_eq!(values(), ["1", "", "elected", "held"], "{version}");
         assert_eq!(attached_keys(&etcds, &lease), ["/app/leader", "/app/lock"], "{version}");
@@ -239,7 +239,7 @@ fn a_key_that_has_changed_since_the_comparison_is_left_as_it_is() {
     let _ = cli.run(words).code(0);
     etcds.control(0, &["put", "/app/b", "3"]);
     let applied = cli.run(["apply", "plan", "--yes"]).code(1);
-    let _ = applied.shows(&["1 key written; left as they are", "/app/b"]);
+    let _ = applied.stdout_contains(&["1 key written; left as they are", "/app/b"]);
     assert_eq!([value(&etcds, "/app/a"), value(&etcds, "/app/b")], ["1", "3"]);
 }
 

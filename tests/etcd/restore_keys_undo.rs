@@ -33,7 +33,7 @@ fn a_run_without_a_backup_is_undone_and_later_changes_are_kept() {
     let undone = cli.run(&undo).code(0).stderr_contains(&["skips 1 key", "/app/edited"]);
     assert_eq!(values(), ["", "SECRET-previous", "later", "2"]);
     let short = undo[2].rsplit('-').next().unwrap();
-    let _ = cli.run(["restore-keys", "--undo", short, "--yes"]).code(0).shows(&["Nothing to undo"]);
+    let _ = cli.run(["restore-keys", "--undo", short, "--yes"]).code(0).stdout_contains(&["Nothing to undo"]);
 
     let _ = cli.run(suggested(&undone, "To revert this undo")).code(0);
     assert_eq!(values(), ["1", "1", "later", ""]);

@@ -97,7 +97,7 @@ fn a_hangup_ends_a_run_with_5() {
     assert!(!slow.file("second").exists(), "nothing more was begun");
     let run = slow.0.runs()[0]["id"].as_str().unwrap().to_owned();
     let resume = format!("etcdops resume {run}");
-    let _ = slow.0.0.run(["health"]).code(0).shows(&[&resume]);
+    let _ = slow.0.0.run(["health"]).code(0).stdout_contains(&[&resume]);
     slow.ends_well(&run);
     let health = slow.0.0.run(["health"]).code(0);
     assert!(!health.stdout.contains(&resume), "{}", health.stdout);
@@ -166,7 +166,7 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     let _ = wrong.stderr_contains(&["the plan is for cluster playground"]);
     assert_eq!(world.runs(), [Value::Null; 0], "a plan is no run");
     let applied = run(&["apply", "one.plan", "--yes"]).code(0);
-    let _ = applied.shows(&["playground is healthy: 3 of 3 members up.", "Details: etcdops runs show"]);
+    let _ = applied.stdout_contains(&["playground is healthy: 3 of 3 members up.", "Details: etcdops runs show"]);
     assert_eq!(world.runs()[0]["state"], "done");
     let again = || {
         let _ = run(&["apply", "one.plan", "--yes"])
@@ -187,10 +187,10 @@ fn a_kept_plan_is_carried_out_once_and_only_on_the_cluster_that_it_was_made_for(
     // Done, and the cluster is degraded by it: no failure, and not in silence.
     let _ = run(&["stop", "etcd-3", "--yes", "--cluster", "playground"])
         .code(0)
-        .shows(&["playground is degraded: 2 of 3 members up, can lose 0."])
+        .stdout_contains(&["playground is degraded: 2 of 3 members up, can lose 0."])
         .stderr_contains(&["etcd-3 is not healthy", "etcdops --cluster playground health"]);
     let health = run(&["health", "--cluster", "playground"]).code(10);
-    let _ = health.shows(&["Run: etcdops --cluster playground start etcd-3"]);
+    let _ = health.stdout_contains(&["Run: etcdops --cluster playground start etcd-3"]);
     let _ = run(&["apply", "two.plan", "--yes"]).code(3).stderr_contains(&[
         "has changed since",
         "etcd-3 was healthy",
@@ -208,7 +208,7 @@ fn a_backup_ends_with_its_name_and_path_and_quiet_runs_print_nothing_else() {
     let listed: Value = serde_json::from_str(&world.0.run(["backups", "list", "-o", "json"]).stdout).unwrap();
     let _ = quiet.stdout(&format!("{}\n", listed["backups"][0]["name"].as_str().unwrap()));
 
-    let taken = world.0.run(["backup", "--yes"]).code(0).shows(&["✓ ", " KiB)", "  Name  "]);
+    let taken = world.0.run(["backup", "--yes"]).code(0).stdout_contains(&["✓ ", " KiB)", "  Name  "]);
     let path = taken.stdout.lines().last().and_then(|line| line.strip_prefix("  Path  ")).unwrap();
     let path = path.replace("$ROOT", &world.0.work().parent().unwrap().to_string_lossy());
     assert!(std::path::Path::new(&path).is_file(), "{path}");

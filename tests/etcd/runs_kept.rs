@@ -38,7 +38,7 @@ fn old_runs_go_by_the_inventorys_rule_and_unfinished_ones_stay() {
     let world = World::new();
     let own = fs::read_to_string(world.0.dir("data").join("etcdops/playground/inventory.yaml")).unwrap();
     world.0.write("etcdops.yaml", &own.replace("    hosts:\n", "    runs: {keep: 2}\n    hosts:\n"));
-    let _ = world.0.run(["config", "show"]).code(0).shows(&["runs.keep"]);
+    let _ = world.0.run(["config", "show"]).code(0).stdout_contains(&["runs.keep"]);
     let _ = world.0.run(["backup", "--yes"]).code(0);
     let first = listed(&world)[0].0.clone();
     for name in ["2026-01-01-0000-aaaa", "2026-01-02-0000-aaaa"] {

@@ -179,7 +179,7 @@ async fn init_keeps_tls_if_a_member_also_advertises_plain_http() {
     let ran = cli.run(init.into_iter().chain(tls_flags(&etcds)));
     let inventory = fs::read_to_string(cli.dir("config").join("etcdops/etcdops.yaml")).unwrap();
     assert!(inventory.contains(&etcds.url(0)) && !inventory.contains("http://"), "{inventory}");
-    let _ = ran.shows(&["1 of 1 member up"]);
+    let _ = ran.stdout_contains(&["1 of 1 member up"]);
     let _ = cli.run(["backup", "--yes"]).code(0);
     assert_eq!(String::from_utf8_lossy(&heard.lock().unwrap()), "", "the member was contacted without TLS");
 }
@@ -202,7 +202,7 @@ async fn discovery_does_not_fall_back_to_plain_http_if_tls_files_are_given() {
     };
     says(&init("plain.test").code(3), &["_etcd-client-ssl._tcp.plain.test does not exist", "--endpoints http://"]);
     assert_eq!(*heard.lock().unwrap(), b"");
-    let _ = init("secure.test").shows(&["discovery_srv: {domain: secure.test}", "1 of 1 member up"]);
+    let _ = init("secure.test").stdout_contains(&["discovery_srv: {domain: secure.test}", "1 of 1 member up"]);
 }
 
 /// etcd sorts a member's URLs, so the first one is the one without TLS.

@@ -2,11 +2,11 @@
 
 use std::process::Command;
 
-use etcdops::cluster::certificate::all;
+use etcdops::cluster::certificate::decode_pem;
 use serde_json::Value;
 
 use crate::support::lab::Lab;
-use crate::support::runs::{answering, begun, killed, run_id, stilled};
+use crate::support::runs::{begun, killed, run_id, run_with_answers, stilled};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -57,7 +57,7 @@ fn renewed(version: &str) {
     let renew = ["certs", "renew", "--ca-key", &key, "--valid-for", "100d"];
     let asked = lab.etcdops(&renew);
     assert_eq!(asked.code, Some(3), "nobody agreed: {asked:#?}");
-    answering(lab.bastion(), &renew.join(" "), &[("p: full plan", "")], 4);
+    run_with_answers(lab.bastion(), &renew.join(" "), &[("p: full plan", "")], 4);
     assert_eq!(own(&lab), before);
     let renew = [&renew[..], &["--yes"]].concat();
     let run = begun(lab.bastion(), &renew, "each[etcd-2]/renew");
@@ -111,10 +111,10 @@ fn client_under_an_intermediate(lab: &Lab) {
     let made = output(lab.bastion().command("sh", &["-c", &script]));
     assert!(made.0, "{}", made.1);
     let [cert, key, ca_key] = ["me.crt", "me.key", "int.key"].map(|name| pki.join(name).display().to_string());
-    let before = all(&std::fs::read_to_string(&cert).unwrap());
+    let before = decode_pem(&std::fs::read_to_string(&cert).unwrap());
     let client = ["--cert", &cert, "--key", &key];
     lab.etcdops(&[&client[..], &["certs", "renew", "--client", "--ca-key", &ca_key, "--yes"]].concat()).good();
-    let after = all(&std::fs::read_to_string(&cert).unwrap());
+    let after = decode_pem(&std::fs::read_to_string(&cert).unwrap());
     assert!(after[0] != before[0] && after[1..] == before[1..]);
     lab.etcdops(&[&client[..], &["health"]].concat()).good();
 }
@@ -179,12 +179,12 @@ fn another_ca(version: &str, carry_out: fn(&Lab, &[&str])) {
     let wrong = lab.etcdops(&["certs", "replace-ca", "--ca", &ca, "--ca-key", &old_key, "--yes"]);
     let reason = wrong.stderr.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(wrong.code == Some(3) && reason.contains("cannot sign for"), "{wrong:#?}");
-    answering(lab.bastion(), &declined.join(" "), &[("p: full plan", "")], 4);
+    run_with_answers(lab.bastion(), &declined.join(" "), &[("p: full plan", "")], 4);
     assert_eq!(own(&lab), before);
     carry_out(&lab, &replace);
     assert!(own(&lab).iter().all(|(issuer, _)| issuer == "new authority"), "{:?}", own(&lab));
     lab.etcdops(&["certs", "renew", "--client", "--ca-key", &key, "--yes"]).good();
-    answering(lab.bastion(), "certs retire-ca", &[("p: full plan", "")], 4);
+    run_with_answers(lab.bastion(), "certs retire-ca", &[("p: full plan", "")], 4);
     carry_out(&lab, &["certs", "retire-ca", "--yes"]);
     // On the other version, the test cuts the power of hosts.
     if version == "3.6.16" {

@@ -6,7 +6,7 @@ use std::fs;
 use std::process::{Child, Stdio};
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{answering, begun, killed, killed_at, run_id, stilled};
+use crate::support::runs::{begun, killed, killed_at, run_id, run_with_answers, stilled};
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -32,7 +32,7 @@ fn settled(lab: &Lab) {
 #[test]
 fn a_cluster_is_created_where_a_package_has_started_etcd_and_never_over_data() {
     let lab = installed("3.5");
-    answering(lab.bastion(), "create-cluster", &[("p: full plan", "")], 4);
+    run_with_answers(lab.bastion(), "create-cluster", &[("p: full plan", "")], 4);
     killed_at(lab.bastion(), &["create-cluster", "--yes"], 12);
     let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
     assert_eq!(resumed.code, Some(0), "{resumed:#?}");
@@ -66,7 +66,7 @@ fn certificates_are_made_with_the_cluster() {
     let planned = with(&["create-cluster", "--tls", "--plan"]);
     assert_eq!(planned.code, Some(0), "{planned:#?}");
     let declined = format!("--config {config} create-cluster --tls");
-    answering(lab.bastion(), &declined, &[("[y/N]", "n")], 4);
+    run_with_answers(lab.bastion(), &declined, &[("[y/N]", "n")], 4);
     assert!(!lab.bastion().home().join("pki").exists());
 
     let words = ["--config", &config, "create-cluster", "--tls", "--yes"];

@@ -3,7 +3,7 @@
 
 use crate::support::lab::Lab;
 use crate::support::membership::{healthy_with, tell};
-use crate::support::runs::{answering, begun, killed, killed_at, run_id, stilled};
+use crate::support::runs::{begun, killed, killed_at, run_id, run_with_answers, stilled};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -12,7 +12,7 @@ const FIVE: [&str; 5] = ["etcd-1", "etcd-2", "etcd-3", "etcd-4", "etcd-5"];
 
 /// `step`: where the run is when `lost` loses its power.
 fn interrupted(lab: &Lab, words: &[&str], step: &str, lost: &str) {
-    answering(lab.bastion(), &words.join(" "), &[("[y/N", "n")], 4);
+    run_with_answers(lab.bastion(), &words.join(" "), &[("[y/N", "n")], 4);
     let run = begun(lab.bastion(), &[words, &["--yes"]].concat(), step);
     stilled(&run, || lab.kill(lost));
     killed(run);
@@ -39,7 +39,7 @@ fn day(version: &str) {
     let writer = Writer::start(&lab, version, &THREE);
 
     let first = leader(&lab);
-    answering(lab.bastion(), "move-leader", &[("[y/N", "n")], 4);
+    run_with_answers(lab.bastion(), "move-leader", &[("[y/N", "n")], 4);
     assert_eq!(leader(&lab), first);
     killed_at(lab.bastion(), &["move-leader", "--yes"], 2);
     resumed(&lab, &["move-leader"]);

@@ -21,7 +21,7 @@ fn every_example_is_right() {
     let mut count = 0;
     for entry in std::fs::read_dir(EXAMPLES).unwrap() {
         let path = entry.unwrap().path();
-        let _ = cli.run(["runbooks", "check", path.to_str().unwrap()]).code(0).shows(&["no errors"]);
+        let _ = cli.run(["runbooks", "check", path.to_str().unwrap()]).code(0).stdout_contains(&["no errors"]);
         count += 1;
     }
     assert_eq!(count, 3);

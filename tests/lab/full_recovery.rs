@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::lab::kubelet::ends;
 use crate::support::lab::Lab;
-use crate::support::runs::{answering, begun, killed, run_id};
+use crate::support::runs::{begun, killed, run_id, run_with_answers};
 use crate::support::terminal::{MENU, PROCEED, TYPE_NAME};
 use crate::support::wait_until;
 
@@ -143,7 +143,7 @@ fn the_guided_recovery_asks_for_a_host_and_updates_the_inventory() {
         (TYPE_NAME, "lab"),
         ("to match? [Y/n]", ""),
     ];
-    answering(lab.bastion(), "recover", &responses, 0);
+    run_with_answers(lab.bastion(), "recover", &responses, 0);
     assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-3"]), written);
     let mut problems = lab.problem_codes();
     problems.retain(|code| code != "even-voter-count");
@@ -164,6 +164,6 @@ fn a_restore_from_a_copy_asks_once_and_uses_the_named_hosts() {
     let command = ["recover", "--from-copy", "etcd-1", "--members", "etcd-1,etcd-2"];
     assert!(ends(&lab, &[&command[..], &["--plan"]].concat(), 0).contains("Restore lab from"));
     assert!(!ends(&lab, &["backups", "list", "-o", "json"], 0).contains("etcd-1"), "--plan has stored a backup");
-    answering(lab.bastion(), &command.join(" "), &[(PROCEED, "y")], 0);
+    run_with_answers(lab.bastion(), &command.join(" "), &[(PROCEED, "y")], 0);
     assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-2"]), keys);
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::etcd::keys_memory::{Size, write_database};
 use crate::support::lab::Lab;
-use crate::support::runs::answering;
+use crate::support::runs::run_with_answers;
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -40,7 +40,7 @@ fn put_back(version: &str) {
     let added = lab.etcdops(&["backups", "add", &file.to_string_lossy()]);
     assert_eq!(added.code, Some(0), "{added:#?}");
     let writer = Writer::start(&lab, version, &["etcd-1", "etcd-2", "etcd-3"]);
-    answering(lab.bastion(), "restore-keys --prefix /registry/ --from many", &[("p: full plan", "")], 4);
+    run_with_answers(lab.bastion(), "restore-keys --prefix /registry/ --from many", &[("p: full plan", "")], 4);
     assert_eq!(count(&lab, "/registry/"), 0);
     let words = ["restore-keys", "--prefix", "/registry/", "--from", "many", "--yes"];
     let mut run = quiet(lab.bastion().etcdops_command(&words));
@@ -90,7 +90,7 @@ fn into_older(version: &str, older: &str) {
         assert_eq!(refused.code, Some(3), "{refused:#?}");
         assert!(refused.stderr.contains("--logical"), "{refused:#?}");
     }
-    answering(lab.bastion(), "recover --from-backup --logical", &[("p: full plan", "")], 4);
+    run_with_answers(lab.bastion(), "recover --from-backup --logical", &[("p: full plan", "")], 4);
     let words = ["recover", "--from-backup", "--logical", "--yes"];
     let mut run = quiet(lab.bastion().etcdops_command(&words));
     wait_until("the new data is made on a host", || {

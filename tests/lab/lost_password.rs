@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::answering;
+use crate::support::runs::run_with_answers;
 use crate::support::terminal::TYPE_NAME;
 use crate::support::wait_until;
 
@@ -105,7 +105,7 @@ fn access_is_regained_without_losing_an_acknowledged_write() {
     wait_until("the client still writes", || acknowledged(&lab).len() > before + 2);
 
     let responses = [(TYPE_NAME, "lab")];
-    answering(lab.bastion(), "recover --from-copy --disable-auth --password-file /nonexistent", &responses, 0);
+    run_with_answers(lab.bastion(), "recover --from-copy --disable-auth --password-file /nonexistent", &responses, 0);
 
     let is_reported = || lab.problem_codes().iter().any(|code| code == "authentication-disabled");
     assert!(is_reported());

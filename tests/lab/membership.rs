@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::support::lab::Lab;
 use crate::support::membership::{change, endpoint, healthy_with, members, put_away, serves, started_patiently, tell};
-use crate::support::runs::{answering, begun, killed, killed_at, run_id, stilled};
+use crate::support::runs::{begun, killed, killed_at, run_id, run_with_answers, stilled};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -126,7 +126,7 @@ fn promoted(lab: &Lab) {
     // It has only just been started: until it answers, a plan is refused.
     wait_until("the learner answers", || lab.etcdops(&["promote-member", "etcd-4", "--plan"]).code == Some(0));
     let question = crate::support::terminal::PROCEED;
-    answering(lab.bastion(), "promote-member etcd-4", &[(question, "n")], 4);
+    run_with_answers(lab.bastion(), "promote-member etcd-4", &[(question, "n")], 4);
     assert!(members(lab).iter().any(|(_, votes, _)| !votes), "declined, and promoted");
     let promote = ["promote-member", "etcd-4", "--yes"];
     lab.etcdops(&promote).good();

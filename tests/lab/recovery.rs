@@ -10,7 +10,7 @@ use std::fs;
 use serde_json::Value;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{answering, begun, killed, killed_at, run_id, stilled};
+use crate::support::runs::{begun, killed, killed_at, run_id, run_with_answers, stilled};
 use crate::support::terminal::TYPE_NAME;
 use crate::support::{soak, wait_until};
 
@@ -93,7 +93,7 @@ fn plan_of(lab: &Lab, arguments: &[&str]) -> Value {
 
 /// The operator does not type the name; or the certificates of a host have expired: etcd runs on everywhere.
 fn nothing_is_touched(lab: &Lab) {
-    answering(lab.bastion(), "recover --from-backup", &[(TYPE_NAME, "")], 4);
+    run_with_answers(lab.bastion(), "recover --from-backup", &[(TYPE_NAME, "")], 4);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
     // By the clock of one host the certificates have ended: what answers `date` there is forty years ahead.
     let ahead = "mv /usr/bin/date /usr/bin/date.real && printf '#!/bin/sh\\nexec /usr/bin/date.real -d \"+40 years\" \"$@\"\\n' >/usr/bin/date && chmod 755 /usr/bin/date";
@@ -139,7 +139,7 @@ fn a_cluster_comes_back_from_its_backup_whatever_happened_to_it() {
     lab.etcdctl(&["put", "after", "the backup"]);
     let backup = name_of(&file);
     let asked = format!("recover --from-backup {backup}");
-    answering(lab.bastion(), &asked, &[(TYPE_NAME, "")], 4);
+    run_with_answers(lab.bastion(), &asked, &[(TYPE_NAME, "")], 4);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "after"]), "the backup\n");
 
     // Killed on the way, with its data intact: it continues, and the old data is kept.

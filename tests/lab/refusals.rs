@@ -7,7 +7,7 @@ use etcdops::engine::plan::types::Plan;
 
 use crate::support::lab::Lab;
 use crate::support::membership::{healthy_with, serves};
-use crate::support::runs::{answering, journal};
+use crate::support::runs::{journal, run_with_answers};
 use crate::support::terminal::{ESC, MENU, PROCEED};
 use crate::support::wait_until;
 
@@ -56,7 +56,7 @@ fn doors_are_their_runbooks(lab: &Lab) {
 fn declined(lab: &Lab, scripts: &[(&str, &[(&str, &str)])]) {
     let before = standing(lab);
     for (arguments, responses) in scripts {
-        answering(lab.bastion(), arguments, responses, 4);
+        run_with_answers(lab.bastion(), arguments, responses, 4);
     }
     assert_eq!(standing(lab), before);
 }
@@ -105,7 +105,7 @@ fn agreed_to_while_one_is_dead(lab: &Lab) {
     };
     let before = id();
     let responses = [(MENU, ""), (PROCEED, "y")];
-    answering(lab.bastion(), "replace-member", &responses, 0);
+    run_with_answers(lab.bastion(), "replace-member", &responses, 0);
     healthy_with(lab, &["etcd-1", "etcd-2", "etcd-3"]);
     assert_ne!(id(), before, "the dead one was replaced");
     let list = lab.etcdops(&["backups", "list", "-o", "json"]).good();

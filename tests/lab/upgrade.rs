@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use crate::support::lab::{Finished, Lab};
-use crate::support::runs::{answering, begun, killed, run_id};
+use crate::support::runs::{begun, killed, run_id, run_with_answers};
 use crate::support::wait_until;
 use crate::support::writer::Writer;
 
@@ -176,7 +176,12 @@ fn an_unsupported_setting_stops_the_upgrade(lab: &Lab) {
     let setting = format!("etcd-2: --cert-file ({ENV_FILE} line");
     assert!(refused.code == Some(3) && said(&refused).contains(&setting), "{refused:#?}");
     let question = crate::support::terminal::PROCEED;
-    answering(lab.bastion(), &format!("upgrade --to 3.5.35 --no-backup --command '{LINKS}'"), &[(question, "n")], 4);
+    run_with_answers(
+        lab.bastion(),
+        &format!("upgrade --to 3.5.35 --no-backup --command '{LINKS}'"),
+        &[(question, "n")],
+        4,
+    );
     assert_eq!(invocations(lab), before);
 
     let stopped = lab.etcdops(&confirmed(&change("upgrade", "3.5.36", ["--command", LIMITED])));

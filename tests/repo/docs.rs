@@ -161,7 +161,7 @@ fn commands_and_flags_are_known() {
     for page in pages().iter().filter(|page| !page.path.ends_with("runbook-reference.md")) {
         for words in page.commands() {
             count += 1;
-            let Err(error) = etcdops::cli::accepts(&words) else {
+            let Err(error) = etcdops::cli::validate_argv(&words) else {
                 continue;
             };
             if matches!(error.kind(), ErrorKind::UnknownArgument | ErrorKind::InvalidSubcommand) {

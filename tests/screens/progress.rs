@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use etcdops::base::duration::Span;
 use etcdops::base::id::RunId;
-use etcdops::cluster::observed::Remembered;
+use etcdops::cluster::observed::LastKnownState;
 use etcdops::engine::event::{Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::engine::plan::request::Request;
 use etcdops::engine::plan::summary::{NextStep, Phase};
@@ -95,7 +95,7 @@ impl Run {
             parameters,
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7),
             dead: &[],
-            remembered: &Remembered::default(),
+            remembered: &LastKnownState::default(),
             accept: &[],
         };
         let plan = *world.drive(prepare_plan(&request, &world)).unwrap().unwrap();

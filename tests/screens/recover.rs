@@ -43,7 +43,7 @@ fn screen(world: &World, cluster: &ClusterConfig, listing: Listing) -> String {
     store.backups[0].manifest.taken = taken;
     let backups = BackupFound::of(&store, cluster, &found.known(None), now);
     let choices =
-        Planner { cluster, found: &found, backups: &backups, record: None, goal: &Goal::default() }.list_choices();
+        Planner { cluster, findings: &found, backups: &backups, record: None, goal: &Goal::default() }.list_choices();
     let (ui, _) = Ui::captured(OutputOptions::default(), Screen::plain(COLUMNS));
     lines.push(format!("{} {}.\n", cluster.name, predicate(state)));
     lines.push(recover_view::render(&ui, &found, &choices, listing));

@@ -11,7 +11,7 @@ use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::op::InspectService;
 use etcdops::procedures::settings::effective::{self, Inspected};
 use etcdops::session::refusal::failure_from_refusals;
-use etcdops::transport::ask_host;
+use etcdops::transport::query_host;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};
 use etcdops::ui::settings_view;
@@ -54,7 +54,8 @@ fn planned(set: &[&str]) -> Result<Plan, Vec<Refusal>> {
 #[test]
 fn list() {
     let (world, _) = prod();
-    let inspect = |host: &str| world.drive(ask_host(host, InspectService, &world, Span::seconds(10))).unwrap().unwrap();
+    let inspect =
+        |host: &str| world.drive(query_host(host, InspectService, &world, Span::seconds(10))).unwrap().unwrap();
     let services = HOSTS.map(inspect);
     let members =
         HOSTS.iter().zip(&services).map(|(host, service)| Inspected { host, service, version: service.version });

@@ -157,10 +157,10 @@ fn certificates() {
 #[test]
 fn old_data() {
     let decisions = [("etcd-1", true, "backup nightly has all of its data"), ("etcd-2", false, "contains no database")];
-    let decisions = decisions.map(|(host, goes, reason)| CleanupDecision {
+    let decisions = decisions.map(|(host, is_removable, reason)| CleanupDecision {
         host: host.to_owned(),
         data_dir: OldDataDir { path: "/var/lib/etcd.old".to_owned(), size: 412 << 20, ..OldDataDir::default() },
-        goes,
+        is_removable,
         reason: reason.to_owned(),
         put_back: false,
     });

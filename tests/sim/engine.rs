@@ -38,7 +38,7 @@ use crate::world::World;
 use etcdops::base::duration::Span;
 use etcdops::base::id::RunId;
 use etcdops::cluster::host::ClusterConfig;
-use etcdops::cluster::observed::Remembered;
+use etcdops::cluster::observed::LastKnownState;
 use etcdops::engine::event::{Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::engine::plan::request::Request;
 use etcdops::engine::plan::types::Plan;
@@ -133,7 +133,7 @@ fn through(
         parameters,
         run: &run,
         dead: &[],
-        remembered: &Remembered::default(),
+        remembered: &LastKnownState::default(),
         accept,
     };
     world.drive(prepare_plan(&request, transport)).expect("planning ends")

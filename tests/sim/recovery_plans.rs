@@ -10,7 +10,7 @@ use crate::world::World;
 use etcdops::base::id::RunId;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::member::{Id, Member};
-use etcdops::cluster::observed::Remembered;
+use etcdops::cluster::observed::LastKnownState;
 use etcdops::cluster::version::Version;
 use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::summary::NextStep;
@@ -31,12 +31,18 @@ struct Asked<'a> {
     parameters: Value,
     dead: &'a [&'a str],
     accept: &'a [&'a str],
-    remembered: Remembered,
+    remembered: LastKnownState,
 }
 
 impl Default for Asked<'_> {
     fn default() -> Self {
-        Self { runbook: FROM_BACKUP, parameters: json!({}), dead: &[], accept: &[], remembered: Remembered::default() }
+        Self {
+            runbook: FROM_BACKUP,
+            parameters: json!({}),
+            dead: &[],
+            accept: &[],
+            remembered: LastKnownState::default(),
+        }
     }
 }
 
@@ -207,7 +213,7 @@ fn whose_a_backup_is_is_not_guessed_when_no_member_answers() {
         world.stop_etcd(host);
         world.wipe_data(host);
     }
-    let remembered = || Remembered { cluster_id: id, ..Remembered::default() };
+    let remembered = || LastKnownState { cluster_id: id, ..LastKnownState::default() };
     let asked = |parameters| Asked { parameters, remembered: remembered(), ..Asked::default() };
     let plan = asked(json!({})).planned(&world, &cluster);
     assert_eq!(plan.parameters["backup"], "own", "what was seen before tells whose it is");
@@ -226,7 +232,7 @@ fn whose_a_backup_is_is_not_guessed_when_no_member_answers() {
     // One of its members was seen before: it is ours.
     let moved = |member: Id| Asked {
         parameters: json!({"backup": "strange", "members": "etcd-1,etcd-2,etcd-3"}),
-        remembered: Remembered {
+        remembered: LastKnownState {
             members: vec![Member {
                 id: member,
                 name: "etcd-1".to_owned(),

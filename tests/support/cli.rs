@@ -180,7 +180,7 @@ impl Ran {
 
     /// stdout holds each of these.
     #[track_caller]
-    pub fn shows(self, parts: &[&str]) -> Self {
+    pub fn stdout_contains(self, parts: &[&str]) -> Self {
         for part in parts {
             assert!(self.stdout.contains(part), "no `{part}` in stdout:\n{}", self.stdout);
         }

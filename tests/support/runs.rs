@@ -100,7 +100,7 @@ pub fn begun(bastion: &Bastion, arguments: &[&str], step: &str) -> Child {
 
 /// Answers the questions of a command on a terminal of its own, one after another; its exit code must be this one.
 #[track_caller]
-pub fn answering(bastion: &Bastion, arguments: &str, answers: &[(&str, &str)], code: u8) {
+pub fn run_with_answers(bastion: &Bastion, arguments: &str, answers: &[(&str, &str)], code: u8) {
     let line = format!("{} {arguments}; echo \"code=$?.\"", env!("CARGO_BIN_EXE_etcdops"));
     let mut terminal = Terminal::with_columns(bastion.command("bash", &["--norc", "-c", &line]), 120);
     for (question, answer) in answers {

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// The first error in each document according to Python's `jsonschema`, an independent validator.
-pub fn mistakes(schema: &Value, documents: &[&str]) -> Vec<Option<String>> {
+pub fn validation_errors(schema: &Value, documents: &[&str]) -> Vec<Option<String>> {
     const CHECK: &str = "import json, jsonschema, sys
 asked = json.load(sys.stdin)
 checker = jsonschema.Draft202012Validator(asked['schema'])

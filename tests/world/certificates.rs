@@ -7,7 +7,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 
 use super::World;
 use super::state::{SimHost, State, time_at};
-use etcdops::cluster::certificate::{Certificate, CertificateAuthority, Terms, all, pem};
+use etcdops::cluster::certificate::{Certificate, CertificateAuthority, Terms, decode_pem, encode_pem};
 use etcdops::op::host::{CaKey, CaState, CertificateState, Issuer, ServedCertificate};
 use etcdops::op::{self, Fault};
 
@@ -38,12 +38,12 @@ fn known(name: &'static str) -> Known {
 
 impl Known {
     fn ca(&self) -> Result<CertificateAuthority, String> {
-        CertificateAuthority::of(self.key.as_bytes(), &all(&self.pem))
+        CertificateAuthority::of(self.key.as_bytes(), &decode_pem(&self.pem))
     }
 }
 
 fn first_name(text: &str) -> Option<String> {
-    Certificate::first(text).map(|certificate| certificate.issuer)
+    Certificate::first_from_pem(text).map(|certificate| certificate.issuer)
 }
 
 impl SimHost {
@@ -54,14 +54,14 @@ impl SimHost {
     /// The CAs that etcd trusts when it starts now; `None`: it speaks no TLS.
     pub(super) fn trusts_at_start(&self) -> Option<Vec<String>> {
         let file = self.file("peer-trusted-ca-file")?;
-        Some(Certificate::all(&file.pem).into_iter().map(|one| one.subject).collect())
+        Some(Certificate::all_from_pem(&file.pem).into_iter().map(|one| one.subject).collect())
     }
 
     /// A file of certificates has other content.
     pub(super) fn certificates_written(&mut self, path: &str, content: &str) {
         for file in self.certificates.iter_mut().filter(|file| file.path == path) {
             content.clone_into(&mut file.pem);
-            if let Some(first) = Certificate::first(content) {
+            if let Some(first) = Certificate::first_from_pem(content) {
                 (file.not_before, file.not_after) = (first.not_before, first.not_after);
             }
         }
@@ -71,7 +71,7 @@ impl SimHost {
         let ports = [("cert-file", 2379), ("peer-cert-file", 2380)];
         let shown = ports.into_iter().filter_map(|(setting, port)| {
             let file = self.file(setting)?;
-            let certificate = Certificate::first(&file.pem).filter(|_| self.process.is_some());
+            let certificate = Certificate::first_from_pem(&file.pem).filter(|_| self.process.is_some());
             Some(ServedCertificate {
                 setting: setting.to_owned(),
                 url: format!("https://{}:{port}", self.name),
@@ -88,7 +88,7 @@ pub(super) fn find_ca(wanted: &CaKey) -> Result<CaState, (Fault, String)> {
     let key = wanted.key.as_deref().unwrap_or(FIRST_KEY);
     let known = CAS.iter().find(|known| key == format!("{}.key", known.name));
     let known = known.ok_or_else(|| (Fault::Missing, format!("{key}: No such file or directory")))?;
-    if wanted.certificate.as_ref().is_some_and(|wanted| all(wanted) != all(&known.pem)) {
+    if wanted.certificate.as_ref().is_some_and(|wanted| decode_pem(wanted) != decode_pem(&known.pem)) {
         return Err((Fault::Refused, format!("{key}: it is not the key of the wanted authority")));
     }
     Ok(CaState { pem: known.pem.clone(), key: key.to_owned() })
@@ -113,14 +113,14 @@ impl State {
         target.space_for(OWN)?;
         for file in &renewal.files {
             let old = target.certificates.iter().find(|old| old.path == file.path);
-            let old = old.map(|old| all(&old.pem)).unwrap_or_default();
+            let old = old.map(|old| decode_pem(&old.pem)).unwrap_or_default();
             let Some(old) = old.first() else { continue };
-            if Certificate::read(old).is_none_or(|read| read.fingerprint != file.fingerprint) {
+            if Certificate::from_der(old).is_none_or(|read| read.fingerprint != file.fingerprint) {
                 continue;
             }
             let terms = Terms { names: &file.names, now, valid_for: renewal.valid_for };
             let new = ca.renew(old, terms).map_err(wrong)?;
-            target.certificates_written(&file.path, &pem(&[new]));
+            target.certificates_written(&file.path, &encode_pem(&[new]));
         }
         self.watch_trust();
         Ok(())
@@ -190,7 +190,7 @@ impl World {
                 valid_for: etcdops::base::duration::Span::seconds(until.unsigned_abs() * 86400),
             };
             let old = old.expect("a certificate for simulated worlds");
-            pem(&[ca.renew(old.der(), terms).expect("a certificate for simulated worlds")])
+            encode_pem(&[ca.renew(old.der(), terms).expect("a certificate for simulated worlds")])
         };
         for host in &mut state.hosts {
             let file = |setting: &str, path: &str| CertificateState {
@@ -255,7 +255,7 @@ impl World {
     pub fn certificates(&self) -> Vec<(String, jiff::Timestamp, Vec<String>)> {
         let state = self.state();
         let of = |host: &SimHost| {
-            let own = Certificate::first(&host.file("cert-file")?.pem)?;
+            let own = Certificate::first_from_pem(&host.file("cert-file")?.pem)?;
             Some((own.issuer, own.not_after, host.trusts_at_start()?))
         };
         state.hosts.iter().filter_map(of).collect()

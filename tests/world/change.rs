@@ -27,8 +27,8 @@ impl State {
                 }
                 self.set_override(host, name, settings).map_err(|reason| (Fault::Refused, reason))?;
             }
-            HostOp::Reboot(op::Reboot { boot_id: boot }) => {
-                if boot.trim() == format!("boot-{}", self.hosts[host].boots) {
+            HostOp::Reboot(op::Reboot { boot_id }) => {
+                if boot_id.trim() == format!("boot-{}", self.hosts[host].boots) {
                     self.transfer(host, None);
                     self.exit(host, 0, "received signal: terminated; shutting down");
                     self.power_off(host);
@@ -79,13 +79,12 @@ impl State {
     }
 
     fn append_journal(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {
-        let HostOp::AppendJournal(op::AppendJournal { run, attempt, requires_marker: held, from_seq, text, summary }) =
-            op
+        let HostOp::AppendJournal(op::AppendJournal { run, attempt, requires_marker, from_seq, text, summary }) = op
         else {
             return Ok(());
         };
         let marker = self.hosts[host].marker.as_ref();
-        if *held && marker.is_none() {
+        if *requires_marker && marker.is_none() {
             return Err((Fault::Refused, "the run's marker is gone".to_owned()));
         }
         if let Some(marker) =
@@ -161,8 +160,8 @@ impl State {
     fn change_files(&mut self, host: usize, op: &HostOp) -> Result<(), (Fault, String)> {
         let target = &mut self.hosts[host];
         match op {
-            HostOp::WriteFile(op::WriteFile { path, content, mode, owner, expected: was }) => {
-                target.as_it_was(path, was.as_ref())?;
+            HostOp::WriteFile(op::WriteFile { path, content, mode, owner, expected }) => {
+                target.as_it_was(path, expected.as_ref())?;
                 if let Some(old) = target.files.get(path).filter(|old| !old.dir).cloned() {
                     let kept = format!("/var/lib/etcdops/kept{path}");
                     target.files.entry(kept).or_insert(old);

@@ -119,7 +119,7 @@ impl State {
         Ok(match op {
             HostOp::InspectService(_) => {
                 let mut service = self.inspect(host);
-                service.ground.v2_before_upgrade = None;
+                service.start_environment.v2_before_upgrade = None;
                 service.into()
             }
             HostOp::InspectControlPlane(op) => self.inspect_control_plane(host, op.readyz).into(),

@@ -71,7 +71,7 @@ impl World {
         let mut params = rcgen::CertificateParams::default();
         params.not_after = rcgen::date_time_ymd(2020, 1, 1);
         let ca = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
-        self.state().latent.expired_ca = Certificate::read(ca.der()).map(Arc::new);
+        self.state().latent.expired_ca = Certificate::from_der(ca.der()).map(Arc::new);
     }
 
     pub fn repair_latent_faults(&self) {

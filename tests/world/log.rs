@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::data::{Change, Entry};
 use super::raft::ROUNDS;
 use super::state::State;
-use etcdops::cluster::model::needed;
+use etcdops::cluster::model::quorum_size;
 use etcdops::cluster::version::Version;
 
 impl State {
@@ -92,7 +92,7 @@ impl State {
             .collect();
         matches.sort_unstable_by_key(|length| Reverse(*length));
         let before = self.data_dirs[source].commit;
-        if let Some(index) = matches.get(needed(voters) - 1) {
+        if let Some(index) = matches.get(quorum_size(voters) - 1) {
             let index = *index;
             self.data_dirs[source].commit_to(index);
         }

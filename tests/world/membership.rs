@@ -5,7 +5,7 @@ use super::data::Change;
 use super::state::{BEGIN, State};
 use etcdops::cluster::inventory::address::address;
 use etcdops::cluster::member::{Id, Member};
-use etcdops::cluster::model::needed;
+use etcdops::cluster::model::quorum_size;
 use etcdops::op::EtcdResponse;
 
 /// The time that a peer must have been connected to count as healthy, in milliseconds (etcd's `HealthInterval`).
@@ -50,12 +50,12 @@ impl State {
             let started = applied.voters().filter(|member| member.started()).count();
             let enlarged = applied.voter_count() + 1;
             let first_growth = started == 1 && enlarged == 2;
-            if !first_growth && started < needed(enlarged) {
+            if !first_growth && started < quorum_size(enlarged) {
                 return Err(NOT_STARTED.to_owned());
             }
         }
         let (healthy, voters) = self.connected_for(host, HEALTH_INTERVAL);
-        let enough = if version.add_needs_only_quorum() { needed(voters + 1) } else { voters };
+        let enough = if version.add_needs_only_quorum() { quorum_size(voters + 1) } else { voters };
         if voters > 1 && healthy < enough {
             return Err(UNHEALTHY.to_owned());
         }
@@ -96,12 +96,12 @@ impl State {
         if !member.learner {
             let rest: Vec<&Member> = applied.voters().filter(|member| member.id.0 != id).collect();
             let started = rest.iter().filter(|member| member.started()).count();
-            if rest.is_empty() || started < needed(rest.len()) {
+            if rest.is_empty() || started < quorum_size(rest.len()) {
                 return Err(NOT_STARTED.to_owned());
             }
             let voters = rest.len() + 1;
             let (active, _) = self.connected_for(host, 0);
-            if (id == own || self.is_connected(host, id)) && active.saturating_sub(1) < needed(voters - 1) {
+            if (id == own || self.is_connected(host, id)) && active.saturating_sub(1) < quorum_size(voters - 1) {
                 return Err(UNHEALTHY.to_owned());
             }
         }
@@ -165,7 +165,7 @@ impl State {
             return Err("etcdserver: can only promote a learner member which is in sync with leader".to_owned());
         }
         let started = applied.voters().filter(|member| member.started()).count() + 1;
-        if started < needed(applied.voter_count() + 1) {
+        if started < quorum_size(applied.voter_count() + 1) {
             return Err(NOT_STARTED.to_owned());
         }
         self.proposed(host, Change::Promote(id))

@@ -77,26 +77,18 @@ impl State {
 
     /// Only data that is byte for byte the same on the other host.
     pub(super) fn delete_data(&mut self, host: usize, op: &HostOp) -> Result<(), HostError> {
-        let HostOp::DeleteData(op::DeleteData {
-            data_dir,
-            archive_host: kept_on,
-            archive_path: kept,
-            sha256,
-            size,
-            ..
-        }) = op
-        else {
+        let HostOp::DeleteData(op::DeleteData { data_dir, archive_host, archive_path, sha256, size, .. }) = op else {
             return Ok(());
         };
-        let Some(other) = self.find(kept_on) else {
-            return Err((Fault::Dns, format!("there is no host {kept_on}")));
+        let Some(other) = self.find(archive_host) else {
+            return Err((Fault::Dns, format!("there is no host {archive_host}")));
         };
         if let Some(fault) = self.shell_error(other, "look at the archive") {
-            return Err((fault.fault, format!("{kept_on}: {}", fault.message)));
+            return Err((fault.fault, format!("{archive_host}: {}", fault.message)));
         }
-        let there = self.hosts[other].stat(kept);
+        let there = self.hosts[other].stat(archive_path);
         if there.sha256.as_ref() != Some(sha256) || there.size != *size {
-            return Err((Fault::Refused, format!("{kept} is not what was sent any more")));
+            return Err((Fault::Refused, format!("{archive_path} is not what was sent any more")));
         }
         self.stopped_for_good(host)?;
         let data = self.hosts[host].files.get(data_dir).and_then(|entry| entry.data);

@@ -69,7 +69,7 @@ impl State {
     pub(super) fn inspect_with_links(&self, host: usize, op: &InspectWithLinks) -> ServiceState {
         let mut service = self.inspect(host);
         if !op.for_upgrade {
-            service.ground.v2_before_upgrade = None;
+            service.start_environment.v2_before_upgrade = None;
         }
         service.leftovers = op.leftovers.then(|| Ok(self.leftovers(host).into()));
         if service.main_pid.is_some() {

@@ -127,8 +127,8 @@ impl World {
         }
         for host in state.hosts.iter().filter(|host| host.up) {
             for name in host.overrides.keys() {
-                let leased = host.revert_timers.contains_key(name);
-                if kept.contains(&name.as_str()) && !leased {
+                let has_revert_timer = host.revert_timers.contains_key(name);
+                if kept.contains(&name.as_str()) && !has_revert_timer {
                     broken.push(format!("override {name} on {} stands without a lease", host.name));
                 }
                 if !kept.contains(&name.as_str()) && ending == Ending::Done {

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 
 use super::data::{Change, Entry};
 use super::state::State;
-use etcdops::cluster::model::needed;
+use etcdops::cluster::model::quorum_size;
 
 /// More rounds than any world needs to come to rest.
 pub(super) const ROUNDS: usize = 60;
@@ -176,7 +176,7 @@ impl State {
                     })
                 })
             });
-            if connected.len() < needed(voters) || !self.is_voter(host) || outranked {
+            if connected.len() < quorum_size(voters) || !self.is_voter(host) || outranked {
                 self.lose_leader(host);
                 moved = true;
             }
@@ -276,7 +276,7 @@ impl State {
         let (connected, voters) = self.connected_voters(host);
         let rank = self.log_rank(host);
         let grants = connected.iter().filter(|voter| self.log_rank(**voter) <= rank).count();
-        grants >= needed(voters)
+        grants >= quorum_size(voters)
     }
 
     /// The time at which the member on `host` would stand for election.
@@ -300,7 +300,7 @@ impl State {
                     .iter()
                     .filter(|voter| self.hosts[**voter].process.as_ref().is_some_and(|peer| peer.leader.is_none()))
                     .count();
-                free >= needed(voters)
+                free >= quorum_size(voters)
             })
             .max_by_key(|host| {
                 let member = self.hosts[*host].process.as_ref().map_or(0, |process| process.member);

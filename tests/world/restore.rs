@@ -17,9 +17,9 @@ impl State {
         let fail = |fault, text: String| Err((fault, text));
         let verification_file = Restore::stamp_path(STATE_ROOT, &restore.into);
         if target.files.contains_key(&restore.into) {
-            let whole =
+            let intact =
                 target.files.get(&verification_file).is_some_and(|entry| entry.content.trim() == restore.stamp());
-            if whole {
+            if intact {
                 return Ok(());
             }
             let target = &mut self.hosts[host];

@@ -49,7 +49,7 @@ impl SimHost {
             target: path.to_owned(),
             kind,
             text: entry.filter(|entry| !entry.dir).map(|entry| entry.content.clone()),
-            there: entry.is_some(),
+            exists: entry.is_some(),
         }
     }
 }
@@ -227,7 +227,7 @@ impl State {
             unreadable: self.configured(host).unreadable(),
             wal_dir_is_mount: value("wal-dir").is_some_and(|path| target.mounts.contains(&path)),
             wal_dir: value("wal-dir"),
-            cannot_begin: data_dir.as_ref().and_then(|path| {
+            create_data_error: data_dir.as_ref().and_then(|path| {
                 let closed = entry.is_none() && target.closed_around(path, "etcd:etcd");
                 closed.then(|| format!("{path} does not exist, and etcd, which runs as etcd, may not make it"))
             }),
@@ -235,7 +235,7 @@ impl State {
             data_dir_empty: empty,
             data_size: entry.and_then(|entry| entry.data).map(|_| self.received(process)),
             data_disk: data_dir.as_ref().map(|path| target.disk(path)),
-            defrag_left: target.defrag_left.clone(),
+            defrag_leftovers: target.defrag_left.clone(),
             data_dir_is_mount: data_dir.as_ref().is_some_and(|path| target.mounts.contains(path)),
             data_dir,
             raft_snapshot: self.last_raft_snapshot(host),
@@ -254,14 +254,14 @@ impl State {
             fenced: target.unit.fenced,
             overrides: target.overrides.clone(),
             revert_timers: self.revert_timers(host),
-            starts_again: target.start_again.is_some(),
+            restart_timer_armed: target.start_again.is_some(),
             api_server_endpoints: self.api_server_endpoints(host),
             last_log: self.last_lines(host),
             exit_status: if process.is_some() { None } else { target.unit.exit_status },
-            at_next_start: settings::changes(settings, &configured),
+            at_next_start: settings::diff_settings(settings, &configured),
             config: Arc::clone(self.configured(host)),
-            ground: self.ground(host),
-            boot: self.boot_faults(host),
+            start_environment: self.ground(host),
+            boot_faults: self.boot_faults(host),
             settings: settings.clone(),
             ..ServiceState::default()
         };

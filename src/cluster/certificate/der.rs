@@ -12,7 +12,7 @@ pub(super) const SEQUENCE: u8 = 0x30;
 pub(super) struct Element<'a> {
     pub(super) tag: u8,
     /// The whole element, with tag and length.
-    pub(super) whole: &'a [u8],
+    pub(super) encoded: &'a [u8],
     pub(super) content: &'a [u8],
 }
 
@@ -38,8 +38,8 @@ pub(super) fn elements(mut rest: &[u8]) -> Option<Vec<Element<'_>>> {
     let mut found = Vec::new();
     while let Some(tag) = rest.first() {
         let (after, read) = Any::from_der(rest).ok()?;
-        let (whole, _) = rest.split_at(rest.len() - after.len());
-        found.push(Element { tag: *tag, whole, content: read.data });
+        let (encoded, _) = rest.split_at(rest.len() - after.len());
+        found.push(Element { tag: *tag, encoded, content: read.data });
         rest = after;
     }
     Some(found)
@@ -56,7 +56,7 @@ mod tests {
             let made = element(BYTES, &[&content]);
             let read = elements(&made).unwrap();
             assert_eq!((read.len(), read[0].tag, read[0].content), (1, BYTES, content.as_slice()));
-            assert_eq!(read[0].whole, made);
+            assert_eq!(read[0].encoded, made);
             assert_eq!(elements(&made[..made.len() - 1]).map(|read| read.len()), None, "{length}");
         }
     }

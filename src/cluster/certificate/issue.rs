@@ -5,7 +5,7 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
-use super::{CertificateAuthority, Terms, pem};
+use super::{CertificateAuthority, Terms, encode_pem};
 
 /// The number of years for which a new CA is valid.
 const VALID_YEARS: i32 = 10;
@@ -51,6 +51,6 @@ impl CertificateAuthority {
             Ok((params.self_signed(&key)?, key))
         };
         let (draft, key) = draft().map_err(|error: rcgen::Error| error.to_string())?;
-        Ok(Issued { certificate: pem(&[self.renew(draft.der(), terms)?]), key: key.serialize_pem() })
+        Ok(Issued { certificate: encode_pem(&[self.renew(draft.der(), terms)?]), key: key.serialize_pem() })
     }
 }

@@ -42,15 +42,15 @@ pub struct Certificate {
 
 impl Certificate {
     /// Returns `None` if the certificate is malformed.
-    pub fn read(der: &[u8]) -> Option<Self> {
+    pub fn from_der(der: &[u8]) -> Option<Self> {
         let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
-        let moment = |seconds| Timestamp::from_second(seconds).ok();
+        let to_timestamp = |seconds| Timestamp::from_second(seconds).ok();
         Some(Self {
-            subject: name(parsed.subject()),
-            issuer: name(parsed.issuer()),
-            names: names(&parsed),
-            not_before: moment(parsed.validity().not_before.timestamp())?,
-            not_after: moment(parsed.validity().not_after.timestamp())?,
+            subject: display_name(parsed.subject()),
+            issuer: display_name(parsed.issuer()),
+            names: subject_alt_names(&parsed),
+            not_before: to_timestamp(parsed.validity().not_before.timestamp())?,
+            not_after: to_timestamp(parsed.validity().not_after.timestamp())?,
             is_ca: parsed.is_ca(),
             fingerprint: sha256_hex(der),
         })
@@ -65,23 +65,23 @@ impl Certificate {
     }
 
     /// The certificates of a PEM text, in order. Damaged ones are skipped.
-    pub fn all(pem: &str) -> Vec<Self> {
-        all(pem).iter().filter_map(|one| Self::read(one)).collect()
+    pub fn all_from_pem(pem: &str) -> Vec<Self> {
+        decode_pem(pem).iter().filter_map(|der| Self::from_der(der)).collect()
     }
 
     /// Parses the first certificate, which is the leaf of a server's chain.
-    pub fn first(pem: &str) -> Option<Self> {
-        Self::read(all(pem).first()?)
+    pub fn first_from_pem(pem: &str) -> Option<Self> {
+        Self::from_der(decode_pem(pem).first()?)
     }
 }
 
 /// Decodes the certificates in `pem`, skipping malformed sections.
-pub fn all(pem: &str) -> Vec<CertificateDer<'static>> {
+pub fn decode_pem(pem: &str) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem.as_bytes()).filter_map(Result::ok).collect()
 }
 
 /// Encodes certificates as PEM.
-pub fn pem(certificates: &[CertificateDer<'_>]) -> String {
+pub fn encode_pem(certificates: &[CertificateDer<'_>]) -> String {
     use base64::Engine as _;
     let one = |certificate: &CertificateDer<'_>| {
         let text = base64::engine::general_purpose::STANDARD.encode(certificate);
@@ -93,7 +93,7 @@ pub fn pem(certificates: &[CertificateDer<'_>]) -> String {
 
 /// Whether this CA signed the first certificate in `pem`.
 pub fn is_issued_by(pem: &str, ca: &CertificateDer<'_>) -> bool {
-    let first = all(pem).into_iter().next();
+    let first = decode_pem(pem).into_iter().next();
     first.is_some_and(|certificate| is_signed_by(&certificate, ca))
 }
 
@@ -101,15 +101,18 @@ pub fn is_issued_by(pem: &str, ca: &CertificateDer<'_>) -> bool {
 ///
 /// The intermediates may follow it in the text, or be among `known`.
 pub fn chains_to(pem: &str, ca: &CertificateDer<'_>, known: &[CertificateDer<'static>]) -> bool {
-    let mut candidates = all(pem);
+    let mut candidates = decode_pem(pem);
     let Some(first) = candidates.first().cloned() else { return false };
     candidates.extend_from_slice(known);
-    chain(&first, &candidates).iter().any(|certificate| is_signed_by(certificate, ca))
+    build_chain(&first, &candidates).iter().any(|certificate| is_signed_by(certificate, ca))
 }
 
 /// Returns `first`, followed by its direct and indirect issuers among `candidates`, nearest first.
-pub fn chain(first: &CertificateDer<'static>, candidates: &[CertificateDer<'static>]) -> Vec<CertificateDer<'static>> {
-    let is_ca = |der: &&CertificateDer<'static>| Certificate::read(der).is_some_and(|read| read.is_ca);
+pub fn build_chain(
+    first: &CertificateDer<'static>,
+    candidates: &[CertificateDer<'static>],
+) -> Vec<CertificateDer<'static>> {
+    let is_ca = |der: &&CertificateDer<'static>| Certificate::from_der(der).is_some_and(|read| read.is_ca);
     let cas: Vec<_> = candidates.iter().filter(is_ca).collect();
     let mut found = vec![first.clone()];
     let mut next = 0;
@@ -135,19 +138,20 @@ pub fn find_limiting_ca(
     /// Limits the number of signatures that a server can make etcdops verify.
     const MAX_CHAIN_LENGTH: usize = 10;
     let leaf = presented.first().filter(|leaf| !trusted.contains(leaf))?;
-    let mut cas = chain(leaf, &[&presented[..presented.len().min(MAX_CHAIN_LENGTH)], trusted].concat()).split_off(1);
-    let top = Certificate::read(cas.last()?)?;
+    let mut cas =
+        build_chain(leaf, &[&presented[..presented.len().min(MAX_CHAIN_LENGTH)], trusted].concat()).split_off(1);
+    let top = Certificate::from_der(cas.last()?)?;
     let has_trusted = cas.iter().any(|ca| trusted.contains(ca));
     let ends_path = |ca: &CertificateDer<'static>| {
         if has_trusted {
             trusted.contains(ca)
         } else {
-            Certificate::read(ca).is_some_and(|ca| ca.subject == top.subject)
+            Certificate::from_der(ca).is_some_and(|ca| ca.subject == top.subject)
         }
     };
-    cas.sort_by_cached_key(|ca| std::cmp::Reverse(Certificate::read(ca).map(|ca| ca.not_after)));
-    let needed = (1..cas.len()).find(|count| chain(leaf, &cas[..*count]).iter().skip(1).any(ends_path));
-    Certificate::read(&cas[needed.unwrap_or(cas.len()) - 1])
+    cas.sort_by_cached_key(|ca| std::cmp::Reverse(Certificate::from_der(ca).map(|ca| ca.not_after)));
+    let needed = (1..cas.len()).find(|count| build_chain(leaf, &cas[..*count]).iter().skip(1).any(ends_path));
+    Certificate::from_der(&cas[needed.unwrap_or(cas.len()) - 1])
 }
 
 pub fn is_self_signed(certificate: &CertificateDer<'_>) -> bool {
@@ -165,24 +169,24 @@ fn is_signed_by(certificate: &[u8], ca: &[u8]) -> bool {
             || certificate.verify_signature(Some(ca.public_key())).is_ok())
 }
 
-fn name(name: &x509_parser::x509::X509Name<'_>) -> String {
+fn display_name(name: &x509_parser::x509::X509Name<'_>) -> String {
     let common = name.iter_common_name().next().and_then(|common| common.as_str().ok());
     common.map_or_else(|| name.to_string(), str::to_owned)
 }
 
-fn names(certificate: &X509Certificate<'_>) -> Vec<String> {
+fn subject_alt_names(certificate: &X509Certificate<'_>) -> Vec<String> {
     let Ok(Some(alternatives)) = certificate.subject_alternative_name() else {
         return Vec::new();
     };
     let name = |name: &GeneralName<'_>| match name {
         GeneralName::DNSName(name) => Some((*name).to_owned()),
-        GeneralName::IPAddress(bytes) => address(bytes).map(|address| address.to_string()),
+        GeneralName::IPAddress(bytes) => parse_ip_address(bytes).map(|address| address.to_string()),
         _ => None,
     };
     alternatives.value.general_names.iter().filter_map(name).collect()
 }
 
-fn address(bytes: &[u8]) -> Option<IpAddr> {
+fn parse_ip_address(bytes: &[u8]) -> Option<IpAddr> {
     match bytes.len() {
         4 => <[u8; 4]>::try_from(bytes).ok().map(IpAddr::from),
         _ => <[u8; 16]>::try_from(bytes).ok().map(IpAddr::from),

@@ -79,7 +79,7 @@ fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
 
 /// The subject for a message. The server chooses this text.
 fn label(certificate: &X509Certificate<'_>) -> String {
-    format!("`{}`", super::name(certificate.subject()).escape_debug())
+    format!("`{}`", super::display_name(certificate.subject()).escape_debug())
 }
 
 /// Verifies that `leaf` is one of `roots` or leads to one, and that it is valid for a server at this time. Returns
@@ -157,7 +157,7 @@ impl<'a> Search<'a> {
         if path.iter().copied().chain([issuer]).any(has_constraints) {
             self.check_constraints(path, issuer).ok_or(PathError::Constrained)?;
         }
-        Certificate::read(issuer.as_raw()).ok_or(PathError::Damaged)
+        Certificate::from_der(issuer.as_raw()).ok_or(PathError::Damaged)
     }
 
     /// webpki gets only this path. Otherwise it could find one that meets the constraints but breaks another rule.
@@ -273,7 +273,7 @@ pub(super) fn check_signature(child: &X509Certificate<'_>, issuer: &X509Certific
     if known.peek().is_none() {
         return Err(PathError::UnsupportedSignature(label(child)));
     }
-    let is_right = known.any(|one| key.fits(*one) && one.verify_signature(key.bits, signed.whole, signature).is_ok());
+    let is_right = known.any(|one| key.fits(*one) && one.verify_signature(key.bits, signed.encoded, signature).is_ok());
     if is_right { Ok(()) } else { Err(PathError::BadSignature) }
 }
 
@@ -295,7 +295,9 @@ pub fn is_valid_for(certificate: &[u8], host: &str) -> bool {
     let Ok(Some(names)) = parsed.subject_alternative_name() else { return false };
     let address = host.parse::<IpAddr>().ok().map(|address| address.to_canonical());
     names.value.general_names.iter().any(|name| match (name, address) {
-        (GeneralName::IPAddress(bytes), Some(_)) => super::address(bytes).map(|own| own.to_canonical()) == address,
+        (GeneralName::IPAddress(bytes), Some(_)) => {
+            super::parse_ip_address(bytes).map(|own| own.to_canonical()) == address
+        }
         (GeneralName::DNSName(pattern), None) => matches_name(pattern, host),
         _ => false,
     })

@@ -47,11 +47,12 @@ impl CertificateAuthority {
             parsed.is_ok_and(|(_, parsed)| parsed.is_ca() && same_key(parsed.public_key().raw, &public))
         };
         // A renewed CA may be next to its predecessor, with the same key.
-        let until = |certificate: &&CertificateDer<'static>| Certificate::read(certificate).map(|read| read.not_after);
+        let until =
+            |certificate: &&CertificateDer<'static>| Certificate::from_der(certificate).map(|read| read.not_after);
         let certificate = among.iter().filter(belongs).max_by_key(until);
         let certificate = certificate.cloned().ok_or_else(|| match among {
             [one] => {
-                let name = Certificate::read(one).map(|read| read.subject).unwrap_or_default();
+                let name = Certificate::from_der(one).map(|read| read.subject).unwrap_or_default();
                 format!("it is not the key of {name}")
             }
             _ => "it belongs to none of the trusted CAs".to_owned(),
@@ -64,7 +65,7 @@ impl CertificateAuthority {
         let own = x509_parser::parse_x509_certificate(&self.certificate).map_err(|error| error.to_string())?.1;
         let damaged = || "the old certificate is damaged".to_owned();
         let fields = fields(old).ok_or_else(damaged)?;
-        let names = Certificate::read(old).ok_or_else(damaged)?.names;
+        let names = Certificate::from_der(old).ok_or_else(damaged)?.names;
         let missing: Vec<&String> = terms.names.iter().filter(|name| !names.contains(name)).collect();
         let [_serial, _algorithm, _issuer, _validity, subject, key, rest @ ..] = fields.as_slice() else {
             return Err(damaged());
@@ -82,8 +83,8 @@ impl CertificateAuthority {
                 algorithm,
                 own.subject().as_raw(),
                 &validity(&own, terms)?,
-                subject.whole,
-                key.whole,
+                subject.encoded,
+                key.encoded,
                 &element(0xa3, &[&element(SEQUENCE, &[&extensions])]),
             ],
         );
@@ -131,10 +132,10 @@ fn renewed_extensions(old: &[Element<'_>], missing: &[&String], ca: &X509Certifi
         if id == SUBJECT_NAMES {
             has_names = true;
             let names = elements(value.content)?;
-            let critical: Vec<u8> = parts[1..parts.len() - 1].iter().flat_map(|part| part.whole).copied().collect();
+            let critical: Vec<u8> = parts[1..parts.len() - 1].iter().flat_map(|part| part.encoded).copied().collect();
             made.extend(subject_names(names.first()?.content, missing, &critical));
         } else if id != AUTHORITY_KEY {
-            made.extend(extension.whole);
+            made.extend(extension.encoded);
         }
     }
     if !has_names && !missing.is_empty() {

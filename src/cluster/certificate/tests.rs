@@ -49,13 +49,13 @@ fn extensions(der: &[u8], but: &[&str]) -> Vec<(String, Vec<u8>)> {
 fn a_renewed_certificate_keeps_everything_and_gets_the_missing_names() {
     let (old_issuer, new_issuer) = (make_ca("old", 2040), make_ca("new", 2040));
     let text = server(&old_issuer);
-    let old = all(&text).remove(0);
-    let trusted = all(&(old_issuer.pem() + &new_issuer.pem()));
+    let old = decode_pem(&text).remove(0);
+    let trusted = decode_pem(&(old_issuer.pem() + &new_issuer.pem()));
     let ca = CertificateAuthority::of(new_issuer.key().serialize_pem().as_bytes(), &trusted).unwrap();
     assert_eq!(ca.certificate, *new_issuer.der());
     let names = ["etcd-1", "10.0.0.1", "2001:db8::1"].map(str::to_owned);
     let new = ca.renew(&old, terms(&names)).unwrap();
-    let (before, after) = (Certificate::read(&old).unwrap(), Certificate::read(&new).unwrap());
+    let (before, after) = (Certificate::from_der(&old).unwrap(), Certificate::from_der(&new).unwrap());
     assert_eq!((after.subject, after.issuer), (before.subject, "new".to_owned()));
     assert_eq!(after.names, names);
     assert_eq!(after.not_before, moment("2025-12-20T09:00:00Z"));
@@ -68,18 +68,21 @@ fn a_renewed_certificate_keeps_everything_and_gets_the_missing_names() {
     };
     assert_eq!((parts(&old).0, parts(&old).1), (parts(&new).0, parts(&new).1));
     assert_ne!(parts(&old).2, parts(&new).2);
-    assert!(is_issued_by(&pem(std::slice::from_ref(&new)), new_issuer.der()) && !is_issued_by(&text, new_issuer.der()));
-    assert_eq!(all(&pem(&[new.clone(), old.clone()])), [new, old]);
+    assert!(
+        is_issued_by(&encode_pem(std::slice::from_ref(&new)), new_issuer.der())
+            && !is_issued_by(&text, new_issuer.der())
+    );
+    assert_eq!(decode_pem(&encode_pem(&[new.clone(), old.clone()])), [new, old]);
 }
 
 #[test]
 fn no_certificate_outlives_its_ca() {
     let issuer = make_ca("ends soon", 2026);
     let key = issuer.key().serialize_pem();
-    let old = all(&server(&issuer)).remove(0);
-    let ca = CertificateAuthority::of(key.as_bytes(), &all(&issuer.pem())).unwrap();
+    let old = decode_pem(&server(&issuer)).remove(0);
+    let ca = CertificateAuthority::of(key.as_bytes(), &decode_pem(&issuer.pem())).unwrap();
     let renewed = ca.renew(&old, terms(&[])).unwrap();
-    assert_eq!(Certificate::read(&renewed).unwrap().not_after, moment("2026-01-01T00:00:00Z"));
+    assert_eq!(Certificate::from_der(&renewed).unwrap().not_after, moment("2026-01-01T00:00:00Z"));
     let late = Terms { now: moment("2026-01-02T00:00:00Z"), ..terms(&[]) };
     assert!(ca.renew(&old, late).unwrap_err().contains("expired"));
 }
@@ -101,16 +104,16 @@ fn keys_are_read_in_the_three_forms_of_openssl() {
         run(&format!("req -x509 -new -key {name}.key -subj /CN=ca/OU=a/OU=b -days 9999 -out {name}.crt"));
         let read = |ending: &str| std::fs::read_to_string(dir.path().join(format!("{name}.{ending}"))).unwrap();
         assert!(read("key").contains(form), "{name}");
-        let trusted = all(&read("crt"));
+        let trusted = decode_pem(&read("crt"));
         let ca = CertificateAuthority::of(read("key").as_bytes(), &trusted).unwrap();
-        let old = all(&server(&test_ca())).remove(0);
+        let old = decode_pem(&server(&test_ca())).remove(0);
         let new = ca.renew(&old, Terms { now: crate::base::clock::now(), ..terms(&[]) }).unwrap();
-        crate::base::files::write_public(&dir.path().join("new.crt"), pem(&[new]).as_bytes()).unwrap();
+        crate::base::files::write_public(&dir.path().join("new.crt"), encode_pem(&[new]).as_bytes()).unwrap();
         run(&format!("verify -CAfile {name}.crt new.crt"));
     }
     let [other, another] = ["other", "another"].map(|name| make_ca(name, 2040).pem());
     let rsa = std::fs::read(dir.path().join("rsa.key")).unwrap();
-    let refused = |among: &str| CertificateAuthority::of(&rsa, &all(among)).err().unwrap();
+    let refused = |among: &str| CertificateAuthority::of(&rsa, &decode_pem(among)).err().unwrap();
     assert_eq!(refused(&other), "it is not the key of other");
     assert!(refused(&format!("{other}{another}")).contains("none of the trusted CAs"));
     run("pkey -in rsa.key -aes128 -passout pass:secret -out closed.key");
@@ -125,12 +128,12 @@ fn test_ca() -> CertifiedIssuer<'static, KeyPair> {
 #[test]
 fn a_new_ca_issues_certificates_that_it_can_renew() {
     let made = new_ca("etcd of tools", moment("2025-12-20T10:00:00Z")).unwrap();
-    let own = Certificate::first(&made.certificate).unwrap();
+    let own = Certificate::first_from_pem(&made.certificate).unwrap();
     assert!(own.is_ca && own.not_after > moment("2035-01-01T00:00:00Z"), "{own:?}");
-    let ca = CertificateAuthority::of(made.key.as_bytes(), &all(&made.certificate)).unwrap();
+    let ca = CertificateAuthority::of(made.key.as_bytes(), &decode_pem(&made.certificate)).unwrap();
     let names = ["etcd-1".to_owned(), "10.0.0.1".to_owned()];
     let issued = ca.issue("etcd-1", terms(&names)).unwrap();
-    let observed = Certificate::first(&issued.certificate).unwrap();
+    let observed = Certificate::first_from_pem(&issued.certificate).unwrap();
     assert_eq!((observed.subject.as_str(), observed.issuer.as_str()), ("etcd-1", "etcd of tools"));
     assert_eq!(observed.names, names);
     assert!(is_issued_by(&issued.certificate, &ca.certificate));

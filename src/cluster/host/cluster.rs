@@ -10,7 +10,7 @@ use crate::base::duration::Span;
 use crate::base::secret::Secret;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
-use crate::cluster::model::needed;
+use crate::cluster::model::quorum_size;
 
 /// How to reach etcd's ports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -256,7 +256,7 @@ impl ClusterConfig {
             let host = self.host_of_member(voter);
             there += usize::from(host.is_some_and(|host| hosts.contains(&host.name)));
         }
-        all > 0 && there >= needed(all)
+        all > 0 && there >= quorum_size(all)
     }
 }
 

@@ -54,10 +54,10 @@ fn server(text: &str) -> Result<String, AddressError> {
     if text.contains('@') {
         return Err(wrong("credentials do not belong in the inventory".to_owned()));
     }
-    let whole = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
-    match url::Url::parse(&whole) {
+    let full_url = if text.contains("://") { text.to_owned() } else { format!("https://{text}") };
+    match url::Url::parse(&full_url) {
         Ok(url) if matches!(url.scheme(), "http" | "https") && url.query().is_none() && url.fragment().is_none() => {
-            Ok(whole.trim_end_matches('/').to_owned())
+            Ok(full_url.trim_end_matches('/').to_owned())
         }
         _ => Err(wrong(format!("`{text}` is not the URL of a server"))),
     }

@@ -198,7 +198,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_a_whole_summary_of_this_format_with_a_valid_run_id_is_read() {
+    fn invalid_summaries_are_rejected() {
         let summary = sample(1, "restart");
         let line = serde_json::to_string(&summary).unwrap();
         assert_eq!(RunSummary::parse(&line).as_ref(), Some(&summary));

@@ -48,7 +48,8 @@ impl BackupCommands<'_> {
 pub(in crate::commands) fn import_hint(file: &Path, error: &CallError, then: &str) -> Option<String> {
     let is_damaged = || {
         let source = File::open(file).and_then(FileSource::new);
-        error.fault == Fault::InvalidResponse && (file.is_dir() || source.is_ok_and(|source| Database::begins(&source)))
+        error.fault == Fault::InvalidResponse
+            && (file.is_dir() || source.is_ok_and(|source| Database::has_valid_meta(&source)))
     };
     let salvage =
         || format!("to recover the readable parts: etcdops backups salvage {}", quote(&file.display().to_string()));
@@ -61,11 +62,13 @@ const ENDINGS: &[&str] = &["db", "snapshot", "gz", "gzip", "tgz", "tar", "zip", 
 /// The name of a file in the backup store. For a `member` directory the data directory counts, and for the file of a
 /// backup of etcdops its directory.
 pub(in crate::commands) fn own_name(file: &Path) -> String {
-    let whole = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
-    let named = match whole.file_name() {
-        Some(name) if name == "member" && file.is_dir() => whole.parent().unwrap_or(&whole),
-        _ if file.is_file() && whole.with_file_name("manifest.json").is_file() => whole.parent().unwrap_or(&whole),
-        _ => &whole,
+    let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
+    let named = match absolute.file_name() {
+        Some(name) if name == "member" && file.is_dir() => absolute.parent().unwrap_or(&absolute),
+        _ if file.is_file() && absolute.with_file_name("manifest.json").is_file() => {
+            absolute.parent().unwrap_or(&absolute)
+        }
+        _ => &absolute,
     };
     let mut name = PathBuf::from(named.file_name().unwrap_or_default());
     // A packed file has several endings.

@@ -8,7 +8,7 @@ use super::revision::{self, described};
 use crate::base::hint::{Command, etcdops};
 use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
-use crate::etcd_files::keys::{DatabasePart, value_of};
+use crate::etcd_files::keys::{DatabasePart, read_value};
 use crate::etcd_files::kubernetes::{KeyPath, Object, ObjectName, Value, to_yaml};
 use crate::procedures::keys::command::{for_key, source_flags};
 use crate::procedures::keys::lookup::{Among, Found, find};
@@ -59,13 +59,13 @@ pub(super) async fn run(context: &Context, args: &GetArgs) -> Result<Exit, Failu
     ui.status(Some(&format!("Reading {backup}")));
     let entry = look_up(ui, &source, backup, args)?;
     ui.status(None);
-    match ui.manner.format {
+    match ui.options.format {
         Format::Json => {
             let (key, value) = (escape_invalid_utf8(&entry.key), escape_invalid_utf8(&entry.value));
             ui.json(&json!({ "schema": KEYS, "backup": backup, "key": key, "value": value }));
         }
         Format::Yaml => entry.print_yaml(ui)?,
-        _ if args.raw || !ui.shows_data() => ui.raw(&entry.value),
+        _ if args.raw || !ui.is_stdout_terminal() => ui.raw(&entry.value),
         _ => entry.describe(ui),
     }
     Ok(Exit::Done)
@@ -90,7 +90,7 @@ fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) 
     let wanted = resolve_key(ui, &args.key, args.escaped, source, Among::Present).map_err(damaged)?;
     let similar = match find(source, &wanted, args.namespace.as_deref(), Among::Present).map_err(damaged)? {
         Found::Key(key) => {
-            let value = value_of(source, &key).map_err(damaged)?.unwrap_or_default();
+            let value = read_value(source, &key).map_err(damaged)?.unwrap_or_default();
             return Ok(Entry { backup, revision: args.revision, key, value });
         }
         Found::Ambiguous(keys) => return Err(ambiguous(&args.key, &place, &keys)),

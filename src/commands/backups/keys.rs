@@ -13,7 +13,7 @@ use crate::base::hint::etcdops;
 use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{
-    DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, unsorted,
+    DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, sort_error,
 };
 use crate::procedures::keys::argument::{Resolved, resolve};
 use crate::procedures::keys::lookup::Among;
@@ -185,13 +185,14 @@ pub(super) async fn diff(
     let (mut counts, mut by_kind) = ([0; KINDS.len()], Sorter::default());
     let mut lines = Lines::new(|lines| ui.data(lines));
     // A program that reads the list gets every key.
-    let mut resources = ResourceChanges::new(ui.shows_data() && selection.prefix.is_none() && !ui.manner.quiet);
+    let mut resources =
+        ResourceChanges::new(ui.is_stdout_terminal() && selection.prefix.is_none() && !ui.options.quiet);
     let compared = difference(&one, &other, &selection, |change, key| {
         let kind = KINDS.iter().position(|(kind, ..)| *kind == change).unwrap_or_default();
         counts[kind] += 1;
         if ui.is_json() {
             let marked = [&[u8::try_from(kind).unwrap_or_default()], key].concat();
-            return by_kind.push(&marked, Mark::default()).map_err(|error| unsorted(&error));
+            return by_kind.push(&marked, Mark::default()).map_err(|error| sort_error(&error));
         }
         if resources.count(key, kind) {
             lines.push(format!("{} {}", KINDS[kind].2, escape_key(key)));
@@ -202,7 +203,7 @@ pub(super) async fn diff(
     drop(lines);
     compared.map_err(damaged)?;
     if ui.is_json() {
-        let sorted = by_kind.sorted().map_err(|error| damaged(unsorted(&error)))?;
+        let sorted = by_kind.sorted().map_err(|error| damaged(sort_error(&error)))?;
         let names = [("from", old), ("to", new)].map(|(name, kept)| (name, kept.manifest.name.as_str()));
         differences(ui, &names, sorted).map_err(damaged)?;
         return Ok(Exit::Done);
@@ -230,7 +231,7 @@ fn differences(ui: &Ui, names: &[(&str, &str)], sorted: Sorted) -> Result<(), Da
             let mut sorted = sorted.borrow_mut();
             let first = sorted.peek()?.first()?;
             let next = (usize::from(*first) == kind).then(|| sorted.next())??;
-            Some(next.map(|(key, _)| key[1..].to_vec()).map_err(|error| unsorted(&error)))
+            Some(next.map(|(key, _)| key[1..].to_vec()).map_err(|error| sort_error(&error)))
         });
         (*name, Box::new(keys) as ListedKeys<'_>)
     });

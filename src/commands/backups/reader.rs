@@ -96,7 +96,7 @@ impl<'a> BackupReader<'a> {
     /// The backup store that has the backup with this name or path.
     pub(super) fn backup_store(&self, name: &str) -> BackupStore {
         let settings = self.settings.as_ref().filter(|_| !is_path(name));
-        settings.and_then(|settings| BackupStore::of(&settings.cluster)).unwrap_or_else(|| self.files.clone())
+        settings.and_then(|settings| BackupStore::for_cluster(&settings.cluster)).unwrap_or_else(|| self.files.clone())
     }
 
     /// The named backup, or the newest.

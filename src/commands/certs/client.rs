@@ -12,7 +12,7 @@ use crate::procedures::certs::expiry::Expiry;
 use crate::session::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 const TIMEOUT: Span = Span::seconds(60);
 
@@ -28,11 +28,13 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     }
     let transport = context.connect(&settings).await?;
     let issued = issue(&settings, &transport, args, &old).await?;
-    let Some(new) = Certificate::first(&issued.pem) else {
+    let Some(new) = Certificate::first_from_pem(&issued.pem) else {
         return Err(Failure::bug("the new certificate cannot be read"));
     };
-    let expiry =
-        Expiry { old: Certificate::first(&old).map_or(new.not_after, |old| old.not_after), new: new.not_after };
+    let expiry = Expiry {
+        old: Certificate::first_from_pem(&old).map_or(new.not_after, |old| old.not_after),
+        new: new.not_after,
+    };
     let text = format!("{name}, signed with {}: {}", issued.key, expiry.text());
     if let Some(warning) = expiry.warning() {
         context.ui.warn(&warning);
@@ -65,7 +67,7 @@ async fn issue(
             old: old.to_owned(),
             valid_for: args.valid_for,
         };
-        match ask_host(&host.name, issue, transport, TIMEOUT).await {
+        match query_host(&host.name, issue, transport, TIMEOUT).await {
             Ok(issued) => return Ok(issued),
             Err(error) => {
                 failure = Failure::from_error(Exit::Refused, &error)

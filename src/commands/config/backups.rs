@@ -41,7 +41,7 @@ pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
 
 /// Writes, reads and removes a few bytes at every place for copies.
 pub(super) async fn copies(cluster: &ClusterConfig) -> Vec<Finding> {
-    let Some(backup_store) = BackupStore::of(cluster) else {
+    let Some(backup_store) = BackupStore::for_cluster(cluster) else {
         return Vec::new();
     };
     let tried = cluster.backups.copies.iter().map(|place| {

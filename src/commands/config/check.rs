@@ -14,7 +14,7 @@ use crate::base::duration::Span;
 use crate::base::files::read_private_secret;
 use crate::base::humanize::format_count;
 use crate::cluster::host::{ClusterConfig, Host, Shell};
-use crate::cluster::observed::{Observed, Remembered, Standing};
+use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
 use crate::cluster::tls;
 use crate::host::misplaced::{Homes, Wrong};
 use crate::host::service::{Absence, ServiceState};
@@ -40,8 +40,8 @@ pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     found.extend(backups::copies(&settings.cluster).await);
     let written = WrittenHosts::read(settings.file.as_ref(), &settings.cluster.name);
     for one in &mut found {
-        if let Some(whole) = one.line.as_ref().and_then(|line| written.completed(line)) {
-            (one.line, one.replaces) = (Some(whole), true);
+        if let Some(completed) = one.line.as_ref().and_then(|line| written.completed(line)) {
+            (one.line, one.replaces) = (Some(completed), true);
         }
     }
     print(&context.ui, &settings, &found);
@@ -114,7 +114,7 @@ fn ssh_config(host: &Host) -> Option<&Path> {
 /// Checks all hosts in parallel, and every endpoint.
 async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> Vec<Finding> {
     let hosts = join_all(cluster.hosts.iter().map(async |host| {
-        if !transport.reaches_hosts() {
+        if !transport.can_reach_hosts() {
             return Err(finding(&host.name, "shell", CheckVerdict::Warning, "not checked because of --no-ssh"));
         }
         let observation = observe::execute_query(&Query::service(&host.name), cluster, transport, timeout).await;
@@ -147,10 +147,10 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     for state in &observed.members {
         let place = state.host.as_ref().unwrap_or(&state.endpoint);
         found.push(match (state.standing, &state.cause) {
-            (Standing::Healthy, _) => finding(place, "etcd", CheckVerdict::Ok, &state.endpoint),
+            (MemberHealth::Healthy, _) => finding(place, "etcd", CheckVerdict::Ok, &state.endpoint),
             (_, Some(cause)) => finding(place, "etcd", CheckVerdict::Wrong, &cause.message),
-            (Standing::Unhealthy, None) => finding(place, "etcd", CheckVerdict::Warning, "reachable but unhealthy"),
-            (Standing::Unreachable, None) => finding(place, "etcd", CheckVerdict::Wrong, "unreachable"),
+            (MemberHealth::Unhealthy, None) => finding(place, "etcd", CheckVerdict::Warning, "reachable but unhealthy"),
+            (MemberHealth::Unreachable, None) => finding(place, "etcd", CheckVerdict::Wrong, "unreachable"),
         });
     }
     found.extend(hidden::findings(&examined));
@@ -163,7 +163,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
 
 /// Hosts whose ssh or unit leads to another etcd.
 fn misplaced(cluster: &ClusterConfig, observed: &Observed, services: &[Option<Box<ServiceState>>]) -> Vec<Finding> {
-    let before = Remembered::default();
+    let before = LastKnownState::default();
     let homes = Homes::new(cluster, observed, &before);
     let units = |name: &str| {
         let at = cluster.hosts.iter().position(|host| host.name == name)?;
@@ -220,7 +220,7 @@ fn check_service(host: &Host, service: &ServiceState, is_new: bool) -> Vec<Findi
 /// Why the host has no etcd, and the remedy.
 fn missing_etcd(host: &Host, service: &ServiceState, is_new: bool) -> String {
     let name = &host.name;
-    if let Some(reason) = host.service.container().and_then(|_| service.lacks_unit()) {
+    if let Some(reason) = host.service.container().and_then(|_| service.missing_unit_error()) {
         return reason;
     }
     let unnamed = format!("unit `{}` not found; set `service: {{unit: NAME}}` in the inventory", host.service.unit);

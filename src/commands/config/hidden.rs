@@ -1,7 +1,7 @@
 //! The results of `health` that `config check` also shows: damage that the next restart would expose.
 
 use super::findings::{CheckVerdict, Finding, finding};
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::procedures::health::examine::Examined;
@@ -28,7 +28,7 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
     let disabled = report.problems().filter(|problem| problem.code == Code::AuthenticationDisabled);
     found.extend(disabled.map(|problem| finding("here", "login", CheckVerdict::Warning, &problem.text)));
     // Up to etcd 3.4 a member reports its status without a login, so it looks healthy.
-    let looks_healthy = evidence.observed.members.iter().any(|state| state.standing == Standing::Healthy);
+    let looks_healthy = evidence.observed.members.iter().any(|state| state.standing == MemberHealth::Healthy);
     match &evidence.login_failure {
         Some(reason) if looks_healthy => found.push(finding("here", "login", CheckVerdict::Wrong, reason)),
         None if looks_healthy && !evidence.observed.quorum_verified => {

@@ -25,9 +25,9 @@ impl WrittenHosts {
     pub(super) fn completed(&self, line: &str) -> Option<String> {
         let corrected: Map<String, Value> = serde_yaml::from_str(line).ok()?;
         let (host, Value::Object(keys)) = corrected.into_iter().next()? else { return None };
-        let mut whole = self.0.get(&host)?.as_object().cloned().unwrap_or_default();
+        let mut merged = self.0.get(&host)?.as_object().cloned().unwrap_or_default();
         for (key, value) in keys {
-            match (whole.get(&key).cloned(), value) {
+            match (merged.get(&key).cloned(), value) {
                 // `service: {kind: …, unit: …}`
                 (Some(Value::Object(mut parts)), Value::Object(new)) => {
                     // A container excludes the keys of a unit, and the reverse.
@@ -35,24 +35,24 @@ impl WrittenHosts {
                         parts.clear();
                     }
                     parts.extend(new);
-                    whole.insert(key, Value::Object(parts));
+                    merged.insert(key, Value::Object(parts));
                 }
                 // `ssh: {user: …, destination: …}`
                 (Some(Value::Object(mut parts)), Value::String(new)) => {
                     parts.insert("destination".to_owned(), new.into());
-                    whole.insert(key, Value::Object(parts));
+                    merged.insert(key, Value::Object(parts));
                 }
                 // `ssh: USER@HOST`
                 (Some(Value::String(old)), Value::String(new)) if key == "ssh" && old.contains('@') => {
                     let user = old.split('@').next().unwrap_or_default();
-                    whole.insert(key, format!("{user}@{new}").into());
+                    merged.insert(key, format!("{user}@{new}").into());
                 }
                 (_, value) => {
-                    whole.insert(key, value);
+                    merged.insert(key, value);
                 }
             }
         }
-        Some(format!("{host}: {}", format_inline(&Value::Object(whole))))
+        Some(format!("{host}: {}", format_inline(&Value::Object(merged))))
     }
 }
 

@@ -118,7 +118,7 @@ mod tests {
         assert_eq!(lines(vec![host("e1", None), mistyped], Some("e1")), right);
         let other = host("e1", Some("https://e1:2390"));
         assert_eq!(lines(vec![other], Some("e1")), ["e1: {peer_url: \"https://e1:2380\"}"]);
-        let stranger = ["e1: {client_url: \"https://e1:2379\", peer_url: \"https://e1:2380\"}"];
-        assert_eq!(lines(Vec::new(), None), stranger);
+        let unknown_member = ["e1: {client_url: \"https://e1:2379\", peer_url: \"https://e1:2380\"}"];
+        assert_eq!(lines(Vec::new(), None), unknown_member);
     }
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::CreateClusterArgs;
 use crate::base::files::{write_private, write_public};
-use crate::cluster::certificate::{CertificateAuthority, Terms, all, new_ca};
+use crate::cluster::certificate::{CertificateAuthority, Terms, decode_pem, new_ca};
 use crate::commands::certs::{key_location, read};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
@@ -61,7 +61,7 @@ fn generate(context: &Context, settings: &Settings, args: &CreateClusterArgs) ->
     let wrong = |reason: String| Failure::new(Exit::Failed, format!("failed to create a CA: {reason}"));
     let ca = new_ca(&format!("etcd {}", settings.cluster.name), context.now()).map_err(wrong)?;
     let terms = Terms { names: &[], now: context.now(), valid_for: args.valid_for };
-    let issuing = CertificateAuthority::of(ca.key.as_bytes(), &all(&ca.certificate)).map_err(wrong)?;
+    let issuing = CertificateAuthority::of(ca.key.as_bytes(), &decode_pem(&ca.certificate)).map_err(wrong)?;
     let client = issuing.issue("etcdops", terms).map_err(wrong)?;
     Ok([(false, ca.certificate), (true, ca.key), (false, client.certificate), (true, client.key)])
 }

@@ -21,7 +21,7 @@ pub(super) fn finish(context: &Context, settings: &Settings, evidence: &Evidence
     };
     ui.info(&format!("Accepted the current state of {name}."));
     accepted::share_accepted_state(context, cluster, record);
-    let Some(store) = BackupStore::of(cluster) else { return };
+    let Some(store) = BackupStore::for_cluster(cluster) else { return };
     let evidence = evidence.clone();
     let clear = move |store: &BackupStore| store.clear_suspect_marks(|manifest| has_accepted_data(manifest, &evidence));
     match store.unless_hung(STORE_TIMEOUT, clear).and_then(|cleared| cleared.map_err(|error| error.message)) {

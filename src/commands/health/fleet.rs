@@ -59,7 +59,7 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
     let mut rows = join_all(asked).await;
     fleet_view::sort(&mut rows);
     let ui = &context.ui;
-    let format = ui.manner.format;
+    let format = ui.options.format;
     match format {
         Format::Table | Format::Yaml => ui.data(&fleet_view::text(ui, &rows)),
         Format::Json => fleet_view::json(ui, &rows),
@@ -112,7 +112,7 @@ async fn check_cluster(
 ) -> Result<(Observed, Health), Failure> {
     let settings = resolve_with_inventory(global, surroundings, loaded).await?;
     let transport = context.connect_without_prompts(&settings).await?;
-    let timeout = time_limit(context.ui.manner.format, settings.timeout, settings.query_timeout());
+    let timeout = time_limit(context.ui.options.format, settings.timeout, settings.query_timeout());
     let (evidence, health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::InFleet).await;
     let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&settings.cluster.name));
     Ok((evidence.with_last_known_members(&settings.cluster), health))

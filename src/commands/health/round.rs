@@ -92,8 +92,8 @@ pub(super) async fn examine(
         ..Request::new(timeout, Depth::Thorough)
     };
     // With `-v`, further queries look for old data and for freezes by other tools.
-    let is_searched = context.ui.manner.verbose > 0 && mode != Mode::InFleet && settings.knows_hosts;
-    let searched: Vec<&Host> = cluster.hosts.iter().filter(|_| is_searched && transport.reaches_hosts()).collect();
+    let is_searched = context.ui.options.verbose > 0 && mode != Mode::InFleet && settings.knows_hosts;
+    let searched: Vec<&Host> = cluster.hosts.iter().filter(|_| is_searched && transport.can_reach_hosts()).collect();
     let (Examined { mut evidence, mut health, mut hosts, record, runs }, left, old_data_dirs) = tokio::join!(
         preview.during(examine::examine(cluster, transport, request), transport),
         leftovers::ask(&searched, transport, timeout),
@@ -240,7 +240,7 @@ async fn add_runs(
 ) {
     begin(health, Check::Runs);
     if health.verdict != ClusterVerdict::Healthy {
-        health.add(leftovers::unanswered_host(&left, &evidence.observed));
+        health.add(leftovers::report_unreachable_hosts(&left, &evidence.observed));
     }
     for (host, left) in &mut left {
         if let Ok(left) = left {

@@ -7,7 +7,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{LATE, Mode, Rounds, examine, exit, once, with_flags};
 use crate::base::duration::Span;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::observe::{Depth, observe};
 use crate::procedures::health::events::{Events, same_member};
@@ -29,7 +29,7 @@ pub(super) async fn run(
     interval: Span,
     mut rounds: Rounds,
 ) -> Exit {
-    let is_live = context.ui.manner.format == Format::Table && context.ui.can_refresh();
+    let is_live = context.ui.options.format == Format::Table && context.ui.can_refresh();
     let mut screen = Screen { context, settings, transport, check: None, events: Events::default() };
     let mut observed = Exit::Unknown;
     let watch = async {
@@ -121,7 +121,7 @@ impl Screen<'_> {
 
 /// The members that responded `before` and do not `now`.
 fn fell_silent(before: &Observed, now: &Observed) -> Vec<String> {
-    let responds = |state: &MemberState| state.standing != Standing::Unreachable;
+    let responds = |state: &MemberState| state.standing != MemberHealth::Unreachable;
     let silent =
         before.members.iter().filter(|state| responds(state) && !same_member(now, state).is_some_and(responds));
     silent.map(name).collect()

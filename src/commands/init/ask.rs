@@ -17,7 +17,7 @@ pub(super) struct Questions<'a> {
 
 impl<'a> Questions<'a> {
     pub(super) fn new(context: &'a Context, args: &InitArgs) -> Self {
-        Self { context, enabled: !args.yes && crate::ui::can_ask() }
+        Self { context, enabled: !args.yes && crate::ui::can_prompt() }
     }
 
     /// Explains the next question.
@@ -25,7 +25,7 @@ impl<'a> Questions<'a> {
         if self.enabled {
             let ui = &self.context.ui;
             ui.status(None);
-            ui.talk(&crate::ui::text::wrap("", text, ui.screen.talk_width()));
+            ui.eprint(&crate::ui::text::wrap("", text, ui.screen.talk_width()));
         }
     }
 
@@ -35,7 +35,7 @@ impl<'a> Questions<'a> {
             return Ok(None);
         }
         let offer = default.map(|default| format!(" [{default}]")).unwrap_or_default();
-        let line = typed(Prompt::new(&self.context.ui).text(&format!("? {label}{offer}: ")).await)?;
+        let line = trim_answer(Prompt::new(&self.context.ui).text(&format!("? {label}{offer}: ")).await)?;
         Ok(line.and_then(|line| if line.is_empty() { default.map(str::to_owned) } else { Some(line) }))
     }
 
@@ -89,7 +89,7 @@ impl<'a> Questions<'a> {
 }
 
 /// The trimmed answer. Canceling a question ends the command.
-fn typed(answer: Result<Option<String>, NoTerminal>) -> Result<Option<String>, Failure> {
+fn trim_answer(answer: Result<Option<String>, NoTerminal>) -> Result<Option<String>, Failure> {
     match answer {
         Ok(Some(typed)) => Ok(Some(typed.trim().to_owned())),
         Ok(None) => Err(Failure::new(Exit::Declined, "declined; nothing was written")),
@@ -122,8 +122,8 @@ mod tests {
 
     #[test]
     fn a_canceled_question_ends_the_command() {
-        assert_eq!(typed(Ok(None)).unwrap_err().exit, Exit::Declined);
-        assert_eq!(typed(Ok(Some(" etcd-4 ".to_owned()))), Ok(Some("etcd-4".to_owned())));
-        assert_eq!(typed(Err(NoTerminal)), Ok(None));
+        assert_eq!(trim_answer(Ok(None)).unwrap_err().exit, Exit::Declined);
+        assert_eq!(trim_answer(Ok(Some(" etcd-4 ".to_owned()))), Ok(Some("etcd-4".to_owned())));
+        assert_eq!(trim_answer(Err(NoTerminal)), Ok(None));
     }
 }

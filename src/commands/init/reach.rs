@@ -207,7 +207,7 @@ impl Reach<'_> {
                 }
             }
             self.context.ui.status(None);
-            self.context.ui.talk("That certificate does not work.");
+            self.context.ui.eprint("That certificate does not work.");
         }
         tried.files = Some(format!("No certificate that etcd accepts from a client was found on {}.", seed.host));
         Ok(files.finish()?)
@@ -228,7 +228,7 @@ impl Reach<'_> {
         };
         context.ui.status(None);
         let found = format!("{host}:{}\n  {host}:{key}", certificate.path);
-        context.ui.talk(&format!("etcd requires a client certificate. Found:\n  {found}{risk}"));
+        context.ui.eprint(&format!("etcd requires a client certificate. Found:\n  {found}{risk}"));
         let question = "Copy this certificate and its private key to this machine?".to_owned();
         confirm_yes_no(context, question, Vec::new(), args.yes, "nothing was written").await.map_err(|failure| {
             let again = repeat(context, args, args.from.as_deref(), &[]);

@@ -82,8 +82,8 @@ impl InventoryFile {
 
     /// The new lines: the whole file, or what is added to it.
     pub(super) fn text(&self, draft: &ClusterDraft) -> Result<String, Failure> {
-        let whole = self.whole(draft)?;
-        Ok(if self.before.is_some() { draft.text() } else { whole })
+        let content = self.render_file(draft)?;
+        Ok(if self.before.is_some() { draft.text() } else { content })
     }
 
     pub(super) fn question(&self, draft: &ClusterDraft) -> String {
@@ -95,7 +95,7 @@ impl InventoryFile {
     }
 
     pub(super) fn write(&self, draft: &ClusterDraft) -> Result<(), Failure> {
-        let text = self.whole(draft)?;
+        let text = self.render_file(draft)?;
         let failed = |error| Failure::from_error(Exit::Refused, &error);
         if self.before.is_some() {
             return replace(&self.file, text.as_bytes())
@@ -114,18 +114,18 @@ impl InventoryFile {
     }
 
     /// The new content of the file. Refuses if the old clusters and the new one cannot all be read back.
-    fn whole(&self, draft: &ClusterDraft) -> Result<String, Failure> {
+    fn render_file(&self, draft: &ClusterDraft) -> Result<String, Failure> {
         let Some((source, inventory)) = &self.before else {
             return Ok(format!("clusters:\n{}", draft.text()));
         };
         let end = if source.text.ends_with('\n') { "" } else { "\n" };
         let text = format!("{}{end}{}", source.text, draft.text());
         let after = Inventory::load(&SourceFile::new(source.name.clone(), text.clone()));
-        let is_whole = after.is_ok_and(|after| {
+        let has_all_clusters = after.is_ok_and(|after| {
             let names = after.names();
             names.len() == inventory.names().len() + 1 && names.contains(&draft.name.as_str())
         });
-        if is_whole {
+        if has_all_clusters {
             return Ok(text);
         }
         Err(Failure::refused(format!("cannot edit {} safely", self.file.display()))

@@ -68,7 +68,7 @@ impl Restorer<'_> {
     }
 
     pub(super) fn backup_store(&self) -> Result<BackupStore, Failure> {
-        BackupStore::of(&self.settings.cluster).ok_or_else(|| {
+        BackupStore::for_cluster(&self.settings.cluster).ok_or_else(|| {
             Failure::usage(format!("{} has no backup store", self.settings.cluster.name))
                 .hint("set one in the inventory: backups: {store: DIR}")
         })

@@ -166,9 +166,10 @@ async fn add_hosts(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence
         return Ok(false);
     }
     let needed = format_count(*missing as u64, "more host", "more hosts");
-    context
-        .ui
-        .talk(&format!("For {} members, {} needs {needed} with etcd installed.", sequence.size, settings.cluster.name));
+    context.ui.eprint(&format!(
+        "For {} members, {} needs {needed} with etcd installed.",
+        sequence.size, settings.cluster.name
+    ));
     let members = survey.found.known(survey.record.as_ref()).members;
     let mut added = 0;
     while added < *missing && new_host::prompt_for_host(context, settings, &members).await? {

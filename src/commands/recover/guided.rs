@@ -12,7 +12,7 @@ use crate::procedures::recovery::planner::{Choice, Choices, Findings, RevisionDr
 use crate::session::act_options::ActOptions;
 use crate::session::refusal::check_names;
 use crate::session::{Context, Exit, Failure, other_stores};
-use crate::ui::can_ask;
+use crate::ui::can_prompt;
 use crate::ui::prompt::Prompt;
 use crate::ui::recover_view::{self, Listing};
 
@@ -32,7 +32,7 @@ pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
         && options.plan_out.is_none()
         && !options.manual
         && !(options.yes && choices.without_loss().is_some());
-    let listing = if can_ask() && !options.yes && !only_lists { Listing::Menu } else { Listing::Commands };
+    let listing = if can_prompt() && !options.yes && !only_lists { Listing::Menu } else { Listing::Commands };
     let offers_repair = listing == Listing::Menu && !ui.is_json();
     if let Some(fallen) = fallen {
         ui.warn(&format!(

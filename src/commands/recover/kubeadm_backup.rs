@@ -7,7 +7,7 @@ use crate::etcd_files::{BackupSource, Form};
 use crate::op::backup_store::Fetch;
 use crate::op::{self, BackupStoreOp};
 use crate::session::Failure;
-use crate::transport::ask_host;
+use crate::transport::query_host;
 
 /// Fetches the backup in the directory `path`, unless the backup store has it or the plan is only shown.
 pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> Result<Chosen, Failure> {
@@ -20,7 +20,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
     if cluster.host(host).is_none() {
         return Err(refused(&format!("{} has no host {host}", cluster.name)));
     }
-    let found = ask_host(host, op::UpgradeBackups { prefix: path.to_owned() }, transport, ADDING).await?;
+    let found = query_host(host, op::UpgradeBackups { prefix: path.to_owned() }, transport, ADDING).await?;
     let Some(backup) = found.into_iter().find(|backup| backup.path == path) else {
         return Err(refused("it contains no etcd data that belongs to root"));
     };
@@ -35,7 +35,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> R
             (kept.manifest.name, kept.manifest.taken) = (name, backup.taken);
             return Ok(Chosen::Previewed(Box::new(kept)));
         }
-        let stat = ask_host(host, op::Stat { path: backup.database.clone() }, transport, ADDING).await?;
+        let stat = query_host(host, op::Stat { path: backup.database.clone() }, transport, ADDING).await?;
         let fetch = Fetch {
             keep_damaged: false,
             name: name.clone(),

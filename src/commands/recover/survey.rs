@@ -104,8 +104,8 @@ impl Survey {
     }
 
     pub(super) fn planner<'a>(&'a self, restorer: &Restorer<'a>) -> Planner<'a> {
-        let Self { found, backups, goal, record, .. } = self;
-        Planner { cluster: &restorer.settings.cluster, found, backups, goal, record: record.as_ref() }
+        let Self { found: findings, backups, goal, record, .. } = self;
+        Planner { cluster: &restorer.settings.cluster, findings, backups, goal, record: record.as_ref() }
     }
 
     /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.
@@ -168,7 +168,7 @@ fn identify_hosts(restorer: &Restorer<'_>, found: &mut Findings, runs: &KnownRun
 /// `source`: the host that the operator has named.
 pub(super) fn assess<'a>(restorer: &Restorer<'a>, found: &'a Findings, source: Option<&str>) -> Assessment<'a> {
     let cluster = &restorer.settings.cluster;
-    let known = found.known(last_record(&cluster.name).as_ref()).choosing(source);
+    let known = found.known(last_record(&cluster.name).as_ref()).with_chosen_host(source);
     let store = backup_list_of(cluster).unwrap_or_default();
     found.assess(cluster, History::with_store(cluster, &known, &store, restorer.context.now()))
 }

@@ -13,7 +13,7 @@ use crate::procedures::backup::store::{BackupStore, list, workspace};
 use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, other_stores};
-use crate::ui::can_ask;
+use crate::ui::can_prompt;
 
 /// The logs of a member: etcd reserves one file of 64 MB, and the next one.
 const LOGS: u64 = 128 << 20;
@@ -77,10 +77,10 @@ fn default_backup<'a>(
 
 /// On a terminal the recovery asks for what is missing, as a real one does.
 fn check_readable(context: &Context, settings: &Settings, kept: &StoredBackup) -> Result<(), Failure> {
-    if can_ask() && !context.ui.is_json() {
+    if can_prompt() && !context.ui.is_json() {
         return Ok(());
     }
-    let backup_store = BackupStore::of(&settings.cluster);
+    let backup_store = BackupStore::for_cluster(&settings.cluster);
     let opened = backup_store.map_or(Ok(()), |backup_store| backup_store.can_decrypt(kept));
     opened.map_err(|error| {
         let failure = Failure::refused(format!("backup {} cannot be decrypted here", kept.manifest.name));

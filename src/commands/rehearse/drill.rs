@@ -78,7 +78,7 @@ fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
 }
 
 async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, place: &Workspace) -> Result<(), String> {
-    let is_silent = context.ui.is_json() || context.ui.manner.quiet;
+    let is_silent = context.ui.is_json() || context.ui.options.quiet;
     let argv = arguments(settings, chosen, is_silent);
     let environment = environment(&context.process_env().environment, &chosen.binaries, place);
     let child = process::again(&argv, &environment, is_silent).map_err(|error| error.to_string())?;
@@ -97,8 +97,8 @@ async fn recover(context: &Context, settings: &Settings, chosen: &Rehearsed, pla
 fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<String> {
     let mut argv = Vec::new();
     if let Some(identity) = &settings.cluster.backups.encrypt.identity {
-        let whole = std::path::absolute(identity).unwrap_or_else(|_| identity.clone());
-        argv.extend(["--identity".to_owned(), whole.display().to_string()]);
+        let absolute = std::path::absolute(identity).unwrap_or_else(|_| identity.clone());
+        argv.extend(["--identity".to_owned(), absolute.display().to_string()]);
     }
     if is_silent {
         argv.push("--quiet".to_owned());

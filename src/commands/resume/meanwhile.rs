@@ -3,7 +3,7 @@
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::engine::plan::types::PlannedStep;
 use crate::engine::run::left_behind;
 use crate::engine::run::store::StoredRun;
@@ -104,7 +104,7 @@ fn loses_later_writes(stored: &StoredRun, now: &Observed) -> Option<String> {
 }
 
 fn served_again(run: &RunId, now: &Observed) -> Failure {
-    let serving = now.members.iter().filter(|state| state.standing == Standing::Healthy).map(name);
+    let serving = now.members.iter().filter(|state| state.standing == MemberHealth::Healthy).map(name);
     let serving: Vec<String> = serving.collect();
     Failure::refused(format!("cannot resume run {run}: it would create a second cluster"))
         .cause(format!("The original cluster has quorum again: {}", serving.join(", ")))

@@ -261,7 +261,7 @@ fn report_manual_steps(context: &Context, stored: &StoredRun) {
             let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
             ui.warn(&format!("manual cleanup needed: {place}{}", call.describe));
             for command in manual_commands(&stored.plan, step, call, &ServiceStates::new()) {
-                ui.talk(&format!("    {}", command.replace('\n', "\n    ")));
+                ui.eprint(&format!("    {}", command.replace('\n', "\n    ")));
             }
         }
     }

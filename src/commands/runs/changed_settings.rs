@@ -11,7 +11,7 @@ use crate::op::host::PathState;
 use crate::op::{self};
 use crate::procedures::health::next_start;
 use crate::session::Context;
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// Names each file that the run has changed and that is not as before again, and where the old one is kept.
 pub(super) async fn report(context: &Context, stored: &StoredRun, transport: &dyn Transport) {
@@ -42,10 +42,10 @@ pub(super) async fn report(context: &Context, stored: &StoredRun, transport: &dy
         if since.is_some_and(|since| change.is_some_and(|change| change.contains(&since))) {
             let then = if unit.is_some_and(|unit| unit.main_pid.is_some()) { "restart" } else { "start" };
             let command = manifest.map_or_else(|| put_back(&kept, path), |(place, _)| join(["cp", &kept, place]));
-            ui.talk(&format!("    to revert it, run on {name}: {command}"));
-            ui.talk(&ui.with_cluster_flags(&format!("    then: etcdops {then} {}", quote(name))));
+            ui.eprint(&format!("    to revert it, run on {name}: {command}"));
+            ui.eprint(&ui.with_cluster_flags(&format!("    then: etcdops {then} {}", quote(name))));
         } else {
-            ui.talk("    The cluster may now depend on the new version. Compare both before you revert it.");
+            ui.eprint("    The cluster may now depend on the new version. Compare both before you revert it.");
         }
     }
 }
@@ -54,7 +54,7 @@ pub(super) async fn report(context: &Context, stored: &StoredRun, transport: &dy
 /// in use changes, so a changed one waits next to it until it is the newer one at a restart: a copy must not keep the time of the old file.
 fn manifest<'a>(config: &'a ConfigState, before: &str) -> Option<(&'a str, &'a str)> {
     let present = config.manifest().filter(|_| runs_etcd(before))?;
-    let place = config.later.as_ref().map_or(&present.path, |later| &later.path);
+    let place = config.pending_manifest.as_ref().map_or(&present.path, |later| &later.path);
     Some((place, present.text.as_deref()?))
 }
 
@@ -67,13 +67,13 @@ fn put_back(kept: &str, path: &str) -> String {
 
 /// `None`: the host does not respond.
 async fn file(host: &str, path: &str, transport: &dyn Transport) -> Option<PathState> {
-    ask_host(host, op::Stat { path: path.to_owned() }, transport, CALL_TIMEOUT).await.ok()
+    query_host(host, op::Stat { path: path.to_owned() }, transport, CALL_TIMEOUT).await.ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::{manifest, put_back};
-    use crate::host::settings::{ConfigKind, ConfigState, ConfigText, Later};
+    use crate::host::settings::{ConfigKind, ConfigState, ConfigText, PendingManifest};
 
     #[test]
     fn an_old_manifest_is_put_where_the_next_restart_finds_it() {
@@ -82,7 +82,7 @@ mod tests {
         let dir = "/etc/kubernetes/manifests";
         let of = |path: &str, later: Option<&str>| ConfigState {
             files: vec![ConfigText::new(path, ConfigKind::Manifest, Some(text.clone()))],
-            later: later.map(|path| Later { path: path.to_owned(), there: true }),
+            pending_manifest: later.map(|path| PendingManifest { path: path.to_owned(), exists: true }),
             ..ConfigState::default()
         };
         let later = format!("{dir}.etcdops/.etcd.yaml.later");

@@ -304,7 +304,7 @@ mod tests {
     use crate::base::id::RunId;
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::Model;
-    use crate::cluster::observed::{Observed, Remembered};
+    use crate::cluster::observed::{LastKnownState, Observed};
     use crate::engine::plan::scope::{NO_BACKUPS, ValueSources};
     use crate::engine::runbook::scope::make_entity;
 
@@ -316,7 +316,7 @@ mod tests {
             backups: Ok(&NO_BACKUPS),
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
             dead: &[],
-            remembered: &Remembered::default(),
+            remembered: &LastKnownState::default(),
         };
         let cache = Rc::new(ExpressionCache::new(sources, Model::default()));
         let place = BTreeMap::from([("place".to_owned(), "${{ steps.take.path }} of ${{ host }}".to_owned())]);

@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn leader_term_and_size_are_not_drift() {
         use crate::cluster::member::Member;
-        use crate::cluster::observed::{MemberState, Role, Standing};
+        use crate::cluster::observed::{MemberHealth, MemberState, Role};
 
         let baseline_with = |leads: bool, term: u64, size: u64| {
             let member = Member {
@@ -182,7 +182,7 @@ mod tests {
             };
             let found = MemberState {
                 member: Some(member),
-                standing: Standing::Healthy,
+                standing: MemberHealth::Healthy,
                 role: Some(if leads { Role::Leader } else { Role::Follower }),
                 raft_term: Some(term),
                 raft_index: Some(term * 100),

@@ -4,7 +4,7 @@
 use super::types::{PlannedCall, PlannedStep};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
-use crate::cluster::model::{Model, ModelMember, needed};
+use crate::cluster::model::{Model, ModelMember, quorum_size};
 use crate::engine::registry::action_kind;
 use crate::engine::runbook::types::Allow;
 use crate::findings::problem::{Code, Problem};
@@ -219,7 +219,7 @@ impl<'p> GuardedCall<'p> {
         }
         let remaining: Vec<&ModelMember> =
             model.voters().filter(|voter| voter.up && !leaving.contains(voter)).collect();
-        let needed = needed(model.voter_count() - usize::from(self.change == Change::Remove));
+        let needed = quorum_size(model.voter_count() - usize::from(self.change == Change::Remove));
         (needed > 1 && remaining.len() >= needed).then_some((remaining, needed))
     }
 

@@ -61,7 +61,7 @@ pub(super) fn find_foreign_hosts(
     observed: &Observed,
     observations: &Observations,
 ) -> Vec<String> {
-    let footprint = Footprint { cluster: request.cluster, known: &observed.or_remembered(request.remembered) };
+    let footprint = Footprint { cluster: request.cluster, known: &observed.or_last_known(request.remembered) };
     let is_taken = |host: &&Host| {
         let data_dir = observations.peek::<DataDirState>(&Query::on_host(&host.name, op::ReadDataDir));
         data_dir.is_some_and(|data_dir| footprint.is_taken(host, data_dir))
@@ -90,7 +90,7 @@ fn assess_known_data_dirs<'a>(
     let read = hosts.filter_map(|host| {
         Some((host, Ok(observations.peek::<DataDirState>(&Query::on_host(host, op::ReadDataDir))?)))
     });
-    Assessment::of(request.cluster, read, History::of(&observed.or_remembered(request.remembered)))
+    Assessment::new(request.cluster, read, History::of(&observed.or_last_known(request.remembered)))
 }
 
 /// The refusal for a host whose peer URL is not known, with the line to add to the inventory. It replaces the many refusals that follow from it.
@@ -153,7 +153,7 @@ mod tests {
     use crate::cluster::host::{ClusterConfig, Host};
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::member::{Id, Member};
-    use crate::cluster::observed::{MemberState, Observed, Remembered};
+    use crate::cluster::observed::{LastKnownState, MemberState, Observed};
     use crate::engine::plan::request::Request;
     use crate::engine::runbook::types::Runbook;
     use crate::host::service::ServiceState;
@@ -183,7 +183,7 @@ mod tests {
             ..Host::named(&format!("etcd-{number}"))
         };
         let cluster = ClusterConfig { hosts: (1..=4).map(host).collect(), ..ClusterEntry::empty("c").config };
-        let remembered = Remembered { members, ..Remembered::default() };
+        let remembered = LastKnownState { members, ..LastKnownState::default() };
         let request = Request {
             name: "x",
             runbook: &serde_json::from_value::<Runbook>(json!({"title": "x", "steps": []})).unwrap(),

@@ -309,7 +309,7 @@ mod tests {
     use crate::cluster::host::Host;
     use crate::cluster::inventory::ClusterEntry;
     use crate::cluster::model::ModelMember;
-    use crate::cluster::observed::{Observed, Remembered};
+    use crate::cluster::observed::{LastKnownState, Observed};
     use crate::engine::plan::scope::{NO_BACKUPS, ValueSources};
 
     /// Without an inventory, hosts are named by address, but `health` shows member names.
@@ -330,7 +330,7 @@ mod tests {
             backups: Ok(&NO_BACKUPS),
             run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 0),
             dead: &[],
-            remembered: &Remembered::default(),
+            remembered: &LastKnownState::default(),
         };
         let cache = ExpressionCache::new(sources, model);
         let found = |text: &str| resolve_host("hosts", text, &cache);

@@ -42,7 +42,7 @@ pub fn simulate_step(
         return Ok(Simulation { after, outage: None });
     }
     let lost = if after.has_quorum() { &during } else { &after };
-    let text = format!("now: {}; then: {}", model.strip(), lost.strip());
+    let text = format!("now: {}; then: {}", model.quorum_summary(), lost.quorum_summary());
     if model.voter_count() == 1 || allow.contains(&Allow::QuorumLoss) {
         return Ok(Simulation { after, outage: Some(text) });
     }
@@ -52,7 +52,7 @@ pub fn simulate_step(
         [only] => format!(", because {only} is also down"),
         several => format!(", because {} are also down", and_list(several)),
     };
-    let (up, voters, needed) = (lost.healthy_voters(), lost.voter_count(), lost.needed());
+    let (up, voters, needed) = (lost.healthy_voters(), lost.voter_count(), lost.quorum_size());
     Err(SimulationError::Outage(format!("quorum would be lost ({up} of {voters} voters up, {needed} needed){already}")))
 }
 
@@ -81,7 +81,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::cluster::observed::Standing;
+    use crate::cluster::observed::MemberHealth;
     use crate::engine::registry::build_action;
     use crate::step::Invocation;
     use crate::step::membership::tests::{member, observed, with_host_context};
@@ -92,7 +92,7 @@ mod tests {
             (1..=4).map(|number| member(number, &format!("etcd-{number}"), number == 1)).collect();
         let restart = build_action(&Invocation { name: "service.restart".to_owned(), with: json!({}) }).unwrap();
         let mut simulated = |is_down: bool| {
-            members[3].standing = if is_down { Standing::Unreachable } else { Standing::Healthy };
+            members[3].standing = if is_down { MemberHealth::Unreachable } else { MemberHealth::Healthy };
             let model = observed(members.clone()).model();
             let mut found = None;
             with_host_context("etcd-1", |learner| {

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::engine::runbook::types::Runbook;
 use crate::procedures::recovery::assess::HostFault;
 
@@ -21,7 +21,7 @@ pub struct Request<'a> {
     /// Hosts that the operator declared dead.
     pub dead: &'a [String],
     /// What was known when the cluster was last seen.
-    pub remembered: &'a Remembered,
+    pub remembered: &'a LastKnownState,
     /// The names of checks that `--accept` overrides.
     pub accept: &'a [String],
 }

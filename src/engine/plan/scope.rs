@@ -11,7 +11,7 @@ use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::model::{Model, ModelMember};
-use crate::cluster::observed::{MemberState, Observed, Remembered};
+use crate::cluster::observed::{LastKnownState, MemberState, Observed};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::engine::runbook::scope::make_entity;
@@ -29,7 +29,7 @@ pub struct ValueSources<'a> {
     pub run: &'a RunId,
     pub dead: &'a [String],
     /// What was known when the cluster was last seen.
-    pub remembered: &'a Remembered,
+    pub remembered: &'a LastKnownState,
 }
 
 /// Stands in for a backup store that is unreadable or not needed.
@@ -47,14 +47,14 @@ pub struct ExpressionCache<'a> {
     pub(super) sources: ValueSources<'a>,
     pub(super) model: Model,
     /// The current state of the cluster, falling back to the last recorded state.
-    known: Remembered,
+    known: LastKnownState,
     roots: RefCell<BTreeMap<String, Option<EngineValue>>>,
     hosts: RefCell<BTreeMap<String, EngineValue>>,
 }
 
 impl<'a> ExpressionCache<'a> {
     pub fn new(sources: ValueSources<'a>, model: Model) -> Self {
-        let known = sources.observed.or_remembered(sources.remembered);
+        let known = sources.observed.or_last_known(sources.remembered);
         Self { sources, model, known, roots: RefCell::default(), hosts: RefCell::default() }
     }
 
@@ -107,7 +107,7 @@ impl ExpressionCache<'_> {
         let known = &self.known.members;
         let version = self.model.lowest_version();
         let leader = self.model.members.iter().find(|member| self.is_leader(member));
-        let tolerates = self.model.tolerates().map_or(-1, |count| i64::try_from(count).unwrap_or(i64::MAX));
+        let tolerates = self.model.fault_tolerance().map_or(-1, |count| i64::try_from(count).unwrap_or(i64::MAX));
         json!({
             "name": self.sources.config.name,
             "id": self.model.cluster_id,

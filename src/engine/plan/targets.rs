@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::types::PlannedCall;
 use crate::cluster::member::MemberIds;
-use crate::host::service::{ServiceState, inside};
+use crate::host::service::{ServiceState, strip_dir_prefix};
 
 /// The etcd that was found on each changed host, by host name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,9 @@ impl Target {
         let is_data = |parameter: &str| {
             let path = call.action.with[parameter].as_str().map(|path| path.trim_end_matches('/'));
             path.is_some_and(|path| {
-                self.directories.iter().any(|own| own == path || inside(path, own).or(inside(own, path)).is_some())
+                self.directories
+                    .iter()
+                    .any(|own| own == path || strip_dir_prefix(path, own).or(strip_dir_prefix(own, path)).is_some())
             })
         };
         match call.action.name.split_once('.').unwrap_or_default() {

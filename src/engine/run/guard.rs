@@ -59,7 +59,7 @@ pub fn check_quorum_loss(observed: &Observed, host: &str) -> Option<String> {
             "quorum would be lost without {host} ({} of {} voters up, {} needed)",
             now.healthy_voters(),
             now.voter_count(),
-            now.needed()
+            now.quorum_size()
         )
     })
 }
@@ -106,7 +106,7 @@ pub fn mark_down(model: &Model, down: &[String]) -> Model {
 mod tests {
     use super::{check_quorum_loss, find_mismatch, is_removal_in_progress};
     use crate::cluster::member::{Id, Member};
-    use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+    use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 
     fn observed(up: &[bool]) -> Observed {
         let members = up.iter().enumerate().map(|(index, up)| MemberState {
@@ -118,7 +118,7 @@ mod tests {
                 learner: false,
             }),
             host: Some(format!("host-{index}")),
-            standing: if *up { Standing::Healthy } else { Standing::Unreachable },
+            standing: if *up { MemberHealth::Healthy } else { MemberHealth::Unreachable },
             role: Some(Role::Follower),
             ..MemberState::unreachable("")
         });

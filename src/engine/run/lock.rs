@@ -15,7 +15,7 @@ use crate::engine::event::{Operator, RunOutcome};
 use crate::engine::plan::types::Plan;
 use crate::op::host::{HostOp, Marker, RunAttempt};
 use crate::op::{self, Call, CallError, CallTarget, Fault, NoProgress, Reply};
-use crate::transport::{SUSPICIOUS, Transport, ask_host};
+use crate::transport::{SILENCE_THRESHOLD, Transport, query_host};
 
 /// The time limit of one marker operation.
 pub(super) const MARKER_TIMEOUT: Span = Span(Duration::from_secs(10));
@@ -147,7 +147,7 @@ pub(super) async fn find_other_run(plan: &Plan, transport: &dyn Transport) -> Op
 /// Whether the host's client port has not responded for a while, in which case SSH probably fails too.
 pub(super) fn is_unresponsive(plan: &Plan, transport: &dyn Transport, host: &str) -> bool {
     let url = plan.cluster.host(host).and_then(|host| host.client_url.as_deref());
-    url.is_some_and(|url| transport.silent_for(url) >= SUSPICIOUS)
+    url.is_some_and(|url| transport.silent_for(url) >= SILENCE_THRESHOLD)
 }
 
 struct Locker<'a> {
@@ -221,7 +221,7 @@ impl Locker<'_> {
 
 /// The cluster's marker on a host.
 pub async fn read_marker(transport: &dyn Transport, host: &str) -> Result<Option<Marker>, CallError> {
-    ask_host(host, op::ReadMarker, transport, MARKER_TIMEOUT).await
+    query_host(host, op::ReadMarker, transport, MARKER_TIMEOUT).await
 }
 
 /// Why this process no longer has the lock.

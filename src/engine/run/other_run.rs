@@ -14,7 +14,7 @@ use crate::cluster::runs::summary::RunSummary;
 use crate::engine::event::{Event, EventKind, RunOutcome};
 use crate::op::host::Marker;
 use crate::op::{self};
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// The state of another run, according to its journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -194,7 +194,7 @@ async fn fetch_journal_copies<'h>(
 ) -> Vec<(&'h str, StoredRun)> {
     let queries = hosts.iter().map(async |host| {
         let text =
-            ask_host(host, op::ReadJournal { run: run.clone() }, transport, lock::MARKER_TIMEOUT).await.ok()??;
+            query_host(host, op::ReadJournal { run: run.clone() }, transport, lock::MARKER_TIMEOUT).await.ok()??;
         Some((*host, Store::parse_journal(&text).ok()?))
     });
     join_all(queries).await.into_iter().flatten().collect()

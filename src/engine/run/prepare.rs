@@ -45,7 +45,7 @@ pub fn prepare_plan<'a>(request: &'a Request<'a>, transport: &'a dyn Transport) 
         if request.runbook.works_on_hosts() {
             let hosts = request.cluster.hosts.iter().map(|host| host.name.as_str());
             let hosts: Vec<&str> = hosts.filter(|host| !request.is_dead(host)).collect();
-            transport.expect(&hosts);
+            transport.preconnect(&hosts);
             scheduler.start_queries(list_named_host_queries(request));
             scheduler.start_queries(list_prefetch_queries(request));
         }
@@ -262,7 +262,7 @@ fn is_electing(observed: &Observed) -> bool {
     let model = observed.model();
     let responds = |id| observed.by_id(id).is_some_and(|state| state.raft_term.is_some());
     let responding = model.voters().filter(|voter| voter.id.is_some_and(responds)).count();
-    !observed.quorum_verified && responding >= model.needed()
+    !observed.quorum_verified && responding >= model.quorum_size()
 }
 
 /// Whether a quorum read succeeded although too few voters responded in time.

@@ -11,7 +11,7 @@ use super::executor::{ELECTION_WAIT, add_duration};
 use super::guard;
 use crate::base::hint::etcdops;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::engine::plan::types::PlannedStep;
 use crate::host::service::ServiceState;
 use crate::op::{self, CallError, Observations};
@@ -199,7 +199,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
             unit.restarts.saturating_sub(*first) >= LOOP_RESTARTS
                 && self.driver.transport.now() >= add_duration(*since, STOPPED_AFTER)
         });
-        let is_healthy = latest.cluster().ok()?.on_host(host).is_some_and(|row| row.standing == Standing::Healthy);
+        let is_healthy = latest.cluster().ok()?.on_host(host).is_some_and(|row| row.standing == MemberHealth::Healthy);
         let grace = match unit.active.as_str() {
             _ if is_healthy || unit.start_timed_out() => return None,
             _ if has_looped && (unit.is_restarting() || unit.has_just_crashed()) => Duration::ZERO,
@@ -216,7 +216,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
     fn check_unreachable_host(&self, host: &str, error: &CallError, observed: &Observed) -> Option<Failure> {
         let is_alive = |row: &MemberState| {
             // A member that has never started counts as unhealthy even without a response.
-            row.symptom().is_some() || row.standing != Standing::Unreachable && row.role != Some(Role::Unstarted)
+            row.symptom().is_some() || row.standing != MemberHealth::Unreachable && row.role != Some(Role::Unstarted)
         };
         // If no host responds, the problem may be this machine's network.
         let is_dead = error.is_unreachable()

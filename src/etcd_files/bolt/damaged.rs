@@ -82,7 +82,7 @@ impl<'a, S: ReadAt + ?Sized> DamagedDatabase<'a, S> {
         let mut buffer = Vec::new();
         for id in 2..self.pages.meta.high_water {
             if !visited.has(id)
-                && let Ok(page) = self.pages.page(id, &mut buffer)
+                && let Ok(page) = self.pages.read_page(id, &mut buffer)
                 && page.kind == PageKind::Leaf
             {
                 let end = id + page_count(&page, self.pages.meta.page_size);
@@ -99,7 +99,7 @@ impl<'a, S: ReadAt + ?Sized> DamagedDatabase<'a, S> {
 
     /// Reads a leaf again, and passes on all its entries, also those of buckets inside of it.
     pub fn read_leaf(&self, id: u64, buffer: &mut Vec<u8>, mut take: impl FnMut(Item<'_>)) {
-        let Ok(page) = self.pages.page(id, buffer) else { return };
+        let Ok(page) = self.pages.read_page(id, buffer) else { return };
         for (number, leaf) in page.leaves().enumerate() {
             let Ok(leaf) = leaf else { continue };
             take(Item::new(id, number, &leaf));
@@ -109,7 +109,7 @@ impl<'a, S: ReadAt + ?Sized> DamagedDatabase<'a, S> {
             {
                 for (number, leaf) in page.leaves().enumerate() {
                     if let Ok(leaf) = leaf {
-                        take(Item::new(id, number_inside(bucket.at, number), &leaf));
+                        take(Item::new(id, number_inside(bucket.index, number), &leaf));
                     }
                 }
             }
@@ -142,7 +142,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         if bucket.root != 0 {
             return self.readable(bucket.root, visited, take, &mut Vec::new());
         }
-        let mut numbered = |item: Item<'_>| take(Item { number: number_inside(bucket.at, item.number), ..item });
+        let mut numbered = |item: Item<'_>| take(Item { number: number_inside(bucket.index, item.number), ..item });
         let mut reading = DamagedReading::new(visited, &mut numbered);
         match Page::inline(bucket.page, &bucket.inline) {
             Ok(page) => reading.leaf((&page, 0), Bounds::ALL, &mut Vec::new()),
@@ -169,7 +169,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         buckets: &mut Vec<Bucket>,
     ) {
         let mut buffer = Vec::new();
-        let page = match self.page(id, &mut buffer) {
+        let page = match self.read_page(id, &mut buffer) {
             Ok(page) if depth < MAX_DEPTH => page,
             Ok(_) => return reading.add_gap((id, depth), bounds, "the tree is deeper than any".to_owned()),
             Err(damage) => return reading.add_gap((id, depth), bounds, damage.reason),

@@ -30,7 +30,7 @@ pub use walk::Visited;
 pub use writer::{Edit, Entries, Writer};
 
 /// The size limit of a node including its overflow pages. It is far above etcd's largest request.
-pub const LARGEST_RUN: u64 = 128 << 20;
+pub const MAX_NODE_BYTES: u64 = 128 << 20;
 
 /// A deeper tree would not fit on any disk, even with only two keys per page.
 const MAX_DEPTH: usize = 40;
@@ -50,12 +50,12 @@ pub struct Bucket {
     inline: Vec<u8>,
     /// The page that contains the bucket's entry, at `index`.
     page: u64,
-    at: usize,
+    index: usize,
 }
 
 impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
     /// Whether the file has a valid meta page, even if other parts are missing.
-    pub fn begins(source: &'a S) -> bool {
+    pub fn has_valid_meta(source: &'a S) -> bool {
         meta::read(source).is_ok()
     }
 
@@ -80,14 +80,14 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
     /// The value of one key. Reads only one path of the tree.
     pub fn get(&self, bucket: &Bucket, key: &[u8]) -> Result<Option<Vec<u8>>, Damage> {
         if bucket.root == 0 {
-            return find(&Page::inline(bucket.page, &bucket.inline)?, key);
+            return find_in_leaf(&Page::inline(bucket.page, &bucket.inline)?, key);
         }
         let mut id = bucket.root;
         let mut buffer = Vec::new();
         for _ in 0..MAX_DEPTH {
-            let page = self.page(id, &mut buffer)?;
+            let page = self.read_page(id, &mut buffer)?;
             if page.kind == PageKind::Leaf {
-                return find(&page, key);
+                return find_in_leaf(&page, key);
             }
             for (number, branch) in page.branches().enumerate() {
                 let branch = branch?;
@@ -111,10 +111,10 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
         let mut id = bucket.root;
         let mut buffer = Vec::new();
         for _ in 0..MAX_DEPTH {
-            if let Some(key) = self.last_key_of_run(id)? {
+            if let Some(key) = self.last_key_of_overflowing_leaf(id)? {
                 return Ok(Some(key));
             }
-            let page = self.page(id, &mut buffer)?;
+            let page = self.read_page(id, &mut buffer)?;
             if page.kind == PageKind::Leaf {
                 return last(&page);
             }
@@ -126,7 +126,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
 
     /// Reads the last key of a leaf with overflow pages, skipping the values before it. Returns `None` if the caller
     /// must read the whole page.
-    fn last_key_of_run(&self, id: u64) -> Result<Option<Vec<u8>>, Damage> {
+    fn last_key_of_overflowing_leaf(&self, id: u64) -> Result<Option<Vec<u8>>, Damage> {
         let size = u64::from(self.meta.page_size);
         let mut head = vec![0; usize::try_from(size).unwrap_or_default()];
         let read = |offset: u64, part: &mut [u8]| {
@@ -145,7 +145,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
     }
 
     /// Reads a page with its overflow pages.
-    fn page<'b>(&self, id: u64, buffer: &'b mut Vec<u8>) -> Result<Page<'b>, Damage> {
+    fn read_page<'b>(&self, id: u64, buffer: &'b mut Vec<u8>) -> Result<Page<'b>, Damage> {
         let size = u64::from(self.meta.page_size);
         self.check_id(id)?;
         let first = usize::try_from(size).unwrap_or_default();
@@ -172,7 +172,7 @@ impl<'a, S: ReadAt + ?Sized> Database<'a, S> {
     }
 }
 
-fn find(page: &Page<'_>, key: &[u8]) -> Result<Option<Vec<u8>>, Damage> {
+fn find_in_leaf(page: &Page<'_>, key: &[u8]) -> Result<Option<Vec<u8>>, Damage> {
     for leaf in page.leaves() {
         let leaf = leaf?;
         if leaf.key == key {

@@ -1,7 +1,7 @@
 //! A page: a branch or a leaf. Its elements are checked as they are read.
 
 use super::super::damage::Damage;
-use super::{LARGEST_RUN, Meta, u16_at, u32_at, u64_at};
+use super::{MAX_NODE_BYTES, Meta, u16_at, u32_at, u64_at};
 
 pub(super) const HEAD: usize = 16;
 pub(super) const ELEMENT: usize = 16;
@@ -47,8 +47,8 @@ pub(super) fn run_length(id: u64, head: &[u8], meta: &Meta) -> Result<usize, Dam
         return Err(Damage::page(id, format!("continues for {more} pages, past the last one, {last}")));
     }
     let run = (more + 1) * u64::from(meta.page_size);
-    if run > LARGEST_RUN {
-        return Err(Damage::page(id, format!("takes {run} bytes; more than {LARGEST_RUN} are not believed")));
+    if run > MAX_NODE_BYTES {
+        return Err(Damage::page(id, format!("takes {run} bytes; more than {MAX_NODE_BYTES} are not believed")));
     }
     Ok(usize::try_from(run).unwrap_or_default())
 }

@@ -120,7 +120,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         (id, depth): (u64, usize),
         bounds: Bounds<'_>,
     ) -> Result<(), Damage> {
-        let page = self.page(id, buffer)?;
+        let page = self.read_page(id, buffer)?;
         for id in id..id + page_count(&page, self.meta.page_size).max(1) {
             walk.visited.mark(id)?;
         }
@@ -184,5 +184,5 @@ pub(super) fn bucket(page: u64, leaf: &LeafElement<'_>) -> Result<Bucket, Damage
     }
     let root = u64_at(leaf.value, 0);
     let inline = if root == 0 { leaf.value[HEAD..].to_vec() } else { Vec::new() };
-    Ok(Bucket { name: leaf.key.to_vec(), root, inline, page, at: leaf.at })
+    Ok(Bucket { name: leaf.key.to_vec(), root, inline, page, index: leaf.at })
 }

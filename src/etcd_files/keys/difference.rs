@@ -23,8 +23,8 @@ pub fn difference<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
     mut take: impl FnMut(KeyDifference, &[u8]) -> Result<(), Damage>,
 ) -> Result<(), Damage> {
     let hasher = RandomState::new();
-    let mut before = Keys::hashed(from, selection, &hasher)?;
-    let mut after = Keys::hashed(to, selection, &hasher)?;
+    let mut before = Keys::read_with_hashes(from, selection, &hasher)?;
+    let mut after = Keys::read_with_hashes(to, selection, &hasher)?;
     let (mut old, mut new) = (before.next_present()?, after.next_present()?);
     loop {
         let order = match (&old, &new) {

@@ -41,7 +41,7 @@ pub struct KeyHistory {
     /// Its last entry; `None`: the key was deleted.
     pub latest: Option<Mark>,
     /// The number of superseded revisions and tombstones.
-    pub old: u64,
+    pub old_entries: u64,
     pub old_bytes: u64,
 }
 
@@ -50,36 +50,40 @@ pub struct Keys(Sorted);
 
 impl Keys {
     pub fn read<S: ReadAt + ?Sized>(source: &S, selection: &Selection) -> Result<Self, Damage> {
-        Self::with(source, selection, |_| 0)
+        Self::read_with(source, selection, |_| 0)
     }
 
     /// Like `read`, with hashes of the values for comparisons.
-    pub fn hashed<S: ReadAt + ?Sized>(source: &S, selection: &Selection, hasher: &RandomState) -> Result<Self, Damage> {
-        Self::with(source, selection, |stored| hasher.hash_one(stored.value))
+    pub fn read_with_hashes<S: ReadAt + ?Sized>(
+        source: &S,
+        selection: &Selection,
+        hasher: &RandomState,
+    ) -> Result<Self, Damage> {
+        Self::read_with(source, selection, |stored| hasher.hash_one(stored.value))
     }
 
-    fn with<S: ReadAt + ?Sized>(
+    fn read_with<S: ReadAt + ?Sized>(
         source: &S,
         selection: &Selection,
         fingerprint: impl Fn(&KeyValue<'_>) -> u64,
     ) -> Result<Self, Damage> {
         let mut sorter = Sorter::default();
-        entries(source, |revision, deleted, stored, bytes| {
+        for_each_entry(source, |revision, deleted, stored, bytes| {
             if !selection.has(stored.key) {
                 return Ok(());
             }
             let mark = Mark { revision, deleted, leased: stored.lease != 0, bytes, value: fingerprint(stored) };
-            sorter.push(stored.key, mark).map_err(|error| unsorted(&error))
+            sorter.push(stored.key, mark).map_err(|error| sort_error(&error))
         })?;
-        sorter.sorted().map(Self).map_err(|error| unsorted(&error))
+        sorter.sorted().map(Self).map_err(|error| sort_error(&error))
     }
 
     /// The next key that exists at the last revision.
     pub fn next_present(&mut self) -> Result<Option<(Vec<u8>, Mark)>, Damage> {
-        for known in &mut *self {
-            let known = known?;
-            if let Some(latest) = known.latest {
-                return Ok(Some((known.key, latest)));
+        for history in &mut *self {
+            let history = history?;
+            if let Some(latest) = history.latest {
+                return Ok(Some((history.key, latest)));
             }
         }
         Ok(None)
@@ -94,35 +98,35 @@ impl Iterator for Keys {
             let Some((key, mut last)) = self.0.next().transpose()? else {
                 return Ok(None);
             };
-            let mut known = KeyHistory { key, ..KeyHistory::default() };
-            while self.0.peek() == Some(known.key.as_slice())
+            let mut history = KeyHistory { key, ..KeyHistory::default() };
+            while self.0.peek() == Some(history.key.as_slice())
                 && let Some((_, later)) = self.0.next().transpose()?
             {
-                known.old += 1;
-                known.old_bytes += last.bytes;
+                history.old_entries += 1;
+                history.old_bytes += last.bytes;
                 last = later;
             }
             if last.deleted {
-                known.old += 1;
-                known.old_bytes += last.bytes;
+                history.old_entries += 1;
+                history.old_bytes += last.bytes;
             } else {
-                known.latest = Some(last);
+                history.latest = Some(last);
             }
-            Ok(Some(known))
+            Ok(Some(history))
         };
-        next().map_err(|error| unsorted(&error)).transpose()
+        next().map_err(|error| sort_error(&error)).transpose()
     }
 }
 
 /// Converts an I/O error on the sorter's temporary file.
-pub fn unsorted(error: &io::Error) -> Damage {
+pub fn sort_error(error: &io::Error) -> Damage {
     Damage::file(format!("its keys cannot be sorted in a temporary file: {error}"))
 }
 
 /// Reads the latest value of `key`.
-pub fn value_of<S: ReadAt + ?Sized>(source: &S, key: &[u8]) -> Result<Option<Vec<u8>>, Damage> {
+pub fn read_value<S: ReadAt + ?Sized>(source: &S, key: &[u8]) -> Result<Option<Vec<u8>>, Damage> {
     let mut found = None;
-    entries(source, |_, deleted, stored, _| {
+    for_each_entry(source, |_, deleted, stored, _| {
         if stored.key == key {
             found = (!deleted).then(|| stored.value.to_vec());
         }
@@ -132,7 +136,9 @@ pub fn value_of<S: ReadAt + ?Sized>(source: &S, key: &[u8]) -> Result<Option<Vec
 }
 
 /// Finds the bucket `key`, which holds the v3 keyspace.
-pub(super) fn bucket<S: ReadAt + ?Sized>(database: &Database<'_, S>) -> Result<(Bucket, super::bolt::Visited), Damage> {
+pub(super) fn find_key_bucket<S: ReadAt + ?Sized>(
+    database: &Database<'_, S>,
+) -> Result<(Bucket, super::bolt::Visited), Damage> {
     let mut visited = database.nothing_visited();
     let mut buckets = database.buckets(&mut visited)?.into_iter();
     let found = buckets.find(|bucket| bucket.name == b"key");
@@ -142,20 +148,20 @@ pub(super) fn bucket<S: ReadAt + ?Sized>(database: &Database<'_, S>) -> Result<(
 
 /// Calls `visit` for each entry of the bucket `key`, in revision order. The arguments are the revision, whether the
 /// entry is a tombstone, the entry, and its size in bytes.
-pub fn entries<S: ReadAt + ?Sized>(
+pub fn for_each_entry<S: ReadAt + ?Sized>(
     source: &S,
-    mut take: impl FnMut(Revision, bool, &KeyValue<'_>, u64) -> Result<(), Damage>,
+    mut visit: impl FnMut(Revision, bool, &KeyValue<'_>, u64) -> Result<(), Damage>,
 ) -> Result<(), Damage> {
     let database = Database::open(source)?;
-    let (bucket, mut visited) = bucket(&database)?;
+    let (bucket, mut visited) = find_key_bucket(&database)?;
     database.each(&bucket, &mut visited, |page, key, value| {
-        let odd = || Damage::page(page, "holds an entry that is not a key of a client");
-        let (revision, deleted) = Revision::read(key).ok_or_else(odd)?;
-        let stored = KeyValue::read(value).ok_or_else(odd)?;
+        let invalid_entry = || Damage::page(page, "holds an entry that is not a key of a client");
+        let (revision, deleted) = Revision::read(key).ok_or_else(invalid_entry)?;
+        let stored = KeyValue::read(value).ok_or_else(invalid_entry)?;
         // `snapshot restore --bump-revision` leaves an entry without a key.
         if stored.key.is_empty() {
             return Ok(());
         }
-        take(revision, deleted, &stored, (key.len() + value.len()) as u64)
+        visit(revision, deleted, &stored, (key.len() + value.len()) as u64)
     })
 }

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io;
 
-use super::{Keys, Mark, Selection, Sorted, Sorter, unsorted};
+use super::{Keys, Mark, Selection, Sorted, Sorter, sort_error};
 use crate::etcd_files::bolt::{Database, Writer};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::key_value::varint;
@@ -39,14 +39,14 @@ pub fn write_rewound<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, D
 
 /// The lease of each leased key, as a key of the bucket `lease`.
 fn leases_in_use<S: ReadAt + ?Sized>(source: &S) -> Result<Sorted, Damage> {
-    let mut keys = Keys::with(source, &Selection::default(), |stored| stored.lease)?;
+    let mut keys = Keys::read_with(source, &Selection::default(), |stored| stored.lease)?;
     let mut leases = Sorter::default();
     while let Some((_, mark)) = keys.next_present()? {
         if mark.leased {
-            leases.push(&mark.value.to_be_bytes(), mark_of(mark.value)).map_err(|error| unsorted(&error))?;
+            leases.push(&mark.value.to_be_bytes(), mark_of(mark.value)).map_err(|error| sort_error(&error))?;
         }
     }
-    leases.sorted().map_err(|error| unsorted(&error))
+    leases.sorted().map_err(|error| sort_error(&error))
 }
 
 fn mark_of(lease: u64) -> Mark {

@@ -6,7 +6,7 @@
 use std::fs::File;
 use std::io;
 
-use super::{Keys, Mark, Selection, Sorted, Sorter, unsorted};
+use super::{Keys, Mark, Selection, Sorted, Sorter, sort_error};
 use crate::etcd_files::bolt::{Database, Writer};
 use crate::etcd_files::damage::Damage;
 use crate::etcd_files::key_value::Revision;
@@ -32,7 +32,7 @@ pub fn rewrite<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Damage>
                 database.each(bucket, &mut visited, |_, key, value| {
                     let is_latest = latest.peek() == Some(key);
                     if is_latest {
-                        latest.next().transpose().map_err(|error| unsorted(&error))?;
+                        latest.next().transpose().map_err(|error| sort_error(&error))?;
                     }
                     if is_latest || key == last {
                         writer.put(key, value).map_err(|error| write_error(&error))?;
@@ -61,9 +61,9 @@ fn latest<S: ReadAt + ?Sized>(source: &S) -> Result<Sorted, Damage> {
     let mut revisions = Sorter::default();
     while let Some((_, mark)) = keys.next_present()? {
         let written = revisions.push(&mark.revision.written(), Mark::default());
-        written.map_err(|error| unsorted(&error))?;
+        written.map_err(|error| sort_error(&error))?;
     }
-    revisions.sorted().map_err(|error| unsorted(&error))
+    revisions.sorted().map_err(|error| sort_error(&error))
 }
 
 /// Marks the history as compacted, so that clients that watch from an earlier revision read everything again. If a compaction has dropped the last

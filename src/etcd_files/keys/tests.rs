@@ -61,7 +61,7 @@ const NEW: &[(&str, Option<&str>)] = &[
 fn only_the_last_revision_of_a_key_counts() {
     let new = database(NEW);
     assert_eq!(listed(&new), ["/a/again=3", "/a/changed=2", "/a/same=1", "/b/other=2"]);
-    let value = |key: &str| value_of(&new, key.as_bytes()).unwrap();
+    let value = |key: &str| read_value(&new, key.as_bytes()).unwrap();
     assert_eq!((value("/a/changed"), value("/a/gone")), (Some(b"2".to_vec()), None));
 }
 

@@ -13,7 +13,7 @@ pub struct KeyValues<'a, S: ?Sized> {
 impl<'a, S: ReadAt + ?Sized> KeyValues<'a, S> {
     pub fn open(source: &'a S) -> Result<Self, Damage> {
         let database = Database::open(source)?;
-        let (bucket, _) = super::bucket(&database)?;
+        let (bucket, _) = super::find_key_bucket(&database)?;
         Ok(Self { database, bucket })
     }
 

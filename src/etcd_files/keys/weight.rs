@@ -59,7 +59,7 @@ pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, depth: usize
         let new = Weight {
             keys: u64::from(known.latest.is_some()),
             bytes: known.latest.map_or(0, |latest| latest.bytes),
-            old: known.old,
+            old: known.old_entries,
             old_bytes: known.old_bytes,
         };
         let prefix = prefix(&known.key, depth);

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use crate::etcd_files::damage::Damage;
-use crate::etcd_files::keys::{DatabasePart, entries};
+use crate::etcd_files::keys::{DatabasePart, for_each_entry};
 use crate::etcd_files::summary::KUBERNETES;
 
 /// Reads until the first such key is found. `false` also if the file cannot be read.
 pub fn has_kubernetes(path: &Path) -> bool {
     let mut found = false;
     let _ended = DatabasePart::open(path).and_then(|source| {
-        entries(&source, |_, _, stored, _| {
+        for_each_entry(&source, |_, _, stored, _| {
             found = stored.key.starts_with(KUBERNETES);
             // An error ends the reading.
             if found { Err(Damage::file("found")) } else { Ok(()) }

@@ -12,7 +12,7 @@ use super::source::ReadAt;
 use super::wal::Bootstrap;
 
 /// One member of the restored cluster.
-pub struct Restoration<'a> {
+pub struct RestoreSpec<'a> {
     /// The names and peer URLs of all members.
     pub members: &'a [(String, Vec<String>)],
     pub name: &'a str,
@@ -26,11 +26,11 @@ pub struct Restoration<'a> {
 ///
 /// Instead of `snap/db` it contains a patch, which is the same for all members: `db.pages`, `db.meta` and `db.at`.
 /// `db.at` holds the page size and the page numbers at which to write the other two files.
-pub fn build<S: ReadAt + ?Sized>(backup: &S, wanted: &Restoration<'_>) -> Result<Vec<u8>, String> {
-    let members = members::members(wanted.members, wanted.token)?;
-    let own = members.iter().find(|member| member.name == wanted.name);
-    let own = own.ok_or_else(|| format!("the new cluster has no member named {}", wanted.name))?;
-    let patch = database::patch(backup, &members, wanted.bump).map_err(|damage| damage.to_string())?;
+pub fn build_data_dir_archive<S: ReadAt + ?Sized>(backup: &S, spec: &RestoreSpec<'_>) -> Result<Vec<u8>, String> {
+    let members = members::members(spec.members, spec.token)?;
+    let own = members.iter().find(|member| member.name == spec.name);
+    let own = own.ok_or_else(|| format!("the new cluster has no member named {}", spec.name))?;
+    let patch = database::patch(backup, &members, spec.bump).map_err(|damage| damage.to_string())?;
     let voters: Vec<(u64, String)> = members.iter().map(|member| (member.id, member.json())).collect();
     let raft = Bootstrap { cluster: members::cluster_id(&members), member: own.id, voters: &voters };
     let files = [
@@ -43,7 +43,7 @@ pub fn build<S: ReadAt + ?Sized>(backup: &S, wanted: &Restoration<'_>) -> Result
         ("snap/db.pages".to_owned(), patch.pages),
         ("snap/db.meta".to_owned(), patch.meta),
     ];
-    archive(&files).map_err(|error| error.to_string())
+    build_tar(&files).map_err(|error| error.to_string())
 }
 
 /// The ID of a cluster that is restored with these members and this token, by etcdops or by etcd's own tools.
@@ -51,7 +51,7 @@ pub fn cluster_id(members: &[(String, Vec<String>)], token: &str) -> Result<u64,
     Ok(members::cluster_id(&members::members(members, token)?))
 }
 
-fn archive(files: &[(String, Vec<u8>)]) -> io::Result<Vec<u8>> {
+fn build_tar(files: &[(String, Vec<u8>)]) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     for (name, content) in files {
         let mut header = tar::Header::new_gnu();

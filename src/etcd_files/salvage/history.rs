@@ -62,7 +62,7 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
             _ => false,
         }
     });
-    let overlaps = replay.whole || replay.keys.values().any(|state| state.value.is_some());
+    let overlaps = replay.has_full_history || replay.keys.values().any(|state| state.value.is_some());
     !differs && (has_newest || !overlaps)
 }
 

@@ -151,7 +151,7 @@ pub(super) fn from_log(
     let furthest = replicas.iter().map(|replica| replica.applied).max().unwrap_or_default();
     let furthest = if applied == u64::MAX { applied } else { furthest };
     let reaches = furthest <= entries.last.1;
-    let mut result = FromLog { has_gap: has_gap && !replay.whole, ..FromLog::default() };
+    let mut result = FromLog { has_gap: has_gap && !replay.has_full_history, ..FromLog::default() };
     let mut gone = Vec::new();
     let highest = found.top.0.main.max(1).saturating_add(entries.last.1 - begins + 1);
     for (key, state) in &replay.keys {
@@ -189,9 +189,9 @@ pub(super) fn from_log(
     result.uncertain.extend(uncertain);
     if reaches {
         let before_log = databases.revision.map(|revision| revision.saturating_sub(replay.changes));
-        result.covered_from = if replay.whole { Some(0) } else { before_log };
+        result.covered_from = if replay.has_full_history { Some(0) } else { before_log };
     }
-    result.members = (replay.whole && replicas.is_empty()).then(|| added_members(&entries.changes));
+    result.members = (replay.has_full_history && replicas.is_empty()).then(|| added_members(&entries.changes));
     result.added.sort_by_key(|(index, _)| *index);
     result.granted = std::mem::take(&mut replay.granted);
     result.revoked = replay.revoked.keys().copied().collect();

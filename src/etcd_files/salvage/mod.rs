@@ -51,7 +51,7 @@ pub struct DamagedReplica {
 
 impl DamagedReplica {
     /// Opens a database, a snapshot, or the archive of a data directory.
-    pub fn of_file(name: &str, file: File) -> io::Result<Self> {
+    pub fn from_file(name: &str, file: File) -> io::Result<Self> {
         let name = name.to_owned();
         if !archive::is_archive(&file) {
             return Ok(Self { name, database: Some(FileSource::new(file)?), log: Vec::new() });
@@ -80,26 +80,26 @@ pub struct SalvagedBackup {
 }
 
 /// Writes a snapshot into the empty file `to`: a database, followed by its digest.
-pub fn salvage(wrecks: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup> {
+pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup> {
     let mut found = AllEntries::default();
-    let databases = wrecks.iter().filter_map(|wreck| wreck.database.as_ref());
+    let databases = inputs.iter().filter_map(|input| input.database.as_ref());
     let replicas: Vec<Replica<'_>> =
         databases.enumerate().map(|(number, source)| Replica::read(source, number, &mut found)).collect();
-    let mut lost = lost(&replicas);
+    let mut lost = find_lost_revisions(&replicas);
     let mut keys = drop_deleted(&replicas, &lost, &mut found);
     if !lost.is_empty() {
         let unreferenced = add_unreferenced(&replicas, &lost, &mut found);
         lost = subtract(&lost, &unreferenced.known);
         keys.extend(unreferenced.mentioned);
     }
-    let logs = wrecks.iter().map(|wreck| Entries::read(wreck.log.iter().collect()));
+    let logs = inputs.iter().map(|input| Entries::read(input.log.iter().collect()));
     let log = logs.max_by_key(|entries| entries.last);
-    let is_cut = log.as_ref().is_some_and(|entries| !entries.whole);
+    let is_truncated = log.as_ref().is_some_and(|entries| !entries.complete);
     let entries = log.filter(|entries| entries.begins().is_some());
     let replayed = entries.as_ref().map(|entries| from_log(entries, &replicas, &lost, &mut found));
     let replayed = replayed.unwrap_or_default();
     lost = replayed.still_lost(lost);
-    if is_cut || replayed.has_gap {
+    if is_truncated || replayed.has_gap {
         lost.push(RevisionRange::after(found.top.0));
         lost = merge(lost);
     }
@@ -112,12 +112,12 @@ pub fn salvage(wrecks: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
     keys.retain(|key| !key.is_empty());
     keys.sort();
     keys.dedup();
-    let (counted, estimated) = count(&replicas, &lost, found.top.0.main);
+    let (counted, estimated) = count_lost_keys(&replicas, &lost, found.top.0.main);
     let names = |keys: &[Vec<u8>]| {
         keys.iter().take(MAX_LISTED).map(|key| String::from_utf8_lossy(key).into_owned()).collect::<Vec<String>>()
     };
     let mut salvaged = Salvaged {
-        from: wrecks.iter().map(|wreck| wreck.name.clone()).collect(),
+        from: inputs.iter().map(|input| input.name.clone()).collect(),
         pages: replicas.iter().map(|replica| replica.damaged).sum(),
         missing: counted.max(keys.len() as u64),
         estimated,
@@ -134,7 +134,7 @@ pub fn salvage(wrecks: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
 }
 
 /// Finds the revisions that no replica has. The most advanced replicas determine where the history ends.
-fn lost(replicas: &[Replica<'_>]) -> Vec<RevisionRange> {
+fn find_lost_revisions(replicas: &[Replica<'_>]) -> Vec<RevisionRange> {
     let end = replicas.iter().filter_map(|replica| replica.revisions.last()).max();
     let applied = replicas.iter().map(|replica| replica.applied).max();
     // A replica with the last readable revision may still be behind one whose newest entries are damaged.
@@ -148,7 +148,7 @@ fn lost(replicas: &[Replica<'_>]) -> Vec<RevisionRange> {
 
 /// Removes superseded entries that another replica has compacted. Returns the keys whose latest change may be lost.
 fn drop_deleted(replicas: &[Replica<'_>], lost: &[RevisionRange], found: &mut AllEntries) -> Vec<Vec<u8>> {
-    let mut open = Vec::new();
+    let mut uncertain_keys = Vec::new();
     if replicas.len() > 1 {
         found.latest.retain(|key, latest| {
             let droppers = replicas.iter().filter(|replica| replica.has_dropped(latest.revision));
@@ -158,27 +158,27 @@ fn drop_deleted(replicas: &[Replica<'_>], lost: &[RevisionRange], found: &mut Al
                 span.from.main <= compacted && span.below.is_none_or(|below| below > latest.revision)
             };
             if !latest.deleted && lost.iter().any(may_have_it) {
-                open.push(key.to_vec());
+                uncertain_keys.push(key.to_vec());
             }
             false
         });
     }
-    open
+    uncertain_keys
 }
 
 /// Counts the keys in the lost revisions up to `max_revision`. Also returns whether the count is an estimate.
-fn count(replicas: &[Replica<'_>], lost: &[RevisionRange], top: u64) -> (u64, bool) {
+fn count_lost_keys(replicas: &[Replica<'_>], lost: &[RevisionRange], max_revision: u64) -> (u64, bool) {
     let Some(replica) = replicas.iter().max_by_key(|replica| replica.revisions.len()) else {
         return (0, false);
     };
     let compacted = replicas.iter().map(|replica| replica.compacted).max().unwrap_or_default();
     let (mut keys, mut estimated) = (0_u64, false);
-    for span in lost.iter().filter(|span| span.from.main <= top) {
+    for span in lost.iter().filter(|span| span.from.main <= max_revision) {
         let Some(length) = span.length() else { continue };
         // The end of a gap comes from a damaged page, and may be any number.
-        let length = length.min(top - span.from.main + 1);
+        let length = length.min(max_revision - span.from.main + 1);
         let is_compacted = span.from.main <= compacted;
-        let by_revisions = if is_compacted { left_by_compaction(replica, span, length) } else { length };
+        let by_revisions = if is_compacted { estimate_uncompacted(replica, span, length) } else { length };
         // A restore that bumped the revision has skipped revisions, usually a billion, that never had a key.
         let is_bumped = by_revisions > replica.capacity();
         keys += if is_bumped { replica.estimate_from_pages(*span) } else { by_revisions };
@@ -188,10 +188,11 @@ fn count(replicas: &[Replica<'_>], lost: &[RevisionRange], top: u64) -> (u64, bo
 }
 
 /// Estimates how many of the `length` revisions in a gap a compaction has left, from the revisions around the gap.
-fn left_by_compaction(replica: &Replica<'_>, gap: &RevisionRange, length: u64) -> u64 {
-    const AROUND: usize = 200;
-    let place = replica.revisions.partition_point(|revision| *revision < gap.from);
-    let near = &replica.revisions[place.saturating_sub(AROUND)..(place + AROUND).min(replica.revisions.len())];
+fn estimate_uncompacted(replica: &Replica<'_>, gap: &RevisionRange, length: u64) -> u64 {
+    const SAMPLE_RADIUS: usize = 200;
+    let index = replica.revisions.partition_point(|revision| *revision < gap.from);
+    let near =
+        &replica.revisions[index.saturating_sub(SAMPLE_RADIUS)..(index + SAMPLE_RADIUS).min(replica.revisions.len())];
     let reach = match near {
         [first, .., end] => (end.main.saturating_sub(first.main) + 1).saturating_sub(length),
         _ => 0,

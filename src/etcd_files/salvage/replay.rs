@@ -38,7 +38,7 @@ pub(super) struct Replay<'k> {
     pub(super) granted: BTreeMap<i64, i64>,
     pub(super) base: Base<'k>,
     /// The log has every request since the cluster was created, so a key that it never writes does not exist.
-    pub(super) whole: bool,
+    pub(super) has_full_history: bool,
     /// The store's revision, until the effect of a request is unknown.
     pub(super) revision: Option<u64>,
     /// All further changes get a higher revision than this.
@@ -58,7 +58,7 @@ pub(super) struct Replay<'k> {
 }
 
 impl<'k> Replay<'k> {
-    pub(super) fn new(whole: bool, base: Base<'k>) -> Self {
+    pub(super) fn new(has_full_history: bool, base: Base<'k>) -> Self {
         Self {
             keys: BTreeMap::new(),
             deletes: Vec::new(),
@@ -67,8 +67,8 @@ impl<'k> Replay<'k> {
             attached: HashMap::new(),
             granted: BTreeMap::new(),
             base,
-            whole,
-            revision: whole.then_some(1),
+            has_full_history,
+            revision: has_full_history.then_some(1),
             floor: 0,
             changes: 0,
             user_changes: 0,
@@ -85,7 +85,7 @@ impl<'k> Replay<'k> {
             return;
         }
         if let Some(revision) = self.base.revision {
-            self.contradicted = self.whole && self.revision.is_some_and(|own| own != revision);
+            self.contradicted = self.has_full_history && self.revision.is_some_and(|own| own != revision);
             self.revision = Some(revision);
             self.floor = revision;
         }
@@ -148,7 +148,7 @@ impl<'k> Replay<'k> {
         if let Some(state) = replayed {
             return state.clone();
         }
-        if self.whole {
+        if self.has_full_history {
             return KeyState { earlier: Some(0), ..KeyState::absent() };
         }
         if self.deletes.iter().any(|(_, delete)| delete.has(key)) { KeyState::absent() } else { KeyState::default() }
@@ -216,7 +216,7 @@ impl<'k> Replay<'k> {
             self.remove(index, key);
         }
         // The range may also have had keys that the log does not know, unless it is complete.
-        if !delete.end.is_empty() && !self.whole {
+        if !delete.end.is_empty() && !self.has_full_history {
             changed = changed.filter(|changed| *changed);
         }
         if !delete.end.is_empty() {
@@ -246,7 +246,7 @@ impl<'k> Replay<'k> {
         for key in attached {
             self.remove(index, key);
         }
-        if changed || self.whole { Some(changed) } else { None }
+        if changed || self.has_full_history { Some(changed) } else { None }
     }
 
     fn txn(&mut self, index: u64, txn: Txn, revision: Option<u64>) -> Option<bool> {

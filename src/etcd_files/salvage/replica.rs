@@ -41,8 +41,8 @@ impl<'b> KeyEntry<'b> {
         let before = stored.value.as_ptr().addr().saturating_sub(item.value.as_ptr().addr());
         let rest = item.value.get(before + stored.value.len()..).unwrap_or_default();
         let at = item.at + before;
-        let is_whole = is_right && !has_hole(stored.value, at) && !ends_in_hole(stored.value, at, [rest, item.after]);
-        is_whole.then_some(Self { revision, deleted, stored })
+        let is_intact = is_right && !has_hole(stored.value, at) && !ends_in_hole(stored.value, at, [rest, item.after]);
+        is_intact.then_some(Self { revision, deleted, stored })
     }
 }
 
@@ -141,7 +141,7 @@ impl Latest {
 pub(super) struct SmallBucket {
     pub(super) entries: BTreeMap<Vec<u8>, Vec<u8>>,
     /// All its entries were read.
-    pub(super) whole: bool,
+    pub(super) complete: bool,
 }
 
 /// How far the databases have applied the log.
@@ -229,7 +229,7 @@ impl<'a> Replica<'a> {
             replica.damaged += if age == 0 { gaps.len() as u64 } else { 0 };
             replica.listed |= gaps.is_empty();
             for bucket in &buckets {
-                let is_known = replica.small.get(&bucket.name).is_some_and(|small| small.whole);
+                let is_known = replica.small.get(&bucket.name).is_some_and(|small| small.complete);
                 if bucket.name == KEYS || age > 0 && is_known {
                     continue;
                 }
@@ -239,10 +239,10 @@ impl<'a> Replica<'a> {
                     true
                 });
                 replica.damaged += if age == 0 { gaps.len() as u64 } else { 0 };
-                let whole = gaps.is_empty();
-                if whole || !replica.small.contains_key(&bucket.name) {
+                let complete = gaps.is_empty();
+                if complete || !replica.small.contains_key(&bucket.name) {
                     meta_age = if bucket.name == b"meta" { age } else { meta_age };
-                    replica.small.insert(bucket.name.clone(), SmallBucket { entries, whole });
+                    replica.small.insert(bucket.name.clone(), SmallBucket { entries, complete });
                 }
             }
             let Some(keys) = buckets.iter().find(|bucket| bucket.name == KEYS).filter(|_| !has_keys) else {

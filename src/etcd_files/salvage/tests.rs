@@ -117,12 +117,12 @@ fn an_intact_database_is_salvaged_completely() {
 #[test]
 fn the_loss_of_a_page_does_not_affect_others() {
     let known = values(700);
-    let whole = database(&known, 9);
-    let pages = whole.len() / PAGE;
+    let intact = database(&known, 9);
+    let pages = intact.len() / PAGE;
     assert!(pages > 200);
     for page in (0..pages).filter(|page| page % 31 == 0 || *page < 4 || *page + 4 > pages) {
         for fill in [0, 0xff] {
-            let mut broken = whole.clone();
+            let mut broken = intact.clone();
             broken[page * PAGE..(page + 1) * PAGE].fill(fill);
             let (found, salvaged) = salvaged(&[broken]);
             agree(&known, &found, &salvaged, &format!("page {page} of {pages} with {fill}"));
@@ -136,14 +136,14 @@ fn the_loss_of_a_page_does_not_affect_others() {
 #[test]
 fn keys_that_are_overwritten_are_reported() {
     let known = values(700);
-    let whole = database(&known, 9);
+    let intact = database(&known, 9);
     for main in [2, 3, 350, 700, 701] {
         let key = Revision { main, sub: 0 }.written();
-        let places: Vec<usize> = (0..whole.len() - key.len()).filter(|at| whole[*at..].starts_with(&key)).collect();
+        let places: Vec<usize> = (0..intact.len() - key.len()).filter(|at| intact[*at..].starts_with(&key)).collect();
         assert!(!places.is_empty());
         for at in places {
             for (byte, length) in [(0xff, key.len()), (0, key.len()), (0xff, 8), (0x55, 4)] {
-                let mut broken = whole.clone();
+                let mut broken = intact.clone();
                 broken[at..at + length].fill(byte);
                 let (found, salvaged) = salvaged(&[broken]);
                 agree(&known, &found, &salvaged, &format!("{length} bytes of key {main} at {at}: {byte:x}"));
@@ -155,10 +155,10 @@ fn keys_that_are_overwritten_are_reported() {
 #[test]
 fn the_rest_of_a_truncated_file_is_salvaged() {
     let known = values(700);
-    let whole = database(&known, 9);
+    let intact = database(&known, 9);
     for part in [2, 3, 10] {
-        let cut = whole.len() - whole.len() / part;
-        let (found, salvaged) = salvaged(&[whole[..cut].to_vec()]);
+        let cut = intact.len() - intact.len() / part;
+        let (found, salvaged) = salvaged(&[intact[..cut].to_vec()]);
         agree(&known, &found, &salvaged, &format!("1/{part} is gone"));
         assert!(found.len() * part > known.len() * (part - 1) / 2, "{part}: {}", found.len());
         assert!(salvaged.has_open_end(), "{salvaged:?}");
@@ -203,10 +203,10 @@ fn bumped_database() -> Vec<u8> {
 
 #[test]
 fn bumped_revisions_are_not_counted_as_missing_keys() {
-    let whole = bumped_database();
+    let intact = bumped_database();
     let mut most = 0;
-    for page in 2..whole.len() / PAGE {
-        let mut broken = whole.clone();
+    for page in 2..intact.len() / PAGE {
+        let mut broken = intact.clone();
         broken[page * PAGE..(page + 1) * PAGE].fill(0);
         let (found, salvaged) = salvaged(&[broken]);
         let lost = 400 - found.len() as u64;
@@ -219,11 +219,11 @@ fn bumped_revisions_are_not_counted_as_missing_keys() {
 
 #[test]
 fn the_empty_entry_of_a_bump_is_not_listed_as_a_missing_key() {
-    let whole = bumped_database();
+    let intact = bumped_database();
     let (mut named, other) = (0, 2);
-    for page in other + 1..whole.len() / PAGE {
+    for page in other + 1..intact.len() / PAGE {
         // The page moves to the place of the free list, where it is read as an outdated version of itself.
-        let mut broken = whole.clone();
+        let mut broken = intact.clone();
         broken.copy_within(page * PAGE + 8..(page + 1) * PAGE, other * PAGE + 8);
         broken[page * PAGE..(page + 1) * PAGE].fill(0);
         let (_, salvaged) = salvaged(&[broken]);
@@ -236,14 +236,14 @@ fn the_empty_entry_of_a_bump_is_not_listed_as_a_missing_key() {
 #[test]
 fn random_damage_does_not_panic() {
     let known = values(200);
-    let whole = database(&known, 9);
+    let intact = database(&known, 9);
     let mut seed = 7_u64;
     let mut next = |below: usize| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         usize::try_from(seed >> 33).unwrap() % below
     };
     for _ in 0..60 {
-        let mut broken = whole.clone();
+        let mut broken = intact.clone();
         for _ in 0..20 {
             let place = next(broken.len());
             broken[place] = u8::try_from(next(256)).unwrap();

@@ -154,13 +154,14 @@ fn small_buckets(replicas: &[Replica<'_>], parts: &mut Vec<String>) -> BTreeMap<
     let mut found = BTreeMap::new();
     for name in names {
         let held = || replicas.iter().filter_map(|replica| replica.small.get(&name));
-        let best = held().find(|small| small.whole).or_else(|| held().next()).cloned();
+        let best = held().find(|small| small.complete).or_else(|| held().next()).cloned();
         let never_had = best.is_none() && replicas.iter().any(|replica| replica.listed);
         let mut small = best.unwrap_or_default();
-        small.whole |= never_had || name == KEYS;
+        small.complete |= never_had || name == KEYS;
         found.insert(name, small);
     }
-    let lost = |found: &BTreeMap<Vec<u8>, SmallBucket>, name: &[u8]| found.get(name).is_some_and(|small| !small.whole);
+    let lost =
+        |found: &BTreeMap<Vec<u8>, SmallBucket>, name: &[u8]| found.get(name).is_some_and(|small| !small.complete);
     if AUTH.iter().any(|name| lost(&found, name)) {
         parts.push("users".to_owned());
         for name in AUTH {

@@ -35,7 +35,7 @@ pub struct Entries<'a, S> {
     /// Term and index of the last entry.
     pub last: (u64, u64),
     /// The last segment was read up to its end. What a crash has left of a record there does not count.
-    pub whole: bool,
+    pub complete: bool,
     /// The proposed changes of membership.
     pub changes: Vec<MemberChange>,
     /// A raft snapshot came before the first request. `None`: there was neither.
@@ -50,14 +50,14 @@ impl<'a, S: ReadAt> Entries<'a, S> {
             identity: None,
             committed: 0,
             last: (0, 0),
-            whole: segments.is_empty(),
+            complete: segments.is_empty(),
             changes: Vec::new(),
             began_with_snapshot: None,
             segments,
         };
         for number in 0..entries.segments.len() {
             // Each segment begins with its own checksum, so that it can be read even if the one before it is damaged.
-            entries.whole = entries.segment(number).is_some();
+            entries.complete = entries.segment(number).is_some();
         }
         entries
     }

@@ -137,7 +137,7 @@ fn a_transaction_is_unapplied_only_if_it_can_write() {
 /// A restore writes the members, and then a snapshot of the full database.
 #[test]
 fn only_a_log_that_began_without_a_database_has_the_whole_history() {
-    let is_whole = |writer: Writer| {
+    let has_full_history = |writer: Writer| {
         let segment = writer.with_tail(4096);
         Entries::read(vec![&segment.as_slice()]).has_whole_history()
     };
@@ -149,22 +149,22 @@ fn only_a_log_that_began_without_a_database_has_the_whole_history() {
         writer.state(1, 2);
         writer
     };
-    assert!(!is_whole(members()), "the first request is not known");
+    assert!(!has_full_history(members()), "the first request is not known");
     let mut created = members();
     created.entry(2, 3, b"");
     created.snapshot(2, 3);
-    assert!(is_whole(created));
+    assert!(has_full_history(created));
     let mut restored = members();
     restored.snapshot(1, 2);
     restored.entry(2, 3, b"");
-    assert!(!is_whole(restored));
+    assert!(!has_full_history(restored));
     // The leader had other entries, and no longer the first ones.
     let mut overtaken = members();
     overtaken.entry(2, 3, b"");
     overtaken.entry(2, 4, b"never committed");
     overtaken.snapshot(5, 4);
     overtaken.entry(5, 5, b"");
-    assert!(!is_whole(overtaken));
+    assert!(!has_full_history(overtaken));
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn a_crash_may_tear_the_last_entry_but_not_an_earlier_one() {
     let after = writer.bytes.len();
     let read = |segment: &[u8]| {
         let entries = Entries::read(vec![&segment]);
-        (entries.last.1, entries.whole)
+        (entries.last.1, entries.complete)
     };
     assert_eq!(read(&writer.bytes), (6, true));
     let mut torn = writer.bytes.clone();
@@ -245,9 +245,9 @@ fn the_chain_of_checksums_continues_across_segments() {
 
 #[test]
 fn a_torn_end_is_accepted_and_a_changed_byte_is_not() {
-    let whole = ordinary();
-    let before = whole.bytes.len();
-    let mut writer = whole;
+    let intact = ordinary();
+    let before = intact.bytes.len();
+    let mut writer = intact;
     writer.entry(2, 6, &[7; 4000]);
     let mut bytes = writer.with_tail(8192);
     // The disk wrote the first sectors of it, and then no more.
@@ -271,9 +271,9 @@ fn a_changed_length_is_reported_as_damage() {
     let before = writer.bytes.len();
     writer.entry(1, 1, &[7; 100]);
     writer.entry(1, 2, &[7; 100]);
-    let whole = writer.with_tail(8192);
+    let intact = writer.with_tail(8192);
     for bit in 0..56 {
-        let mut bytes = whole.clone();
+        let mut bytes = intact.clone();
         bytes[before + bit / 8] ^= 1 << (bit % 8);
         let ended = read(&[bytes], 16);
         assert!(ended.is_err(), "bit {bit}: {:?}", ended.unwrap().torn);
@@ -326,13 +326,13 @@ fn a_raft_snapshot_is_checked_and_read() {
 /// The power failed while etcd wrote the newest one.
 #[test]
 fn a_torn_raft_snapshot_is_skipped_if_the_log_goes_back_far_enough() {
-    let (log, whole) = (ordinary().with_tail(64), raft_snapshot(FULL));
+    let (log, intact) = (ordinary().with_tail(64), raft_snapshot(FULL));
     let found = |segment: &str, snap: &[u8]| {
         let (mut bytes, mut entries) = (Vec::new(), Vec::new());
         for (name, content) in [
             (segment, log.as_slice()),
             ("snap/0000000000000007-0000000000000064.snap", snap),
-            ("snap/0000000000000007-00000000000000c8.snap", &whole[..40]),
+            ("snap/0000000000000007-00000000000000c8.snap", &intact[..40]),
         ] {
             entries.push(crate::etcd_files::archive::ArchiveFile {
                 path: format!("member/{name}"),
@@ -346,7 +346,7 @@ fn a_torn_raft_snapshot_is_skipped_if_the_log_goes_back_far_enough() {
         crate::etcd_files::data_dir::read(bytes.as_slice(), &entries, "")
     };
     let first = "wal/0000000000000000-0000000000000000.wal";
-    assert!(found(first, &whole).unwrap().v2_data, "the one before it was read");
+    assert!(found(first, &intact).unwrap().v2_data, "the one before it was read");
     assert!(!found(first, &[]).unwrap().v2_data);
     let later = "wal/0000000000000001-0000000000000002.wal";
     let reason = found(later, &[]).unwrap_err().to_string();
@@ -362,14 +362,14 @@ proptest! {
 
 #[test]
 fn no_changed_bit_goes_unnoticed() {
-    let whole = read(&[ordinary().with_tail(0)], 333).unwrap();
+    let intact = read(&[ordinary().with_tail(0)], 333).unwrap();
     let bytes = ordinary().bytes;
     for bit in 0..bytes.len() * 8 {
         let mut bytes = bytes.clone();
         bytes[bit / 8] ^= 1 << (bit % 8);
         // Padding carries nothing.
         if let Ok(log) = read(&[bytes], 333) {
-            assert!(log == whole || log.torn.is_some(), "byte {}, bit {}: {log:?}", bit / 8, bit % 8);
+            assert!(log == intact || log.torn.is_some(), "byte {}, bit {}: {log:?}", bit / 8, bit % 8);
         }
     }
 }

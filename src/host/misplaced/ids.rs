@@ -3,7 +3,7 @@
 use super::{Homes, Misplaced, Wrong};
 use crate::cluster::host::Host;
 use crate::cluster::member::MemberIds;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::host::service::ServiceState;
 
 /// The name with which `--accept` allows a change to an etcd that seems to belong to another cluster.
@@ -14,7 +14,7 @@ impl Homes<'_> {
     /// The host's member is healthy, but the host has another etcd, or none.
     pub(super) fn with_other_ids(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
         let rows = self.observed.members.iter();
-        let here = rows.filter(|row| row.standing == Standing::Healthy && row.host.as_ref() == Some(&host.name));
+        let here = rows.filter(|row| row.standing == MemberHealth::Healthy && row.host.as_ref() == Some(&host.name));
         let serving: Vec<MemberIds> = here
             .filter_map(|row| Some(MemberIds { cluster: row.cluster_id?, member: row.member.as_ref()?.id }))
             .collect();

@@ -6,7 +6,7 @@ use super::{ADVERTISED, Homes, Misplaced, Wrong};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
 use crate::cluster::inventory::address::parse_url;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::host::service::ServiceState;
 use crate::host::settings::next_start::LISTENERS;
 use crate::host::settings::next_start::needs::OutsideProcess;
@@ -21,7 +21,7 @@ pub fn ports_in<U: AsRef<str>>(urls: impl IntoIterator<Item = U>) -> BTreeSet<u1
 
 /// The ports at which the etcd of this unit listens, or at which others find it. Empty: they are not known.
 fn ports_of(service: &ServiceState) -> BTreeSet<u16> {
-    let unread = if service.main_pid.is_some() { &service.process_unread } else { &service.unreadable };
+    let unread = if service.main_pid.is_some() { &service.process_read_error } else { &service.unreadable };
     if service.settings.is_empty() || unread.is_some() {
         return BTreeSet::new();
     }
@@ -51,7 +51,7 @@ impl Homes<'_> {
     pub(super) fn in_another_unit(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
         let ports = self.ports(host);
         let responses =
-            || self.observed.on_host(&host.name).is_some_and(|state| state.standing != Standing::Unreachable);
+            || self.observed.on_host(&host.name).is_some_and(|state| state.standing != MemberHealth::Unreachable);
         let is_stopped = service.main_pid.is_none() && matches!(service.active.as_str(), "inactive" | "failed");
         // A member that was stopped a moment ago may have responded before.
         let is_elsewhere = || !service.ports_open.is_empty() || has_other_ports(service, &ports);
@@ -88,7 +88,7 @@ impl Homes<'_> {
 
 /// An etcd that was started by hand has the unit's data open. The files that it has written may belong to another user.
 pub(super) fn outside_unit(host: &Host, service: &ServiceState) -> Option<Misplaced> {
-    let OutsideProcess { pid, user } = service.ground.needs.outside_unit.as_ref()?;
+    let OutsideProcess { pid, user } = service.start_environment.needs.outside_unit.as_ref()?;
     let mut commands = format!("kill {pid} && tail --pid={pid} -f /dev/null");
     if let Some(owner) = service.user.as_ref().filter(|owner| *owner != user) {
         let directories = join(service.data_dir.iter().chain(&service.wal_dir));
@@ -120,10 +120,10 @@ mod tests {
     use super::*;
     use crate::cluster::host::{ClusterConfig, Shell};
     use crate::cluster::inventory::ClusterEntry;
-    use crate::cluster::observed::{MemberState, Observed, Remembered};
+    use crate::cluster::observed::{LastKnownState, MemberState, Observed};
 
     /// The wrong unit of a host that carries this member. `there`: what runs in the unit.
-    fn wrong_unit(there: &ServiceState, listed: &ServiceState, standing: Standing) -> Option<Misplaced> {
+    fn wrong_unit(there: &ServiceState, listed: &ServiceState, standing: MemberHealth) -> Option<Misplaced> {
         let host = Host { shell: Shell::Local, ..Host::named("etcd-1") };
         let cluster = ClusterConfig { hosts: vec![host], ..ClusterEntry::empty("events").config };
         let state = MemberState {
@@ -133,7 +133,7 @@ mod tests {
             ..MemberState::unreachable("")
         };
         let observed = Observed { members: vec![state], ..Observed::default() };
-        let before = Remembered::default();
+        let before = LastKnownState::default();
         Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &|_| Some(there))
     }
 
@@ -143,25 +143,25 @@ mod tests {
         let main = ServiceState { main_pid: Some(7), ports_open: vec![2379, 2380], ..usual(1) };
         let off = ServiceState { active: "inactive".to_owned(), ..usual(1) };
         let events = etcd("events-1", "http://etcd-1:2480", "http://etcd-1:2479");
-        let found = wrong_unit(&main, &events, Standing::Healthy).unwrap();
+        let found = wrong_unit(&main, &events, MemberHealth::Healthy).unwrap();
         assert_eq!(
             found.text,
             "the unit `etcd` on etcd-1 has port 2379, 2380, and the member there has port 2479, 2480: it runs in another unit"
         );
         assert_eq!(found.line, "etcd-1: {service: {unit: NAME}}");
-        assert!(wrong_unit(&main, &events, Standing::Unreachable).is_some(), "the member is stopped");
-        assert!(wrong_unit(&off, &events, Standing::Healthy).is_some(), "only the other one is stopped");
+        assert!(wrong_unit(&main, &events, MemberHealth::Unreachable).is_some(), "the member is stopped");
+        assert!(wrong_unit(&off, &events, MemberHealth::Healthy).is_some(), "only the other one is stopped");
         let held = ServiceState { ports_open: vec![2379], ..off.clone() };
-        assert!(wrong_unit(&held, &usual(1), Standing::Healthy).is_some(), "a second unit has the same ports");
+        assert!(wrong_unit(&held, &usual(1), MemberHealth::Healthy).is_some(), "a second unit has the same ports");
 
-        assert_eq!(wrong_unit(&main, &usual(1), Standing::Healthy), None);
-        assert_eq!(wrong_unit(&off, &events, Standing::Unreachable), None, "both are stopped");
-        assert_eq!(wrong_unit(&off, &usual(1), Standing::Healthy), None, "it was stopped after it had answered");
+        assert_eq!(wrong_unit(&main, &usual(1), MemberHealth::Healthy), None);
+        assert_eq!(wrong_unit(&off, &events, MemberHealth::Unreachable), None, "both are stopped");
+        assert_eq!(wrong_unit(&off, &usual(1), MemberHealth::Healthy), None, "it was stopped after it had answered");
         let mapped = ServiceState { settings: events.settings.clone(), ..main.clone() };
-        assert_eq!(wrong_unit(&mapped, &events, Standing::Healthy), None, "a container maps the ports");
+        assert_eq!(wrong_unit(&mapped, &events, MemberHealth::Healthy), None, "a container maps the ports");
         let changed = ServiceState { ports_open: Vec::new(), ..main };
-        assert_eq!(wrong_unit(&changed, &events, Standing::Healthy), None, "not in force yet");
+        assert_eq!(wrong_unit(&changed, &events, MemberHealth::Healthy), None, "not in force yet");
         let balanced = etcd("etcd-1", "http://etcd-1:2380", "https://etcd:443");
-        assert_eq!(wrong_unit(&changed, &balanced, Standing::Healthy), None);
+        assert_eq!(wrong_unit(&changed, &balanced, MemberHealth::Healthy), None);
     }
 }

@@ -3,7 +3,7 @@
 use super::{Homes, Misplaced, Units, Wrong, runs_another};
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::member::Member;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::host::service::ServiceState;
 use crate::host::service::identity::{MemberUrls, Server, ServiceName};
 
@@ -97,7 +97,7 @@ impl<'a> Homes<'a> {
     ) -> Vec<(&'a Host, ServiceName)> {
         let may_run = |other: &Host| {
             let row = self.observed.on_host(&other.name);
-            self.observed.members.is_empty() || row.is_some_and(|row| row.standing != Standing::Unreachable)
+            self.observed.members.is_empty() || row.is_some_and(|row| row.standing != MemberHealth::Unreachable)
         };
         let service = |other: &'a Host| {
             let there = units.filter(|_| may_run(other)).and_then(|units| units(&other.name));

@@ -33,11 +33,11 @@ impl ServiceState {
                 return doubt(message, "remove that BindPaths= entry, and give etcd the path on the host");
             }
         }
-        if let Some(file) = &self.ground.needs.open_elsewhere {
+        if let Some(file) = &self.start_environment.needs.open_elsewhere {
             let message = format!("etcd has {file} open, which is not in the host's {data}");
             return doubt(message, "set data-dir in the unit to the host directory that etcd really uses");
         }
-        let (now, next) = (self.ground.runs_on.as_ref()?, &self.ground.data.as_ref()?.path);
+        let (now, next) = (self.start_environment.runs_on.as_ref()?, &self.start_environment.data.as_ref()?.path);
         let message = format!("etcd runs on {now}, but its next start uses {next}");
         doubt(message, &format!("set data-dir back to {now}, or stop etcd and move the data")).filter(|_| now != next)
     }

@@ -2,7 +2,7 @@
 //! one of them has etcd's data, and a static pod if kubelet has a manifest of etcd, or had one until etcd was stopped. Otherwise it is the
 //! unit.
 
-use super::{Frame, Host, Intent, ServiceManager, ServiceState, of_kind};
+use super::{Frame, Host, Intent, ServiceManager, ServiceState, manager_for_kind};
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::ConfigState;
 
@@ -30,10 +30,10 @@ impl ServiceManager for Detected {
 
     fn read(&self, host: &Host, records: &Frame, service: &mut ServiceState) -> ConfigState {
         let kind = records.text("kind").as_deref().and_then(ServiceKind::named);
-        of_kind(kind.unwrap_or_default()).read(host, records, service)
+        manager_for_kind(kind.unwrap_or_default()).read(host, records, service)
     }
 
-    fn typed(
+    fn manual_commands(
         &self,
         host: &Host,
         fence: &str,
@@ -41,10 +41,11 @@ impl ServiceManager for Detected {
         service: Option<&ServiceState>,
     ) -> Option<Vec<String>> {
         // A host that was not queried yet counts as one with a systemd unit.
-        of_kind(service.map(|service| service.kind).unwrap_or_default()).typed(host, fence, intent, service)
+        manager_for_kind(service.map(|service| service.kind).unwrap_or_default())
+            .manual_commands(host, fence, intent, service)
     }
 
-    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
-        of_kind(ServiceKind::default()).settings_by_hand()
+    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
+        manager_for_kind(ServiceKind::default()).settings_hint()
     }
 }

@@ -47,14 +47,14 @@ fn source(bytes: &[u8]) -> Option<ConfigText> {
         "manifest" => ConfigKind::Manifest,
         _ => ConfigKind::EtcdFile,
     };
-    let there = line()? == "yes";
+    let exists = line()? == "yes";
     let (path, target) = (line()?.to_owned(), line()?.to_owned());
-    let text = parts.next().filter(|text| there && text.len() <= MAX_SIZE);
+    let text = parts.next().filter(|text| exists && text.len() <= MAX_SIZE);
     Some(ConfigText {
         target: if target.is_empty() { path.clone() } else { target },
         path,
         kind,
         text: text.and_then(|text| String::from_utf8(text.to_vec()).ok()),
-        there,
+        exists,
     })
 }

@@ -226,7 +226,7 @@ impl ServiceState {
 
     /// Whether a connection to this address can arrive at this listener. Names and translated addresses are not resolved.
     fn leads(&self, at: &Address, listener: &SocketAddr) -> bool {
-        let is_local = |ip: &IpAddr| self.ground.addresses.as_ref().is_none_or(|all| all.contains(ip));
+        let is_local = |ip: &IpAddr| self.start_environment.addresses.as_ref().is_none_or(|all| all.contains(ip));
         let fits = match at.host.parse::<IpAddr>() {
             Ok(ip) if ip.is_loopback() || is_local(&ip) => ip == listener.ip(),
             _ => at.is_loopback() == listener.ip().is_loopback(),

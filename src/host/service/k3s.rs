@@ -41,7 +41,7 @@ impl ServiceManager for K3s {
         ConfigState { exists: true, ..read }
     }
 
-    fn typed(
+    fn manual_commands(
         &self,
         _host: &Host,
         _fence: &str,
@@ -57,11 +57,11 @@ impl ServiceManager for K3s {
         Some(vec![query.to_owned()])
     }
 
-    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
         ("`etcd-arg:` in the config.yaml of k3s or rke2", None)
     }
 
-    fn how_to_start(&self, host: &Host) -> String {
+    fn start_hint(&self, host: &Host) -> String {
         format!("on {}: systemctl start k3s, or rke2-server", host.name)
     }
 
@@ -69,7 +69,7 @@ impl ServiceManager for K3s {
         format!("journalctl -u k3s -u rke2-server --since '{since}' --until '{until}'")
     }
 
-    fn lacks(&self, action: &str, service: &ServiceState) -> Option<String> {
+    fn unsupported_reason(&self, action: &str, service: &ServiceState) -> Option<String> {
         let is_allowed =
             ALLOWED_GROUPS.iter().any(|group| action.starts_with(group)) || ALLOWED_ACTIONS.contains(&action);
         let is_rke2 = service.unit_file.as_deref().is_some_and(|unit| unit.starts_with("rke2"));
@@ -85,7 +85,7 @@ mod tests {
     fn the_advice_for_rke2_stops_the_pod_and_not_only_the_service() {
         let advice = |unit: &str| {
             let service = ServiceState { unit_file: Some(unit.to_owned()), ..ServiceState::default() };
-            K3s.lacks("service.restart", &service).unwrap()
+            K3s.unsupported_reason("service.restart", &service).unwrap()
         };
         let rke2 = advice("rke2-server.service");
         assert!(rke2.contains("rke2-killall.sh") && !rke2.contains("systemctl restart"), "{rke2}");

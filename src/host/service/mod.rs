@@ -41,7 +41,7 @@ pub use files::Files;
 pub use leftovers::LeftoversState;
 pub use moved::AddressChange;
 pub use peer_link::{LinkFault, PeerLinkState, PeerReply};
-pub use state::{DiskState, NO_UNIT, ServiceState, inside, override_conflict};
+pub use state::{DiskState, NO_UNIT, ServiceState, override_conflict, strip_dir_prefix};
 pub use traces::{Absence, ClientCertificate, Traces};
 
 /// A service operation that an operator can perform by hand. The commands depend on the service manager.
@@ -80,7 +80,7 @@ pub trait ServiceManager: Sync {
 
     /// The commands that an operator would run on the host for `intent`, if any. `fence` is the path of the file that
     /// prevents etcd from starting.
-    fn typed(
+    fn manual_commands(
         &self,
         host: &Host,
         fence: &str,
@@ -89,10 +89,10 @@ pub trait ServiceManager: Sync {
     ) -> Option<Vec<String>>;
 
     /// Where to edit etcd's settings by hand, and the commands to run afterwards.
-    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>);
+    fn settings_hint(&self) -> (&'static str, Option<&'static str>);
 
     /// The commands that show why etcd exited and start it again. The default assumes a systemd unit.
-    fn how_to_start(&self, host: &Host) -> String {
+    fn start_hint(&self, host: &Host) -> String {
         let unit = &host.service.unit;
         format!("on {}: journalctl -u {unit}, then systemctl start {unit}", host.name)
     }
@@ -104,7 +104,7 @@ pub trait ServiceManager: Sync {
     }
 
     /// Returns the reason if this manager does not support the action. Plans with such an action are refused.
-    fn lacks(&self, _action: &str, _service: &ServiceState) -> Option<String> {
+    fn unsupported_reason(&self, _action: &str, _service: &ServiceState) -> Option<String> {
         None
     }
 }
@@ -115,11 +115,11 @@ pub fn manager(host: &Host) -> &'static dyn ServiceManager {
         Some(Engine::Docker) => &standalone::Standalone(Some(Engine::Docker)),
         Some(Engine::Podman) => &standalone::Standalone(Some(Engine::Podman)),
         None if host.service.assumed => &detected::Detected,
-        None => of_kind(host.service.kind),
+        None => manager_for_kind(host.service.kind),
     }
 }
 
-pub fn of_kind(kind: ServiceKind) -> &'static dyn ServiceManager {
+pub fn manager_for_kind(kind: ServiceKind) -> &'static dyn ServiceManager {
     match kind {
         ServiceKind::Systemd => &systemd::Systemd { in_container: false },
         ServiceKind::Container => &systemd::Systemd { in_container: true },

@@ -32,7 +32,7 @@ impl ServiceState {
 
     /// `None`: unknown. A container may have addresses of its own.
     fn has_address(&self, address: IpAddr) -> Option<bool> {
-        let own = self.ground.addresses.as_ref().filter(|_| self.config.container.is_none())?;
+        let own = self.start_environment.addresses.as_ref().filter(|_| self.config.container.is_none())?;
         Some(own.contains(&address))
     }
 
@@ -62,7 +62,8 @@ impl ServiceState {
     /// How to replace a lost address in etcd's configuration, with a template variable for the host.
     pub fn replace_address(&self, old: IpAddr, new: Option<IpAddr>) -> Hint {
         let has_old = |key: &&str| addresses(self.config.value(key).unwrap_or_default()).any(|address| address == old);
-        let places = LISTEN.into_iter().chain(ADVERTISE).filter(has_old).filter_map(|key| self.config.place_of(key));
+        let places =
+            LISTEN.into_iter().chain(ADVERTISE).filter(has_old).filter_map(|key| self.config.locate_setting(key));
         let mut files: Vec<String> = places.map(|place| place.path).collect();
         files.sort();
         files.dedup();

@@ -40,7 +40,7 @@ impl ServiceManager for Process {
         reader::read_process(argv, env_files, &added, service.version, &|path, kind| files.get(path, kind))
     }
 
-    fn typed(
+    fn manual_commands(
         &self,
         host: &Host,
         _fence: &str,
@@ -55,7 +55,7 @@ impl ServiceManager for Process {
         }])
     }
 
-    fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
+    fn unsupported_reason(&self, action: &str, _service: &ServiceState) -> Option<String> {
         let reason = match action {
             "host.reboot" => "it is a process of this machine, which etcdops does not reboot",
             "etcd.upgrade" => "it runs a local binary: select another one with etcdops playground up --etcd DIR",
@@ -64,11 +64,11 @@ impl ServiceManager for Process {
         Some(reason.to_owned())
     }
 
-    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
         ("`env` in its directory", None)
     }
 
-    fn how_to_start(&self, host: &Host) -> String {
+    fn start_hint(&self, host: &Host) -> String {
         format!("check its log: etcdops logs {0}, and start it again", host.name)
     }
 

@@ -63,7 +63,7 @@ impl ServiceManager for Standalone {
         config
     }
 
-    fn typed(
+    fn manual_commands(
         &self,
         host: &Host,
         _fence: &str,
@@ -94,11 +94,11 @@ impl ServiceManager for Standalone {
         })
     }
 
-    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
         ("the compose file or the command that creates the container", None)
     }
 
-    fn how_to_start(&self, host: &Host) -> String {
+    fn start_hint(&self, host: &Host) -> String {
         format!("on {0}: {1} logs {2}, then {1} start {2}", host.name, engine_of(host), quote(&host.service.unit))
     }
 
@@ -107,7 +107,7 @@ impl ServiceManager for Standalone {
         join([engine_of(host), "logs", "--since", &time(since), "--until", &time(until), &host.service.unit])
     }
 
-    fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
+    fn unsupported_reason(&self, action: &str, _service: &ServiceState) -> Option<String> {
         let reason = "the container's image determines etcd's version. On one host at a time, run `etcdops stop HOST`, recreate the \
                    container with the new image, and run `etcdops start HOST`";
         (action == "etcd.upgrade").then(|| reason.to_owned())
@@ -123,7 +123,7 @@ fn unreachable_engine(error: &str) -> ConfigState {
     let message = format!("the container engine does not respond: {error}");
     let remedy = "start the container engine, for example with `systemctl start docker`".to_owned();
     ConfigState {
-        doubts: vec![Doubt::of_all(&message)],
+        doubts: vec![Doubt::about_all_settings(&message)],
         blocked: Some(Blocked { message, remedy }),
         ..ConfigState::default()
     }

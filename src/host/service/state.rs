@@ -48,13 +48,13 @@ pub struct ServiceState {
     /// The configuration for the next start.
     pub config: Arc<ConfigState>,
     /// The host state, apart from the configuration, that the next start depends on.
-    pub ground: Ground,
+    pub start_environment: Ground,
     /// Problems that would appear after a reboot.
-    pub boot: Vec<super::boot::BootFault>,
+    pub boot_faults: Vec<super::boot::BootFault>,
     /// Settings whose configuration has changed since the start, with their new value; `None`: no longer set.
     pub at_next_start: BTreeMap<String, Option<String>>,
     /// Why the running process's settings cannot be read. `settings` are then those of the unit, and may differ from those of the process.
-    pub process_unread: Option<String>,
+    pub process_read_error: Option<String>,
     /// The parts that could not be read reliably. Changes that need them are refused with this text.
     pub unreadable: Option<String>,
     /// The data directory's real path.
@@ -72,12 +72,12 @@ pub struct ServiceState {
     /// The file system of a separate WAL directory.
     pub wal_disk: Option<DiskState>,
     /// The files of failed defragmentations next to the database, with their sizes in bytes. No process has them open.
-    pub defrag_left: BTreeMap<String, u64>,
+    pub defrag_leftovers: BTreeMap<String, u64>,
     /// The WAL directory, unless it is the default one.
     pub wal_dir: Option<String>,
     pub wal_dir_is_mount: bool,
     /// Why the unit prevents etcd's user from creating new data.
-    pub cannot_begin: Option<String>,
+    pub create_data_error: Option<String>,
     /// The directories to create before the next start.
     pub directories: super::Directories,
     /// The index of the last log entry in the newest raft snapshot.
@@ -107,7 +107,7 @@ pub struct ServiceState {
     /// Timers whose revert kept failing, by name, with the time (RFC 3339) at which the host stopped retrying.
     pub abandoned_revert_timers: BTreeMap<String, String>,
     /// The timer of a temporary stop will start etcd again.
-    pub starts_again: bool,
+    pub restart_timer_armed: bool,
     /// Recognized messages since the last start, and the tail of the log, newest last. Empty if the unit is running
     /// normally.
     pub last_log: Vec<String>,
@@ -159,9 +159,10 @@ impl ServiceState {
     }
 
     /// Like `setting`, but distinguishes an unset value from one that could not be determined.
-    pub fn known(&self, key: &str) -> Known<'_> {
+    pub fn known_setting(&self, key: &str) -> Known<'_> {
         // Without a container, the main process may be the script and not etcd.
-        let is_of_etcd = self.main_pid.is_some() && self.process_unread.is_none() && self.config.container.is_some();
+        let is_of_etcd =
+            self.main_pid.is_some() && self.process_read_error.is_none() && self.config.container.is_some();
         match self.config.known(key) {
             doubt @ Known::NotUnderstood(_) if !is_of_etcd => doubt,
             _ => Known::of(self.setting(key)),
@@ -179,8 +180,8 @@ impl ServiceState {
 
     /// Whether etcd's last start timed out and systemd is retrying. A start never completes without a quorum.
     pub fn start_timed_out(&self) -> bool {
-        let tries = matches!(self.active.as_str(), "activating" | "deactivating");
-        tries && self.last_log.iter().chain(&self.previous_log).any(|line| line.contains(START_TIMED_OUT))
+        let is_retrying = matches!(self.active.as_str(), "activating" | "deactivating");
+        is_retrying && self.last_log.iter().chain(&self.previous_log).any(|line| line.contains(START_TIMED_OUT))
     }
 
     /// systemd has restarted etcd seconds ago, so the new start may fail like the one before.
@@ -189,10 +190,16 @@ impl ServiceState {
     }
 
     /// The expected result of etcd's next start on this host.
-    pub fn next_start(&self, around: &KnownCluster) -> NextStart {
-        let running = (self.main_pid.is_some() && self.process_unread.is_none()).then_some(&self.settings);
+    pub fn next_start(&self, cluster: &KnownCluster) -> NextStart {
+        let running = (self.main_pid.is_some() && self.process_read_error.is_none()).then_some(&self.settings);
         let overridden = !self.overrides.is_empty();
-        next_start::judge_start(&Start { config: &self.config, ground: &self.ground, around, running, overridden })
+        next_start::judge_start(&Start {
+            config: &self.config,
+            ground: &self.start_environment,
+            around: cluster,
+            running,
+            overridden,
+        })
     }
 
     /// Why etcd would fail to start on this host, whatever the rest of the cluster does.
@@ -219,16 +226,16 @@ impl ServiceState {
         if self.data_dir_empty || !self.data_dir_exists {
             return Some("no data");
         }
-        let files = self.ground.needs.stored.as_ref()?;
+        let files = self.start_environment.needs.stored.as_ref()?;
         // A starting etcd may not have created them yet.
         files.missing().filter(|_| self.main_pid.is_none() || files.open.is_some())
     }
 
     /// Whether a restart may change this setting. A different config file can change any setting. Returns `None` if the
     /// process cannot be read.
-    pub fn outdated(&self, setting: &str) -> Option<bool> {
+    pub fn is_outdated(&self, setting: &str) -> Option<bool> {
         let changes = |key: &str| self.at_next_start.contains_key(key);
-        let known = self.main_pid.is_none() || self.process_unread.is_none();
+        let known = self.main_pid.is_none() || self.process_read_error.is_none();
         known.then(|| changes(setting) || changes("config-file"))
     }
 
@@ -238,8 +245,8 @@ impl ServiceState {
     }
 
     /// The WAL directory relative to the data directory, if it is a non-default subdirectory.
-    pub fn log_inside(&self) -> Option<&str> {
-        inside(self.wal_dir.as_deref()?, self.data_dir.as_deref()?)
+    pub fn nested_wal_dir(&self) -> Option<&str> {
+        strip_dir_prefix(self.wal_dir.as_deref()?, self.data_dir.as_deref()?)
     }
 
     /// The program that the unit starts instead of etcd: for example a script that starts etcd itself.
@@ -255,7 +262,7 @@ impl ServiceState {
     }
 
     /// The reason why there is no unit to start or stop.
-    pub fn lacks_unit(&self) -> Option<String> {
+    pub fn missing_unit_error(&self) -> Option<String> {
         let missing = || {
             let no_container =
                 self.config.missing_container_error().filter(|_| self.kind == ServiceKind::StandaloneContainer);
@@ -277,8 +284,8 @@ impl ServiceState {
 
     /// Whether the unit is inactive, no process has the directories open, and no etcd listens on the ports.
     pub fn is_verified_stopped(&self) -> bool {
-        let is_silent = self.ports_open.is_empty() || self.has_foreign_listener();
-        !self.is_active() && self.main_pid.is_none() && self.holders.is_empty() && is_silent
+        let has_no_etcd_listener = self.ports_open.is_empty() || self.has_foreign_listener();
+        !self.is_active() && self.main_pid.is_none() && self.holders.is_empty() && has_no_etcd_listener
     }
 
     /// Describes the evidence that etcd may still be running. Returns `None` if it is verified to be stopped.
@@ -303,13 +310,13 @@ impl ServiceState {
 
 /// Returns a message if an active override would take precedence over the new override `name`. Overrides apply in file
 /// name order.
-pub fn override_conflict(in_place: &BTreeMap<String, BTreeMap<String, String>>, name: &str) -> Option<String> {
+pub fn override_conflict(active: &BTreeMap<String, BTreeMap<String, String>>, name: &str) -> Option<String> {
     let file = |name: &str| format!("{name}.conf");
-    let later = in_place.keys().find(|other| file(other) > file(name))?;
+    let later = active.keys().find(|other| file(other) > file(name))?;
     Some(format!("the override `{later}` is in place and is read after `{name}`; take it away first"))
 }
 
 /// Returns `path` relative to `dir`, if it is inside `dir`.
-pub fn inside<'a>(path: &'a str, dir: &str) -> Option<&'a str> {
+pub fn strip_dir_prefix<'a>(path: &'a str, dir: &str) -> Option<&'a str> {
     path.strip_prefix(dir)?.strip_prefix('/')
 }

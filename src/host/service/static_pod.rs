@@ -6,7 +6,7 @@ use super::{Frame, Host, Intent, ServiceManager, ServiceState};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::ServiceKind;
 use crate::cluster::version::Version;
-use crate::host::settings::{Blocked, ConfigKind, ConfigState, ConfigText, Later, manifest};
+use crate::host::settings::{Blocked, ConfigKind, ConfigState, ConfigText, PendingManifest, manifest};
 
 pub(super) struct StaticPod;
 
@@ -40,14 +40,14 @@ impl ServiceManager for StaticPod {
             service.unit_file = Some(home(&manifest.path, &aside));
             service.version = service.version.or_else(|| manifest::version(manifest.text.as_deref()?));
         } else {
-            config.lacks = vec![home(&format!("{aside}/etcd.yaml"), &aside)];
+            config.missing_files = vec![home(&format!("{aside}/etcd.yaml"), &aside)];
         }
         service.pod_logs_dir = records.non_empty_text("pod_logs_dir");
         read_state(service, records, config.live);
         config
     }
 
-    fn typed(
+    fn manual_commands(
         &self,
         _host: &Host,
         fence: &str,
@@ -59,11 +59,11 @@ impl ServiceManager for StaticPod {
         Some(typed(fence, intent, manifest, logs))
     }
 
-    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
         ("`command:` of its manifest", None)
     }
 
-    fn how_to_start(&self, host: &Host) -> String {
+    fn start_hint(&self, host: &Host) -> String {
         format!("on {}: journalctl -u kubelet; then: etcdops start {0}", host.name)
     }
 
@@ -71,7 +71,7 @@ impl ServiceManager for StaticPod {
         "crictl logs $(crictl ps -a -q --latest --name '^etcd$')".to_owned()
     }
 
-    fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
+    fn unsupported_reason(&self, action: &str, _service: &ServiceState) -> Option<String> {
         let reason = "kubeadm chooses the version of a static pod: kubeadm upgrade brings another one";
         (action == "etcd.upgrade").then(|| reason.to_owned())
     }
@@ -128,10 +128,10 @@ pub fn config(
         return ConfigState::default();
     };
     let version = version.or_else(|| manifest::version(one.text.as_deref()?));
-    let later = |file: &&ConfigText| Later { path: later(&file.path, dir.aside), there: dir.changed };
+    let later = |file: &&ConfigText| PendingManifest { path: later(&file.path, dir.aside), exists: dir.changed };
     let read = manifest::read((*one).clone(), version, file);
     ConfigState {
-        later: live.first().filter(|_| !dir.linked).map(later),
+        pending_manifest: live.first().filter(|_| !dir.linked).map(later),
         live: !live.is_empty(),
         blocked: blocked(&live, dir.kubelet).or(read.blocked),
         ..read

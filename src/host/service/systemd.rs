@@ -1,6 +1,6 @@
 //! A systemd unit, which starts etcd itself or a container of podman or docker. A container has etcd's settings on the engine's command line.
 
-mod typed;
+mod manual_commands;
 
 use std::collections::BTreeMap;
 
@@ -39,17 +39,17 @@ impl ServiceManager for Systemd {
         config
     }
 
-    fn typed(
+    fn manual_commands(
         &self,
         host: &Host,
         fence: &str,
         intent: Intent<'_>,
         service: Option<&ServiceState>,
     ) -> Option<Vec<String>> {
-        Some(typed::commands(host, fence, intent, service))
+        Some(manual_commands::commands(host, fence, intent, service))
     }
 
-    fn settings_by_hand(&self) -> (&'static str, Option<&'static str>) {
+    fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
         let place = if self.in_container {
             "the command line of its unit, behind the image"
         } else {
@@ -58,7 +58,7 @@ impl ServiceManager for Systemd {
         (place, Some("systemctl daemon-reload"))
     }
 
-    fn lacks(&self, action: &str, _service: &ServiceState) -> Option<String> {
+    fn unsupported_reason(&self, action: &str, _service: &ServiceState) -> Option<String> {
         let reason = "etcd's version is that of its image: name another one in the unit of each host, one after the other, then: systemctl \
                    daemon-reload && etcdops restart HOST";
         (self.in_container && action == "etcd.upgrade").then(|| reason.to_owned())

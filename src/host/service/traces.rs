@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::ServiceState;
 use super::signs::{MEMBER, SINGLE_HOST};
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::certificate::{Certificate, all, chains_to};
+use crate::cluster::certificate::{Certificate, chains_to, decode_pem};
 use crate::cluster::host::ServiceKind;
 use crate::host::settings::next_start::needs::PemFile;
 use crate::host::settings::next_start::tls_files;
@@ -97,11 +97,11 @@ impl ServiceState {
         }
         let own: Vec<(&str, &str)> = tls_files(&self.config).collect();
         let bundles = own.iter().filter(|(key, _)| key.ends_with("trusted-ca-file"));
-        let bundles = bundles.filter_map(|(_, path)| self.ground.needs.pem.get(*path));
-        let cas: Vec<_> = bundles.flat_map(|file| all(&file.certificates)).collect();
+        let bundles = bundles.filter_map(|(_, path)| self.start_environment.needs.pem.get(*path));
+        let cas: Vec<_> = bundles.flat_map(|file| decode_pem(&file.certificates)).collect();
         let others = self.traces.certificates.iter().filter(|(path, _)| own.iter().all(|(_, own)| own != path));
         let issued = others.filter_map(|(path, file)| {
-            let certificate = Certificate::first(&file.certificates).filter(|first| !first.is_ca)?;
+            let certificate = Certificate::first_from_pem(&file.certificates).filter(|first| !first.is_ca)?;
             let is_issued = cas.iter().any(|ca| chains_to(&file.certificates, ca, &[]));
             let named = self.traces.api_server_certificate.as_ref();
             let is_of_api_server = named.map_or(path.ends_with("/apiserver-etcd-client.crt"), |named| named == path);

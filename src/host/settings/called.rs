@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use super::{ConfigState, variable_of};
+use super::{ConfigState, env_var_name};
 use crate::cluster::inventory::address::{Address, parse_url};
 
 /// The setting with the addresses for peers.
@@ -52,7 +52,7 @@ impl<'a> AdvertisedUrl<'a> {
         if is_name(&listener) {
             "0.0.0.0".clone_into(&mut listener.host);
         }
-        Some((saw, format!("{}=\"{}\"", variable_of(self.setting), listener.url())))
+        Some((saw, format!("{}=\"{}\"", env_var_name(self.setting), listener.url())))
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) use self::line::{ContainerLine, read};
 use self::standalone::Standalone;
 pub(super) use self::wrapper::Channel;
 pub use self::wrapper::Wrapper;
-use super::{Setting, SettingFrom, escape_for_command, variable_of};
+use super::{Setting, SettingFrom, env_var_name, escape_for_command};
 use crate::cluster::version::Version;
 use crate::host::systemd::{Word, flags, split_words, write};
 
@@ -161,7 +161,7 @@ impl Container {
         match from {
             Some(SettingFrom::EnvFile(path)) => self.env_files.contains(path),
             _ if self.wrapper().is_some() => false,
-            Some(SettingFrom::UnitEnvironment) => !self.passed.contains(&variable_of(key)),
+            Some(SettingFrom::UnitEnvironment) => !self.passed.contains(&env_var_name(key)),
             Some(SettingFrom::ArgsVariable { .. } | SettingFrom::ConfigFile(_)) => false,
             Some(SettingFrom::Flag | SettingFrom::Process) | None => true,
         }
@@ -187,7 +187,7 @@ impl Container {
             let (place, shown) = flags::set(&command[after_image..], key, &flag_value)?;
             return Some((place.start + after_image..place.end + after_image, shown));
         }
-        let name = variable_of(key);
+        let name = env_var_name(key);
         if let Some((word, head)) = all[..image].iter().rev().find_map(|word| assignment(word, &name)) {
             return Some((word.start..word.end, write::argument(&format!("{head}{name}={value}"))?));
         }
@@ -213,7 +213,7 @@ impl Container {
         let after_image = all[image].end;
         let flags = flags::places(&command[after_image..], key)?.into_iter();
         let mut found: Vec<_> = flags.map(|place| place.start + after_image..place.end + after_image).collect();
-        let name = variable_of(key);
+        let name = env_var_name(key);
         for (at, word) in all[..image].iter().enumerate().rev() {
             let Some((word, head)) = assignment(word, &name) else {
                 continue;

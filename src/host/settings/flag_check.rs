@@ -85,7 +85,7 @@ impl RequiredFlags {
     /// The settings that the binary rejects, each with its location.
     pub fn rejected_by(&self, binary: &FlagReport, config: &ConfigState) -> Vec<String> {
         let rejected = self.0.iter().filter(|(flag, _)| binary.rejected.contains_key(*flag));
-        let describe = |(flag, required): (&String, &Required)| match config.place_of(&required.key) {
+        let describe = |(flag, required): (&String, &Required)| match config.locate_setting(&required.key) {
             Some(place) => format!("{flag} ({place})"),
             None => flag.clone(),
         };

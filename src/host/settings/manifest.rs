@@ -10,7 +10,10 @@ use self::volumes::Volumes;
 use super::container::{file_name, version_of_image};
 use super::reader::{Flag, Variables, finish, flags, settings};
 use super::writer::Edit;
-use super::{Blocked, ConfigKind, ConfigState, ConfigText, Doubt, Place, SettingFrom, literal, unclear, variable_of};
+use super::{
+    Blocked, ConfigKind, ConfigState, ConfigText, Doubt, FileLocation, SettingFrom, env_var_name, literal_argument,
+    unsupported_syntax_error,
+};
 use crate::base::yaml::edit::{self, pointer};
 use crate::cluster::version::Version;
 use crate::host::systemd::Argument;
@@ -117,9 +120,9 @@ pub fn read(
 ) -> ConfigState {
     let text = manifest.text.clone().unwrap_or_default();
     let path = manifest.path.clone();
-    let mut config = ConfigState { exists: manifest.there, files: vec![manifest], ..ConfigState::default() };
+    let mut config = ConfigState { exists: manifest.exists, files: vec![manifest], ..ConfigState::default() };
     let Some(container) = PodContainer::of(&text) else {
-        config.doubts.push(Doubt::of_all(format!("{path} does not start etcd itself")));
+        config.doubts.push(Doubt::about_all_settings(format!("{path} does not start etcd itself")));
         return config;
     };
     let mut environment = Variables::new();
@@ -129,13 +132,13 @@ pub fn read(
                 environment.insert(name, (value, SettingFrom::UnitEnvironment));
             }
             None => config.doubts.push(Doubt {
-                place: Some(Place::new(&path, edit::line_of(&text, at.trim_end_matches("/value")))),
+                place: Some(FileLocation::new(&path, edit::line_of(&text, at.trim_end_matches("/value")))),
                 reason: format!("{name} gets its value from elsewhere"),
                 about: About::Variable(name),
             }),
         }
     }
-    let arguments: Vec<Argument> = container.argv.iter().map(|word| literal(&word.text)).collect();
+    let arguments: Vec<Argument> = container.argv.iter().map(|word| literal_argument(&word.text)).collect();
     let (pod, mut unread) = (container.volumes.container(), Vec::new());
     let (mut inside, _) = settings(&environment, &arguments, version, Some(&pod), file, &mut unread);
     pod.resolve_data_dir(&mut inside);
@@ -160,7 +163,7 @@ pub(super) fn line_of(text: &str, key: &str) -> Option<usize> {
     let flags = container.flags();
     let flag = flags.iter().rev().find(|flag| flag.key == key);
     let variable = || {
-        let name = variable_of(key);
+        let name = env_var_name(key);
         let mut variables = container.variables().into_iter();
         variables.find_map(|(other, _, at)| (other == name).then_some(at))
     };
@@ -185,7 +188,7 @@ pub(super) fn edits(
 ) -> Result<Vec<Edit>, String> {
     let path = &manifest.path;
     let before = manifest.text.clone().ok_or_else(|| format!("{path} is not a text file"))?;
-    let unclear = |key: &str| unclear(format!("{key} in {path}"));
+    let unclear = |key: &str| unsupported_syntax_error(format!("{key} in {path}"));
     let (mut after, mut message) = (before.clone(), Vec::new());
     for key in without {
         after = remove(&after, key).ok_or_else(|| unclear(key))?;
@@ -216,7 +219,7 @@ fn set_value(text: &str, key: &str, value: &str) -> Option<String> {
         Some([_, value_word]) => edit::set(text, &value_word.at, value),
         Some([word, ..]) => edit::set(text, &word.at, &format!("--{key}={value}")),
         _ => {
-            let name = variable_of(key);
+            let name = env_var_name(key);
             let variable = container.variables().into_iter().find(|(other, ..)| *other == name);
             match variable {
                 Some((_, _, at)) => edit::set(text, &at, value),
@@ -238,7 +241,7 @@ fn remove(text: &str, key: &str) -> Option<String> {
         let words = flag.words.iter().rev();
         text = words.map(|word| &word.at).try_fold(text.clone(), |text, at| edit::comment_out(&text, at))?;
     }
-    let name = variable_of(key);
+    let name = env_var_name(key);
     let variables = PodContainer::of(&text)?.variables();
     match variables.into_iter().find(|(other, ..)| *other == name) {
         // etcd ignores empty variables.

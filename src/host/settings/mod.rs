@@ -45,9 +45,9 @@ pub struct ConfigState {
     /// The etcd binary and its flags.
     pub arguments: Vec<String>,
     /// The shell, script or other program through which the unit starts etcd.
-    pub through: Option<String>,
+    pub launcher: Option<String>,
     /// Missing files that systemd needs to start the unit.
-    pub lacks: Vec<String>,
+    pub missing_files: Vec<String>,
     /// Parts that could not be read reliably.
     pub doubts: Vec<Doubt>,
     /// etcd's user, if the unit names one.
@@ -57,7 +57,7 @@ pub struct ConfigState {
     /// Whether kubelet is running etcd from the manifest.
     pub live: bool,
     /// Where changes are staged while etcd runs, because kubelet restarts etcd as soon as its manifest changes.
-    pub later: Option<Later>,
+    pub pending_manifest: Option<PendingManifest>,
     /// A problem that must be fixed before anything is changed on the host.
     pub blocked: Option<Blocked>,
     /// The container that the unit starts etcd in. Paths in `settings` are the host's.
@@ -70,9 +70,9 @@ pub struct ConfigState {
 
 /// A changed manifest that replaces the present one when etcdops restarts etcd.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Later {
+pub struct PendingManifest {
     pub path: String,
-    pub there: bool,
+    pub exists: bool,
 }
 
 /// A problem on a host that would make every change of etcd fail, and the command that fixes it.
@@ -92,13 +92,13 @@ pub struct ConfigText {
     pub kind: ConfigKind,
     /// `None`: the file is missing, or not text.
     pub text: Option<String>,
-    pub there: bool,
+    pub exists: bool,
 }
 
 impl ConfigText {
     /// A file that is not reached through links. Without `text` it does not exist.
     pub fn new(path: &str, kind: ConfigKind, text: Option<String>) -> Self {
-        Self { path: path.to_owned(), target: path.to_owned(), kind, there: text.is_some(), text }
+        Self { path: path.to_owned(), target: path.to_owned(), kind, exists: text.is_some(), text }
     }
 }
 
@@ -142,7 +142,7 @@ pub enum SettingFrom {
 
 /// A line in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct FileLocation {
     pub path: String,
     /// Counted from 1.
     pub line: Option<usize>,
@@ -151,19 +151,19 @@ pub struct Place {
 /// A part of the configuration that could not be parsed reliably.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Doubt {
-    pub place: Option<Place>,
+    pub place: Option<FileLocation>,
     pub reason: String,
     /// The variables that it could set.
     pub about: About,
 }
 
-impl Place {
+impl FileLocation {
     fn new(path: &str, line: Option<usize>) -> Self {
         Self { path: path.to_owned(), line }
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for FileLocation {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
             Some(line) => write!(out, "{} line {line}", self.path),
@@ -182,7 +182,7 @@ impl fmt::Display for Doubt {
 }
 
 impl Doubt {
-    pub fn of_all(reason: impl Into<String>) -> Self {
+    pub fn about_all_settings(reason: impl Into<String>) -> Self {
         Self { place: None, reason: reason.into(), about: About::Anything }
     }
 }
@@ -204,7 +204,7 @@ impl ConfigState {
     }
 
     /// The commands that apply settings which were edited by hand, if a restart is not enough.
-    pub fn how_to_apply(&self, host: &str) -> Option<String> {
+    pub fn apply_hint(&self, host: &str) -> Option<String> {
         let container = self.container.as_ref()?;
         Some(container.standalone()?.how_to_apply(&container.engine, host))
     }
@@ -232,22 +232,22 @@ impl ConfigState {
 
     /// The first doubt about a line that could set `key`. Such a setting cannot be edited safely.
     pub fn doubt_about(&self, key: &str) -> Option<&Doubt> {
-        let variable = variable_of(key);
-        let through = match self.settings.get(key).map(|setting| &setting.from) {
+        let variable = env_var_name(key);
+        let args_variable = match self.settings.get(key).map(|setting| &setting.from) {
             Some(SettingFrom::ArgsVariable { variable, .. }) => Some(variable),
             _ => None,
         };
         self.doubts.iter().find(|doubt| {
-            doubt.about.could_set(&variable) || through.is_some_and(|variable| doubt.about.could_set(variable))
+            doubt.about.could_set(&variable) || args_variable.is_some_and(|variable| doubt.about.could_set(variable))
         })
     }
 
     /// The file and line that give a setting its value.
-    pub fn place_of(&self, key: &str) -> Option<Place> {
-        let in_file = |path: &str, line| Some(Place::new(path, line));
+    pub fn locate_setting(&self, key: &str) -> Option<FileLocation> {
+        let in_file = |path: &str, line| Some(FileLocation::new(path, line));
         let from = &self.settings.get(key)?.from;
         let wrapper = self.container.as_ref().and_then(Container::wrapper);
-        if let Some(place) = wrapper.and_then(|wrapper| wrapper.fixed.get(&variable_of(key))?.clone()) {
+        if let Some(place) = wrapper.and_then(|wrapper| wrapper.fixed.get(&env_var_name(key))?.clone()) {
             return Some(place);
         }
         if let Some(manifest) = self.manifest()
@@ -257,21 +257,21 @@ impl ConfigState {
             return in_file(&manifest.target, line);
         }
         match from {
-            SettingFrom::EnvFile(path) => in_file(path, env_file::line_of(self.text(path)?, &variable_of(key))),
+            SettingFrom::EnvFile(path) => in_file(path, env_file::line_of(self.text(path)?, &env_var_name(key))),
             SettingFrom::ArgsVariable { variable, file: Some(path) } => {
                 in_file(path, env_file::line_of(self.text(path)?, variable))
             }
-            SettingFrom::ArgsVariable { variable, file: None } => self.place_in_unit(|text| {
+            SettingFrom::ArgsVariable { variable, file: None } => self.locate_in_unit(|text| {
                 let (entry, _) = unit_file::variable(text, variable)?;
                 Some(entry.line_with(text, key))
             }),
-            SettingFrom::UnitEnvironment => self.place_in_unit(|text| {
-                let variable = unit_file::variable(text, &variable_of(key)).map(|(entry, _)| entry);
+            SettingFrom::UnitEnvironment => self.locate_in_unit(|text| {
+                let variable = unit_file::variable(text, &env_var_name(key)).map(|(entry, _)| entry);
                 let command = || unit_file::last(text, "ExecStart").filter(|_| self.container.is_some());
-                Some(variable.or_else(command)?.line_with(text, &variable_of(key)))
+                Some(variable.or_else(command)?.line_with(text, &env_var_name(key)))
             }),
             SettingFrom::Flag => {
-                self.place_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, key)))
+                self.locate_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, key)))
             }
             SettingFrom::ConfigFile(path) => {
                 in_file(path, yaml::edit::line_of(self.text(path)?, &yaml::edit::pointer(key.split('.'))))
@@ -281,15 +281,18 @@ impl ConfigState {
     }
 
     /// Searches the unit file and its drop-ins with `line`, and returns the match in the last file that has one.
-    fn place_in_unit(&self, line: impl Fn(&str) -> Option<usize>) -> Option<Place> {
+    fn locate_in_unit(&self, line: impl Fn(&str) -> Option<usize>) -> Option<FileLocation> {
         let files = self.files.iter().rev();
         let mut files = files.filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn));
-        files.find_map(|file| Some(Place::new(&file.path, Some(line(file.text.as_deref()?)?))))
+        files.find_map(|file| Some(FileLocation::new(&file.path, Some(line(file.text.as_deref()?)?))))
     }
 }
 
 /// The settings that differ in `next`, with their new values. A removed setting maps to `None`.
-pub fn changes(now: &BTreeMap<String, Setting>, next: &BTreeMap<String, Setting>) -> BTreeMap<String, Option<String>> {
+pub fn diff_settings(
+    now: &BTreeMap<String, Setting>,
+    next: &BTreeMap<String, Setting>,
+) -> BTreeMap<String, Option<String>> {
     let keys = now.keys().chain(next.keys());
     let changed = keys.filter(|key| value_of(now, key) != value_of(next, key));
     let next = |key: &String| value_of(next, key).cloned();
@@ -301,7 +304,7 @@ fn value_of<'s>(settings: &'s BTreeMap<String, Setting>, key: &str) -> Option<&'
 }
 
 /// A command-line argument that does not come from a variable.
-fn literal(text: impl Into<String>) -> Argument {
+fn literal_argument(text: impl Into<String>) -> Argument {
     Argument { text: text.into(), variable: None }
 }
 
@@ -311,12 +314,12 @@ fn escape_for_command(value: &str) -> String {
 }
 
 /// The error for text that cannot be edited without guessing.
-fn unclear(what: impl fmt::Display) -> String {
+fn unsupported_syntax_error(what: impl fmt::Display) -> String {
     format!("{what} uses syntax that cannot be edited safely")
 }
 
 /// `initial-cluster` → `ETCD_INITIAL_CLUSTER`.
-pub fn variable_of(key: &str) -> String {
+pub fn env_var_name(key: &str) -> String {
     format!("ETCD_{}", key.to_ascii_uppercase().replace('-', "_"))
 }
 

@@ -17,7 +17,7 @@ pub use files::{in_use as tls_files, names_any as uses_certificates};
 pub use listen::{LISTENERS, SharedPort, excludes};
 
 use self::needs::Needs;
-use super::{ConfigState, Place, Setting, SettingFrom, is_true, reader, renamed, variable_of};
+use super::{ConfigState, FileLocation, Setting, SettingFrom, env_var_name, is_true, reader, renamed};
 use crate::cluster::version::Version;
 use crate::findings::Check;
 use crate::findings::problem::Code;
@@ -116,7 +116,7 @@ pub enum StartOutcome {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartFault {
     pub outcome: StartOutcome,
-    pub place: Option<Place>,
+    pub place: Option<FileLocation>,
     pub message: String,
     pub remedy: String,
     /// The health check that reports it, and its code there.
@@ -126,7 +126,7 @@ pub struct StartFault {
 
 impl StartFault {
     /// A reason why etcd will not start.
-    fn fatal(place: Option<Place>, message: String, remedy: impl Into<String>) -> Self {
+    fn fatal(place: Option<FileLocation>, message: String, remedy: impl Into<String>) -> Self {
         let (check, code) = (Check::Configuration, Code::NextStartUnsafe);
         Self { outcome: StartOutcome::Fails, place, message, remedy: remedy.into(), check, code }
     }
@@ -192,7 +192,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
             "install the version from before and start it once with --snapshot-count=1, write a few keys, then upgrade";
         faults.push(StartFault::fatal(None, message, remedy));
     }
-    for path in config.lacks.iter().filter(|_| config.exists) {
+    for path in config.missing_files.iter().filter(|_| config.exists) {
         let message = format!("{path} is missing: the unit needs it and does not start without it");
         faults.push(StartFault::fatal(None, message, format!("put {path} back")));
     }
@@ -203,7 +203,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
     faults.extend(files::faults(start));
     // A second fault with the same line of a file would mostly repeat the first.
     let settings = [reachable::faults(start), values::faults(start)];
-    for fault in settings.into_iter().flatten().filter(|_| config.lacks.is_empty()) {
+    for fault in settings.into_iter().flatten().filter(|_| config.missing_files.is_empty()) {
         if fault.place.is_none() || faults.iter().all(|known| known.place != fault.place) {
             faults.push(fault);
         }
@@ -225,7 +225,7 @@ fn name_in_source(config: &ConfigState, key: &str) -> String {
     match config.settings.get(key).map(|setting| &setting.from) {
         Some(SettingFrom::Flag | SettingFrom::ArgsVariable { .. }) => format!("--{key}"),
         Some(SettingFrom::ConfigFile(_)) => format!("`{key}:`"),
-        _ => variable_of(key),
+        _ => env_var_name(key),
     }
 }
 
@@ -243,7 +243,7 @@ fn forces_new_cluster(config: &ConfigState, around: &KnownCluster) -> Option<Sta
         _ => "remove the flag",
     };
     let message = format!("{}: {consequence}", name_in_source(config, FORCE));
-    Some(StartFault::fatal(config.place_of(FORCE), message, remedy).with_outcome(StartOutcome::Forces))
+    Some(StartFault::fatal(config.locate_setting(FORCE), message, remedy).with_outcome(StartOutcome::Forces))
 }
 
 /// `a, b and c`.
@@ -278,7 +278,9 @@ fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
             None => format!("no data-dir is set any more: etcd runs on {now}, the next start would begin in {to}"),
         };
         let remedy = format!("set it back to {now}, or stop etcd and move the data first");
-        return Some(StartFault::fatal(config.place_of(DATA), message, remedy).with_outcome(StartOutcome::Founds));
+        return Some(
+            StartFault::fatal(config.locate_setting(DATA), message, remedy).with_outcome(StartOutcome::Founds),
+        );
     }
     let next = ground.data.as_ref().filter(|next| !next.filled)?;
     let [there] = ground.elsewhere.as_slice() else {
@@ -290,7 +292,7 @@ fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
         next.path
     );
     let remedy = format!("set it back to {there}, or move the data");
-    Some(StartFault::fatal(config.place_of(DATA), message, remedy).with_outcome(StartOutcome::Founds))
+    Some(StartFault::fatal(config.locate_setting(DATA), message, remedy).with_outcome(StartOutcome::Founds))
 }
 
 fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
@@ -309,7 +311,7 @@ fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
         None => format!("wal-dir is no longer set: etcd writes its WAL to {now}, but the next start would use {to}"),
     };
     let remedy = format!("set it back to {now}, or stop etcd and move the log first");
-    Some(StartFault::fatal(config.place_of(LOG), message, remedy))
+    Some(StartFault::fatal(config.locate_setting(LOG), message, remedy))
 }
 
 /// The installed version is older than the data.
@@ -352,17 +354,18 @@ fn unusable_flags(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
     let flags = reader::flags(&config.arguments, String::as_str);
     let given = config.settings.iter().filter(|(key, _)| flags.iter().any(|flag| flag.key == key.as_str()));
     let fault = |(key, setting): (&String, &Setting)| {
-        let twice = version >= ONE_PLACE_ONLY && config.variables.get(&variable_of(key)).is_some_and(|v| !v.is_empty());
+        let twice =
+            version >= ONE_PLACE_ONLY && config.variables.get(&env_var_name(key)).is_some_and(|v| !v.is_empty());
         let (message, remedy) = if renamed::is_unsupported(key, setting, version) {
             let message = format!("--{key}, which etcd {version} does not know: it does not start");
             (message, "remove the flag")
         } else if twice {
-            let message = format!("--{key}, and {} is set as well: etcd does not start with both", variable_of(key));
+            let message = format!("--{key}, and {} is set as well: etcd does not start with both", env_var_name(key));
             (message, "remove one of them")
         } else {
             return None;
         };
-        Some(StartFault::fatal(config.place_of(key), message, remedy))
+        Some(StartFault::fatal(config.locate_setting(key), message, remedy))
     };
     given.filter_map(fault).collect()
 }

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use super::container::{Container, Wrapper};
 use super::value::Kind;
-use super::{ConfigState, SettingFrom, catalog, escape_for_command, file_keys, manifest, variable_of, writer};
+use super::{ConfigState, SettingFrom, catalog, env_var_name, escape_for_command, file_keys, manifest, writer};
 use crate::base::yaml;
 use crate::host::systemd::{command_of, env_file, flags};
 
@@ -178,7 +178,7 @@ impl Override {
             let text = wrapper.changed(config, settings, option.into_iter().collect());
             return text
                 .and_then(|text| self.copy_wrapper(config, to, wrapper, text))
-                .ok_or_else(|| super::unclear(script));
+                .ok_or_else(|| super::unsupported_syntax_error(script));
         }
         for (key, value) in settings {
             self.set(config, to, key, value)?;
@@ -205,7 +205,7 @@ impl Override {
 
     /// Sets a flag or variable where it is set now. If it is not set yet, it becomes a variable of the environment.
     fn set(&mut self, config: &ConfigState, to: OverridePath<'_>, key: &str, value: &str) -> Result<(), String> {
-        let unclear = || super::unclear(format!("--{key}"));
+        let unclear = || super::unsupported_syntax_error(format!("--{key}"));
         let from = config.settings.get(key).map(|setting| &setting.from);
         let container = config.container.as_ref();
         if let Some(container) = container.filter(|container| container.decides(key, from)) {
@@ -227,7 +227,7 @@ impl Override {
                 self.environment.insert(variable.clone(), arguments);
             }
             _ => {
-                self.environment.insert(variable_of(key), value.to_owned());
+                self.environment.insert(env_var_name(key), value.to_owned());
             }
         }
         Ok(())
@@ -325,8 +325,10 @@ mod tests {
 
     #[test]
     fn an_unreadable_unit_is_refused_with_the_flags_to_set() {
-        let config =
-            ConfigState { doubts: vec![Doubt::of_all("the quote after `A=` never ends")], ..ConfigState::default() };
+        let config = ConfigState {
+            doubts: vec![Doubt::about_all_settings("the quote after `A=` never ends")],
+            ..ConfigState::default()
+        };
         let reason = draft(&config, TO, &single("log-level", "debug")).unwrap_err();
         assert!(reason.contains("never ends") && reason.contains("--log-level=debug"), "{reason}");
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use self::in_container::{restarts_itself, unmapped_data};
 use super::container::Container;
-use super::{ConfigKind, ConfigState, ConfigText, Doubt, Place, Setting, SettingFrom, literal, shell};
+use super::{ConfigKind, ConfigState, ConfigText, Doubt, FileLocation, Setting, SettingFrom, literal_argument, shell};
 use crate::cluster::version::Version;
 use crate::host::systemd::env_file::{self, About};
 use crate::host::systemd::flags::is_value;
@@ -66,7 +66,7 @@ pub fn read(sources: &Sources<'_>) -> ConfigState {
         let (path, _) = reading.specifiers().expand(named.trim_start_matches('-'));
         let there = reading.env_file(&path);
         if !there && !named.starts_with('-') {
-            reading.config.lacks.push(path);
+            reading.config.missing_files.push(path);
         }
     }
     for line in systemd::list(&lines, "UnsetEnvironment") {
@@ -112,7 +112,7 @@ impl UnitReading<'_> {
         let found = (self.sources.file)(path, ConfigKind::EnvFile);
         let read = env_file::read(found.text.as_deref().unwrap_or_default());
         self.config.doubts.extend(read.doubtful.into_iter().map(|doubt| Doubt {
-            place: Some(Place::new(path, Some(doubt.line))),
+            place: Some(FileLocation::new(path, Some(doubt.line))),
             reason: doubt.reason,
             about: doubt.about,
         }));
@@ -120,7 +120,7 @@ impl UnitReading<'_> {
             let value = (one.value, SettingFrom::EnvFile(path.to_owned()));
             self.environment.insert(one.name, value);
         }
-        let there = found.there;
+        let there = found.exists;
         self.config.files.push(found);
         there
     }
@@ -132,12 +132,12 @@ impl UnitReading<'_> {
         let values_of = values_of(&self.environment);
         let Some(arguments) = systemd::arguments(&command, expand, &values_of) else {
             let reason = format!("ExecStart= cannot be read: a quote never ends in `{command}`");
-            self.config.doubts.push(Doubt::of_all(reason));
+            self.config.doubts.push(Doubt::about_all_settings(reason));
             return Vec::new();
         };
         for flag in flags(&arguments, |argument| &argument.text) {
             if unknown.iter().any(|unknown| flag.value.contains(unknown)) {
-                self.config.doubts.push(unknown_specifier(&super::variable_of(flag.key), &unknown));
+                self.config.doubts.push(unknown_specifier(&super::env_var_name(flag.key), &unknown));
             }
         }
         arguments
@@ -164,12 +164,12 @@ impl UnitReading<'_> {
             self.environment.insert(name, (value, SettingFrom::Flag));
         }
         let line =
-            self.config.place_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, &program)));
+            self.config.locate_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, &program)));
         self.config.doubts.extend(
             started.doubts.into_iter().map(|doubt| Doubt { place: doubt.place.or_else(|| line.clone()), ..doubt }),
         );
-        self.config.files.extend(Some(script).filter(|script| script.there));
-        self.config.through = Some(program);
+        self.config.files.extend(Some(script).filter(|script| script.exists));
+        self.config.launcher = Some(program);
         started.arguments
     }
 }
@@ -205,9 +205,9 @@ pub fn read_process(
     }
     let text = argv.as_ref().and_then(|argv| argv.text.clone()).unwrap_or_default();
     let lines = text.lines().chain(added.lines()).filter(|line| !line.is_empty());
-    let arguments: Vec<Argument> = lines.map(literal).collect();
+    let arguments: Vec<Argument> = lines.map(literal_argument).collect();
     let config = ConfigState {
-        exists: argv.as_ref().is_some_and(|argv| argv.there),
+        exists: argv.as_ref().is_some_and(|argv| argv.exists),
         files: argv.into_iter().chain(env_files).collect(),
         ..ConfigState::default()
     };
@@ -306,7 +306,7 @@ pub(super) fn to_outside(container: &Container, settings: &mut BTreeMap<String, 
 }
 
 fn config_file_doubt(path: &str, reason: &str) -> Doubt {
-    Doubt { place: Some(Place::new(path, None)), ..Doubt::of_all(reason) }
+    Doubt { place: Some(FileLocation::new(path, None)), ..Doubt::about_all_settings(reason) }
 }
 
 /// A flag on a command line. It has one dash or two, and its value after `=` or as the next word; without a value it is `true`.

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::writer::{Edit, WantedSettings};
-use super::{ConfigState, Setting, SettingFrom, is_true, variable_of};
+use super::{ConfigState, Setting, SettingFrom, env_var_name, is_true};
 use crate::cluster::version::Version;
 
 const V3_4: Version = Version::new(3, 4, 0);
@@ -223,7 +223,7 @@ fn update_gates(config: &ConfigState, to: Version, new_gates: Vec<String>, wante
 
 /// A setting with its file and line.
 fn located(config: &ConfigState, key: &str) -> String {
-    config.place_of(key).map_or_else(|| key.to_owned(), |place| format!("{key} ({place})"))
+    config.locate_setting(key).map_or_else(|| key.to_owned(), |place| format!("{key} ({place})"))
 }
 
 /// The configuration as it will be after these edits.
@@ -236,7 +236,7 @@ pub fn after(config: &ConfigState, wanted: &WantedSettings, edits: &[Edit]) -> C
     }
     let mut gone: BTreeMap<String, Setting> = BTreeMap::new();
     for key in &wanted.without {
-        next.variables.remove(&variable_of(key));
+        next.variables.remove(&env_var_name(key));
         gone.extend(next.settings.remove_entry(key));
     }
     for (flag, value) in &wanted.set {

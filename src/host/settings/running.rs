@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::reader::{Variables, settings, to_outside};
-use super::{ConfigKind, ConfigState, ConfigText, Setting, SettingFrom, literal};
+use super::{ConfigKind, ConfigState, ConfigText, Setting, SettingFrom, literal_argument};
 use crate::cluster::version::Version;
 use crate::host::systemd::Argument;
 
@@ -19,7 +19,7 @@ pub fn read(
     let pairs = environment.iter().filter_map(|pair| pair.split_once('='));
     let environment: Variables =
         pairs.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::Process))).collect();
-    let arguments: Vec<Argument> = command.iter().map(literal).collect();
+    let arguments: Vec<Argument> = command.iter().map(literal_argument).collect();
     // Doubts about the process also concern the next start, and are reported there.
     let container = next.mounts();
     let (mut found, _) = settings(&environment, &arguments, version, container, file, &mut Vec::new());

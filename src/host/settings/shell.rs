@@ -7,7 +7,7 @@ mod variables;
 use std::collections::BTreeMap;
 
 use super::container::{file_name, is_engine};
-use super::{Doubt, Place, literal, variable_of};
+use super::{Doubt, FileLocation, env_var_name, literal_argument};
 use crate::host::systemd::env_file::About;
 use crate::host::systemd::{Argument, split_words};
 
@@ -69,7 +69,11 @@ pub(super) fn started(line: &[Argument], context: &ShellContext<'_>) -> Option<S
 
 fn unknown(program: &str) -> StartLine {
     let reason = format!("the unit starts {program}, and what that starts etcd with is not known");
-    StartLine { arguments: vec![literal(program)], doubts: vec![Doubt::of_all(reason)], ..StartLine::default() }
+    StartLine {
+        arguments: vec![literal_argument(program)],
+        doubts: vec![Doubt::about_all_settings(reason)],
+        ..StartLine::default()
+    }
 }
 
 /// Reads a command such as `env A=b nice -n 5 /usr/bin/etcd --name x`.
@@ -83,7 +87,7 @@ fn after_prefixes(line: &[Argument], context: &ShellContext<'_>) -> Option<Start
 }
 
 impl StartLine {
-    fn assign(&mut self, name: &str, value: &str, place: Option<Place>) {
+    fn assign(&mut self, name: &str, value: &str, place: Option<FileLocation>) {
         self.environment.insert(name.to_owned(), value.to_owned());
         // Only etcd's own variables are settings.
         if name.starts_with("ETCD_") {
@@ -92,7 +96,7 @@ impl StartLine {
     }
 }
 
-fn doubt_about(variable: &str, place: Option<Place>) -> Doubt {
+fn doubt_about(variable: &str, place: Option<FileLocation>) -> Doubt {
     let reason = match place {
         Some(_) => format!("sets {variable}"),
         None => format!("ExecStart= sets {variable} before it starts etcd"),
@@ -123,7 +127,7 @@ fn expand(value: &str, context: &ShellContext<'_>) -> String {
 fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &ShellContext<'_>) -> StartLine {
     let mut found = StartLine::default();
     for command in text::commands(text) {
-        let place = path.map(|path| Place::new(path, Some(command.line)));
+        let place = path.map(|path| FileLocation::new(path, Some(command.line)));
         let first = command.words.iter().position(|word| assignment(word).is_none());
         let (assigned, rest) = command.words.split_at(first.unwrap_or(command.words.len()));
         for (name, value) in assigned.iter().filter_map(|word| assignment(word)) {
@@ -136,7 +140,9 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &She
                 }
             }
             Some("." | "source") => found.sources(rest.get(1), place, context),
-            Some("eval") => found.doubts.push(Doubt { place, ..Doubt::of_all("an `eval` may set anything") }),
+            Some("eval") => {
+                found.doubts.push(Doubt { place, ..Doubt::about_all_settings("an `eval` may set anything") })
+            }
             // `docker start etcd` names a container, not the binary.
             Some(_) if rest.iter().take_while(|word| file_name(word) != "etcd").any(|word| is_engine(word)) => {}
             Some(program) if program == "etcd" || PREFIXES.contains(&program) => {
@@ -150,23 +156,26 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &She
     }
     if found.arguments.is_empty() {
         let reason = "no command that starts etcd was found in what the unit starts";
-        found.doubts.push(Doubt { place: path.map(|path| Place::new(path, None)), ..Doubt::of_all(reason) });
+        found
+            .doubts
+            .push(Doubt { place: path.map(|path| FileLocation::new(path, None)), ..Doubt::about_all_settings(reason) });
     }
     found
 }
 
 impl StartLine {
     /// A file that the script sources is a doubt, unless the unit reads it too.
-    fn sources(&mut self, file: Option<&String>, place: Option<Place>, context: &ShellContext<'_>) {
+    fn sources(&mut self, file: Option<&String>, place: Option<FileLocation>, context: &ShellContext<'_>) {
         let Some(file) = file.map(|file| expand(file, context)) else {
             return;
         };
         if !context.env_files.contains(&file) {
-            self.doubts.push(Doubt { place, ..Doubt::of_all(format!("reads {file}, which may set anything")) });
+            self.doubts
+                .push(Doubt { place, ..Doubt::about_all_settings(format!("reads {file}, which may set anything")) });
         }
     }
 
-    fn flags(&mut self, line: &[String], given: &[Argument], place: Option<&Place>, context: &ShellContext<'_>) {
+    fn flags(&mut self, line: &[String], given: &[Argument], place: Option<&FileLocation>, context: &ShellContext<'_>) {
         self.arguments.clear();
         for word in line {
             let variable = word.strip_prefix('$').map(|name| name.trim_matches(['{', '}']));
@@ -181,14 +190,14 @@ impl StartLine {
                 _ => {
                     if let Some(flag) = word.strip_prefix('-') {
                         let key = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
-                        let mut doubt = doubt_about(&variable_of(key), place.cloned());
+                        let mut doubt = doubt_about(&env_var_name(key), place.cloned());
                         doubt.reason = match place {
                             Some(_) => format!("sets --{key}"),
                             None => format!("ExecStart= starts etcd through a shell, with --{key}"),
                         };
                         self.doubts.push(doubt);
                     }
-                    self.arguments.push(literal(expand(word, context)));
+                    self.arguments.push(literal_argument(expand(word, context)));
                 }
             }
         }
@@ -207,7 +216,7 @@ mod tests {
             machine: "h1",
             script,
         };
-        let line: Vec<Argument> = words.iter().map(|word| literal(*word)).collect();
+        let line: Vec<Argument> = words.iter().map(|word| literal_argument(*word)).collect();
         started(&line, &context).unwrap()
     }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::draft::SettingsDraft;
 use super::container::Container;
-use super::{ConfigState, SettingFrom, manifest, variable_of};
+use super::{ConfigState, SettingFrom, env_var_name, manifest};
 use crate::base::diff;
 
 /// The settings that etcd shall have.
@@ -152,9 +152,9 @@ fn as_line(config: &ConfigState, key: &str, value: Option<&str>) -> String {
         (true, Some(value)) => format!("--{key}={value}"),
         (true, None) => format!("--{key}"),
         // An engine would keep the quotes as a part of the value.
-        (false, Some(value)) if config.container.is_some() => format!("{}={value}", variable_of(key)),
-        (false, Some(value)) => format!("{}=\"{value}\"", variable_of(key)),
-        (false, None) => variable_of(key),
+        (false, Some(value)) if config.container.is_some() => format!("{}={value}", env_var_name(key)),
+        (false, Some(value)) => format!("{}=\"{value}\"", env_var_name(key)),
+        (false, None) => env_var_name(key),
     }
 }
 

@@ -8,7 +8,7 @@ use super::{Word, split_words};
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct WrittenFlag {
     /// Its words.
-    whole: Range<usize>,
+    span: Range<usize>,
     /// Its value as written, with quotes; empty if it has none.
     value: Range<usize>,
     /// It has a value, in the same word or the next.
@@ -38,13 +38,13 @@ pub fn places(text: &str, key: &str) -> Option<Vec<Range<usize>>> {
     let mut found: Vec<Range<usize>> = find(text, key)?
         .into_iter()
         .map(|flag| {
-            let rest = &text[flag.whole.end..];
+            let rest = &text[flag.span.end..];
             let blanks = rest.len() - rest.trim_start_matches(' ').len();
             if blanks > 0 && !rest.trim_start_matches(' ').is_empty() {
-                return flag.whole.start..flag.whole.end + blanks;
+                return flag.span.start..flag.span.end + blanks;
             }
-            let before = text[..flag.whole.start].trim_end_matches(' ').len();
-            before..flag.whole.end + blanks
+            let before = text[..flag.span.start].trim_end_matches(' ').len();
+            before..flag.span.end + blanks
         })
         .collect();
     found.reverse();
@@ -68,13 +68,13 @@ fn find(text: &str, key: &str) -> Option<Vec<WrittenFlag>> {
             continue;
         }
         found.push(if inside {
-            WrittenFlag { whole: word.start..word.end, value: behind_equals(text, word)?, valued: true }
+            WrittenFlag { span: word.start..word.end, value: behind_equals(text, word)?, valued: true }
         } else if text[word.start..word.end] != word.text {
             return None;
         } else if let Some(next) = all.get(index + 1).filter(|next| is_value(&next.text)) {
-            WrittenFlag { whole: word.start..next.end, value: next.start..next.end, valued: true }
+            WrittenFlag { span: word.start..next.end, value: next.start..next.end, valued: true }
         } else {
-            WrittenFlag { whole: word.start..word.end, value: word.end..word.end, valued: false }
+            WrittenFlag { span: word.start..word.end, value: word.end..word.end, valued: false }
         });
     }
     Some(found)

@@ -13,7 +13,7 @@ fn observed(id: u64, members: &[u64], revision: u64) -> Observed {
     let row = |number: &u64| MemberState {
         member: Some(member(*number)),
         host: Some(format!("etcd-{number}")),
-        standing: Standing::Healthy,
+        standing: MemberHealth::Healthy,
         revision: Some(revision),
         ..MemberState::unreachable("")
     };
@@ -45,13 +45,13 @@ fn loss_kinds(record: &LastKnown) -> Vec<&LossKind> {
 fn data_loss_is_reported_until_a_run_explains_it() {
     let intact = next_record(None, &observed(7, &[1, 2, 3], 101), 100, false);
     let mut wiped = observed(7, &[1, 2, 3], 1);
-    wiped.members[0].standing = Standing::Unreachable;
+    wiped.members[0].standing = MemberHealth::Unreachable;
     let after_loss = next_record(Some(&intact), &wiped, 0, false);
     assert_eq!(loss_kinds(&after_loss), [&LossKind::Revision { to: 1 }]);
     assert_eq!(after_loss.findings[0].away, ["etcd-1"]);
     // etcd runs but cannot join, because the other members' log is shorter.
     let mut mute = wiped.clone();
-    mute.members[0].standing = Standing::Unhealthy;
+    mute.members[0].standing = MemberHealth::Unhealthy;
     mute.members[0].revision = None;
     assert_eq!(next_record(Some(&intact), &mute, 0, false).findings[0].away, ["etcd-1"]);
     assert_eq!((after_loss.revision, after_loss.keys), (Some(101), Some(100)), "the old state is kept");
@@ -179,7 +179,7 @@ fn a_member_that_returns_after_an_accepted_loss_is_doubted() {
         |observed| CurrentState { cluster: &cluster, observed, keys: Some(0), now: jiff::Timestamp::UNIX_EPOCH };
     let intact = next_record(None, &observed(7, &[1, 2, 3], 101), 100, false);
     let (mut wiped, back) = (observed(7, &[1, 2, 3], 1), observed(7, &[1, 2, 3], 101));
-    (wiped.members[0].standing, wiped.members[0].revision) = (Standing::Unreachable, None);
+    (wiped.members[0].standing, wiped.members[0].revision) = (MemberHealth::Unreachable, None);
     assert!(intact.doubt(&current(&wiped)).loss.is_some(), "before any command has recorded the loss");
     let accepted = LastKnown::accepted(Some(&next_record(Some(&intact), &wiped, 0, false)), &current(&wiped));
     assert!(accepted.findings.is_empty() && !accepted.doubt(&current(&wiped)).exists());

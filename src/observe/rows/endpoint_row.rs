@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Cause, CauseKind, MemberState, Standing, Symptom};
+use crate::cluster::observed::{Cause, CauseKind, MemberHealth, MemberState, Symptom};
 use crate::cluster::version::Version;
 use crate::observe::alarms::Alarm;
 use crate::observe::responses::EndpointResponses;
@@ -31,7 +31,7 @@ pub(super) fn row_from_endpoint(endpoint: &EndpointResponses) -> MemberState {
         Some(Err(_)) if is_not_ready(endpoint) => {
             row.cause = Some(etcd_cause("no leader, and authentication needs quorum"));
             row.version = version_over_http(endpoint);
-            row.standing = Standing::Unhealthy;
+            row.standing = MemberHealth::Unhealthy;
         }
         Some(Err(error)) if error.fault == Fault::Auth => fill_without_login(&mut row, endpoint),
         Some(Err(error)) => {
@@ -52,7 +52,7 @@ pub(super) fn row_from_endpoint(endpoint: &EndpointResponses) -> MemberState {
                 Fault::Dns | Fault::Connect | Fault::Timeout | Fault::NoResponse | Fault::ConnectionLost | Fault::Tls
             );
             if stalled || !unreachable {
-                row.standing = Standing::Unhealthy;
+                row.standing = MemberHealth::Unhealthy;
             }
         }
         None => {
@@ -63,7 +63,7 @@ pub(super) fn row_from_endpoint(endpoint: &EndpointResponses) -> MemberState {
 }
 
 fn fill_status(row: &mut MemberState, status: &EndpointStatus, took_ms: f64) {
-    row.standing = Standing::Healthy;
+    row.standing = MemberHealth::Healthy;
     row.version = status.version;
     row.latency_ms = Some(took_ms);
     row.db_size = Some(status.db_size);
@@ -77,7 +77,7 @@ fn fill_status(row: &mut MemberState, status: &EndpointStatus, took_ms: f64) {
     row.certificate_not_after = status.certificate_not_after;
     row.trusted_ca.clone_from(&status.trusted_ca);
     if status.leader.is_none() {
-        row.standing = Standing::Unhealthy;
+        row.standing = MemberHealth::Unhealthy;
         row.cause = Some(etcd_cause("no leader"));
     }
 }
@@ -97,8 +97,8 @@ fn diagnose_expired_peer_certificate(endpoint: &EndpointResponses) -> Option<Cau
 /// comes from memory.
 fn check_read(row: &mut MemberState, endpoint: &EndpointResponses) {
     let Some(Err(error)) = &endpoint.read else { return };
-    if row.standing == Standing::Healthy && matches!(error.fault, Fault::Timeout | Fault::NoResponse) {
-        row.standing = Standing::Unhealthy;
+    if row.standing == MemberHealth::Healthy && matches!(error.fault, Fault::Timeout | Fault::NoResponse) {
+        row.standing = MemberHealth::Unhealthy;
         row.cause =
             Some(etcd_cause(&format!("etcd reports its status, but linearizable reads fail ({})", error.message)));
     }
@@ -108,7 +108,7 @@ fn check_read(row: &mut MemberState, endpoint: &EndpointResponses) {
 fn fill_without_login(row: &mut MemberState, endpoint: &EndpointResponses) {
     row.cause = endpoint.status_error().map(crate::op::CallError::cause);
     row.version = version_over_http(endpoint);
-    row.standing = if endpoint.confirms_quorum() { Standing::Healthy } else { Standing::Unhealthy };
+    row.standing = if endpoint.confirms_quorum() { MemberHealth::Healthy } else { MemberHealth::Unhealthy };
 }
 
 pub(super) fn distinct_alarm_kinds<'a>(alarms: impl Iterator<Item = &'a Alarm>) -> Vec<String> {

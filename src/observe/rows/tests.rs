@@ -5,7 +5,7 @@ use crate::observe::sample::assert_contains;
 use crate::op::{CallError, EtcdResponse};
 
 /// The health and cause of a member that has a leader and returns `read` for a linearizable read.
-fn standing(read: Option<Result<EtcdResponse, CallError>>) -> (Standing, Option<String>) {
+fn standing(read: Option<Result<EtcdResponse, CallError>>) -> (MemberHealth, Option<String>) {
     let status = EndpointStatus { leader: Some(Id(1)), ..EndpointStatus::default() };
     let endpoint = EndpointResponses {
         status: Some(Ok((status, 1.0))),
@@ -21,7 +21,7 @@ fn member_is_unhealthy_if_reads_time_out() {
     let failed = |fault| Err(CallError::new(fault, "read", "http://etcd-1:2379", "no answer within 2 s"));
     for fault in [Fault::NoResponse, Fault::Timeout] {
         let (standing, cause) = standing(Some(failed(fault)));
-        assert_eq!(standing, Standing::Unhealthy);
+        assert_eq!(standing, MemberHealth::Unhealthy);
         assert_eq!(
             cause.as_deref(),
             Some("etcd reports its status, but linearizable reads fail (no answer within 2 s)")
@@ -29,7 +29,7 @@ fn member_is_unhealthy_if_reads_time_out() {
     }
     // These are not faults. A learner refuses reads, and a user may lack read permission.
     for read in [Some(failed(Fault::Refused)), Some(failed(Fault::Auth)), Some(Ok(EtcdResponse::ReadDenied)), None] {
-        assert_eq!(standing(read), (Standing::Healthy, None));
+        assert_eq!(standing(read), (MemberHealth::Healthy, None));
     }
 }
 

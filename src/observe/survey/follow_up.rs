@@ -3,7 +3,7 @@
 use super::Survey;
 use super::destination::guess_direct_urls;
 use crate::cluster::member::Member;
-use crate::cluster::model::needed;
+use crate::cluster::model::quorum_size;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::host::settings::quota::DEFAULT;
@@ -119,7 +119,7 @@ impl Survey<'_> {
         let entries = self.responses.endpoints.iter();
         let entries = entries.filter(|entry| entry.configured || entry.expected_member.is_some());
         let may_vote = entries.filter(|entry| !dead(entry)).count();
-        if may_vote >= needed(voters.max(1)) {
+        if may_vote >= quorum_size(voters.max(1)) {
             self.retry_later(endpoint, EndpointQuery::Status);
         }
     }
@@ -222,7 +222,7 @@ impl Survey<'_> {
 
     fn inspect_service_now(&mut self, endpoint: usize) {
         let Some(host) = self.host(endpoint) else { return };
-        if self.transport.reaches_hosts() && self.inspected_hosts.insert(host.name.clone()) {
+        if self.transport.can_reach_hosts() && self.inspected_hosts.insert(host.name.clone()) {
             self.send(endpoint, EndpointQuery::Service, self.timeout);
         }
     }

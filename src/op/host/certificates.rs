@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::script::{Script, ScriptVariables};
 use super::{HostQuery, ManualContext, Op};
 use crate::base::frame::Frame;
-use crate::cluster::certificate::{Certificate, all, find_limiting_ca};
+use crate::cluster::certificate::{Certificate, decode_pem, find_limiting_ca};
 use crate::cluster::host::Host;
 use crate::findings::Check;
 use crate::host::service::{ServiceState, titled};
@@ -52,8 +52,9 @@ impl CertificatesState {
             return file.not_after;
         }
         let setting = if file.setting.starts_with("peer-") { "peer-trusted-ca-file" } else { "trusted-ca-file" };
-        let bundle = self.files.iter().find(|one| one.setting == setting).map(|one| all(&one.pem)).unwrap_or_default();
-        find_limiting_ca(&all(&file.pem), &bundle).map_or(file.not_after, |ca| ca.not_after.min(file.not_after))
+        let bundle =
+            self.files.iter().find(|one| one.setting == setting).map(|one| decode_pem(&one.pem)).unwrap_or_default();
+        find_limiting_ca(&decode_pem(&file.pem), &bundle).map_or(file.not_after, |ca| ca.not_after.min(file.not_after))
     }
 }
 
@@ -200,7 +201,7 @@ pub fn parse_response(
 /// The validity period of the leaf certificate. A CA bundle may hold an expired CA next to its successor, so valid CAs
 /// are preferred, then the latest expiry.
 fn relevant_validity(text: &str, cas: bool, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
-    let mut all = Certificate::all(text).into_iter().map(|one| (one.not_before, one.not_after));
+    let mut all = Certificate::all_from_pem(text).into_iter().map(|one| (one.not_before, one.not_after));
     if !cas {
         return all.next();
     }

@@ -93,7 +93,7 @@ fn parse_link(url: &str, line: &str, service: &ServiceState) -> Option<PeerLinkS
     let (network, files, resolved) = (fields.next()?, fields.next()?, fields.next()?);
     let probe = Probe::parse(fields.next()?)?;
     let has_certificate = tls_file(&service.settings, "peer-", "cert-file").is_some();
-    let lacks_files = files != "own" && (has_certificate || service.process_unread.is_some());
+    let lacks_files = files != "own" && (has_certificate || service.process_read_error.is_some());
     let reply = match probe.reply(parse_url(url)?.is_https) {
         PeerReply::Failed(LinkFault::Rejected | LinkFault::SourceAddress(_)) if lacks_files => PeerReply::Connected,
         PeerReply::Failed(_) | PeerReply::Unknown(_) if network != "same" => {

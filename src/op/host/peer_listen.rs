@@ -54,7 +54,7 @@ fn free_address(PeerListen { address, port, .. }: &PeerListen, service: &Service
     let wanted = Address { is_https: false, host: address.clone(), port: *port };
     let urls = LISTENERS.iter().flat_map(|(key, default)| service.setting(key).unwrap_or(default).split(','));
     let is_taken = urls.filter_map(parse_url).any(|place| excludes(&place, &wanted));
-    let is_own = service.ground.addresses.as_ref().is_some_and(|own| own.contains(&ip));
+    let is_own = service.start_environment.addresses.as_ref().is_some_and(|own| own.contains(&ip));
     (is_own && !is_taken).then(|| wanted.host_and_port())
 }
 
@@ -72,7 +72,7 @@ mod tests {
         let setting = Setting { value: "https://10.0.0.1:2379".to_owned(), from: SettingFrom::Flag };
         let settings = [("listen-client-urls".to_owned(), setting)].into();
         let mut service = ServiceState { settings, ..ServiceState::default() };
-        service.ground.addresses = Some(vec!["10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
+        service.start_environment.addresses = Some(vec!["10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
         let free = |address: &str| free_address(&listen(address, 2379), &service);
         assert_eq!(free("10.0.0.2").as_deref(), Some("10.0.0.2:2379"));
         assert_eq!(free("10.0.0.1"), None, "etcd itself listens there");

@@ -63,7 +63,7 @@ fn own_addresses(op: &PeerReach, service: &ServiceState) -> String {
     for listener in listeners.filter(|listener| listener.port == *port) {
         if listener.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
             own.push(HOSTNAME_LOOPBACK.to_owned());
-            own.extend(service.ground.addresses.iter().flatten().map(IpAddr::to_string));
+            own.extend(service.start_environment.addresses.iter().flatten().map(IpAddr::to_string));
         } else {
             own.push(listener.host);
         }
@@ -82,7 +82,7 @@ mod tests {
             let setting = Setting { value: listens.to_owned(), from: SettingFrom::Flag };
             let mut service =
                 ServiceState { settings: [(FOR_PEERS.to_owned(), setting)].into(), ..ServiceState::default() };
-            service.ground.addresses = Some(vec!["127.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
+            service.start_environment.addresses = Some(vec!["127.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()]);
             let address = "10.0.0.2".to_owned();
             own_addresses(&PeerReach { address, port: 2380, tls: true, retry_refused }, &service)
         };

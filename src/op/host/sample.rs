@@ -8,7 +8,7 @@ use crate::base::duration::Span;
 use crate::base::frame::Frame;
 use crate::base::printable::escape_line;
 use crate::cluster::host::Host;
-use crate::cluster::metrics::{OpenFiles, whole};
+use crate::cluster::metrics::{OpenFiles, to_integer};
 use crate::host::service::manager;
 
 /// A control group says nothing about throttling unless it was active in this many periods.
@@ -135,7 +135,7 @@ fn parse_traffic(line: &str) -> Option<Traffic> {
     Some(Traffic {
         local: escape_line(local),
         remote: escape_line(remote),
-        connections: whole(figures.next()?),
+        connections: to_integer(figures.next()?),
         sent_bytes: figures.next()?,
         received_bytes: figures.next()?,
         segments: figures.next()?,
@@ -179,7 +179,7 @@ mod tests {
         ])
         .unwrap();
         assert_eq!((sample.cpu_wait, sample.throttled, sample.stolen), (Some(0.5), Some(0.75), Some(0.4)));
-        assert_eq!((whole(sample.blocked * 100.0), whole(sample.stopped)), (50, 0));
+        assert_eq!((to_integer(sample.blocked * 100.0), to_integer(sample.stopped)), (50, 0));
         assert_eq!((sample.peers.len(), sample.peers[0].rtt_ms, sample.clients[0].rtt_ms), (1, Some(0.045), None));
         assert_eq!((sample.writers[0].pid, sample.writers[0].name.as_str()), (41, "my job"));
         assert_eq!(sample.open_files, Some(OpenFiles { open: 33, limit: 1024 }));

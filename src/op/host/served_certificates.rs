@@ -36,7 +36,7 @@ pub fn certificate_mismatch(files: &[CertificateState], served: &[ServedCertific
             return Some(format!("{}: {fault}", port.url));
         }
         let fingerprint = port.fingerprint.as_ref()?;
-        let own = Certificate::first(&file.pem)?.fingerprint;
+        let own = Certificate::first_from_pem(&file.pem)?.fingerprint;
         (*fingerprint != own).then(|| format!("{} does not serve the certificate in {}", port.url, file.path))
     })
 }

@@ -40,7 +40,7 @@ pub struct SettingsEdit {
 
 impl SettingsEdit {
     pub fn new(edit: Edit, config: &ConfigState) -> Self {
-        let exists = config.files.iter().any(|file| file.target == edit.path && file.there);
+        let exists = config.files.iter().any(|file| file.target == edit.path && file.exists);
         Self {
             expected: FileState::from_content(exists.then_some(edit.before.as_str())),
             path: edit.path,

@@ -8,15 +8,15 @@ use crate::etcd_files::backup_list::{Protection, StoredBackup};
 use crate::etcd_files::off_site::{Due, newest_first};
 
 pub fn due(backup_store: &[StoredBackup], there: &[StoredBackup], keep: &Keep, now: Timestamp) -> Due {
-    let whole = || there.iter().filter(|copy| copy.manifest.damage.is_none());
-    let is_there = |kept: &StoredBackup| whole().any(|copy| copy.manifest.name == kept.manifest.name);
+    let intact = || there.iter().filter(|copy| copy.manifest.damage.is_none());
+    let is_there = |kept: &StoredBackup| intact().any(|copy| copy.manifest.name == kept.manifest.name);
     let missing = || backup_store.iter().filter(|kept| !is_there(kept));
     let mut all: Vec<StoredBackup> = missing().cloned().collect();
     for backup in &mut all {
         // A temporary protection is no reason to upload an expired backup.
         backup.protection.take_if(|protection| *protection != Protection::OtherCluster);
     }
-    all.extend(whole().cloned());
+    all.extend(intact().cloned());
     newest_first(&mut all);
     let fates = retention::decide(&all, keep, now);
     let is_wanted = |kept: &&StoredBackup| {

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::{BackupList, Lineage, StoredBackup};
 
 /// Whether two inventory entries have an address in common.
@@ -26,7 +26,7 @@ pub struct KnownBackups<'a> {
 pub fn find_newer<'a>(
     own: KnownBackups<'_>,
     other: KnownBackups<'a>,
-    known: &Remembered,
+    known: &LastKnownState,
     now: Timestamp,
 ) -> Option<&'a StoredBackup> {
     let selected = own.backup_list.newest_of_any_form(&Lineage::of(own.backup_list, own.cluster, known), now);
@@ -40,7 +40,7 @@ pub fn find_newer<'a>(
             backups: [&own.backup_list.backups[..], &other.backup_list.backups].concat(),
             broken: Vec::new(),
         };
-        let lineage = Lineage::of(&both, &cluster, &Remembered { cluster_id, ..known.clone() });
+        let lineage = Lineage::of(&both, &cluster, &LastKnownState { cluster_id, ..known.clone() });
         let newest = other.backup_list.newest_of_any_form(&lineage, now);
         newest.filter(|backup| is_same_entry || backup.manifest.source.cluster_id.is_some())?
     } else {

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::base::clock::{format_days_left, rfc3339};
 use crate::base::hint::{Command, etcdops};
-use crate::cluster::certificate::{Certificate, all, chain};
+use crate::cluster::certificate::{Certificate, build_chain, decode_pem};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::op::CallError;
 use crate::op::host::certificates::CLIENT_SETTING;
@@ -110,11 +110,11 @@ impl Overview {
         }
         // In a server's file, the certificates after the first are its issuers.
         let is_bundle = setting.ends_with("ca-file") || setting == "ca";
-        let mut listed = all(&file.pem);
+        let mut listed = decode_pem(&file.pem);
         if let Some(first) = listed.first().filter(|_| !is_bundle) {
-            listed = chain(first, &listed);
+            listed = build_chain(first, &listed);
         }
-        for (index, certificate) in listed.iter().filter_map(|der| Certificate::read(der)).enumerate() {
+        for (index, certificate) in listed.iter().filter_map(|der| Certificate::from_der(der)).enumerate() {
             let is_issuer = !is_bundle && index > 0;
             let mut known = self.found.iter();
             let known = known.position(|found| found.certificate.fingerprint == certificate.fingerprint);

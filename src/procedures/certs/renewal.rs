@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use self::signer::{Signer, issuers};
 use crate::base::hash::sha256_hex;
-use crate::cluster::certificate::{Certificate, Terms, pem};
+use crate::cluster::certificate::{Certificate, Terms, encode_pem};
 use crate::host::service::ServiceState;
 use crate::op::host::{
     CaKey, CaState, CertificatesState, Command, FileState, Issuer, PathState, Renewed, ServedCertificate,
@@ -29,7 +29,7 @@ impl HostAccess<'_> {
         Some(match op {
             HostOp::ServedCertificates(_) => self.served_certificates().await.map(HostResponse::ServedCertificates),
             HostOp::FindCa(op::FindCa(key)) => self.signer(key, "").await.map(|signer| {
-                let pem = pem(&[signer.ca.certificate]);
+                let pem = encode_pem(&[signer.ca.certificate]);
                 HostResponse::Ca(CaState { pem, key: signer.key_location })
             }),
             HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostResponse::Ca),
@@ -43,7 +43,7 @@ impl HostAccess<'_> {
     }
 
     async fn ask<Q: HostQuery>(&self, query: Q) -> Result<Q::Response, CallError> {
-        self.hosts.ask(self.host, query, self.timeout, self.watch).await
+        self.hosts.query(self.host, query, self.timeout, self.watch).await
     }
 
     async fn change(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostResponse, CallError> {
@@ -227,7 +227,7 @@ impl HostAccess<'_> {
 /// Whether the file still contains the certificate that is to be replaced.
 fn is_old(renewed: &Renewed, state: &CertificatesState) -> bool {
     let file = state.files.iter().find(|file| file.path == renewed.path);
-    let now = file.and_then(|file| Certificate::first(&file.pem));
+    let now = file.and_then(|file| Certificate::first_from_pem(&file.pem));
     now.is_some_and(|certificate| certificate.fingerprint == renewed.fingerprint)
 }
 

@@ -17,7 +17,7 @@ use crate::op::etcd::EndpointStatus;
 use crate::op::host::sample::HostSample;
 use crate::op::{self, Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, HttpRequest, NoProgress, Reply};
 use crate::procedures::health::problems::name;
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// The pause between two probes of the same kind.
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -219,21 +219,21 @@ impl Sampler<'_> {
         let unseen = |reason: &str| (Err(reason.to_owned()), Err(reason.to_owned()));
         let host = match &state.host {
             _ if !self.request.inventory => return unseen("no inventory"),
-            _ if !self.transport.reaches_hosts() => return unseen("--no-ssh"),
+            _ if !self.transport.can_reach_hosts() => return unseen("--no-ssh"),
             None => return unseen("the host is not in the inventory"),
             Some(host) => host,
         };
         let Request { window, logs, timeout, .. } = self.request;
         let client_port = parse_url(&state.endpoint).map_or(2379, |address| address.port);
         let query = op::Sample { length: window, client_port, peer_ports: self.peer_ports.clone() };
-        let sample = ask_host(host, query, self.transport, Span(window.0.saturating_add(timeout.0))).await;
+        let sample = query_host(host, query, self.transport, Span(window.0.saturating_add(timeout.0))).await;
         if let Err(error) = &sample
             && error.fault != Fault::Missing
         {
             return unseen(&error.message);
         }
         let within = logs.0.as_secs();
-        let log = ask_host(host, op::SearchEvents { within, texts: events::TEXTS }, self.transport, timeout).await;
+        let log = query_host(host, op::SearchEvents { within, texts: events::TEXTS }, self.transport, timeout).await;
         let now = self.transport.now().as_second();
         let events = log.map(|log| {
             let recent = log.lines.iter().filter(|line| line.age <= within);

@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::events::{Event, Kind};
 use super::samples::{MemberSamples, Samples};
 use crate::cluster::member::Id;
-use crate::cluster::metrics::whole;
+use crate::cluster::metrics::to_integer;
 
 /// An event explains an election that follows within this many seconds.
 const BEFORE: i64 = 15;
@@ -127,7 +127,7 @@ fn explain(samples: &Samples, old: Id, at: Timestamp, terms: u64) -> (Reason, St
     // An fsync is logged when it ends, which may be long after the election.
     let was_syncing = events.clone().any(|event| match event.kind {
         Kind::SlowFsync { seconds } => {
-            offset(event) >= -AFTER && offset(event).max(0).unsigned_abs() <= whole(seconds) + 2
+            offset(event) >= -AFTER && offset(event).max(0).unsigned_abs() <= to_integer(seconds) + 2
         }
         _ => false,
     });

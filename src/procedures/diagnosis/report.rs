@@ -12,7 +12,7 @@ use super::samples::{MemberSamples, Samples, Source};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{and_list, format_count, format_seconds};
 use crate::cluster::member::Id;
-use crate::cluster::metrics::{OpenFiles, WAL_FSYNC, milliseconds, whole};
+use crate::cluster::metrics::{OpenFiles, WAL_FSYNC, milliseconds, to_integer};
 use crate::cluster::observed::Role;
 use crate::cluster::version::Version;
 
@@ -122,8 +122,8 @@ fn row(samples: &Samples, member: &MemberSamples) -> Row {
         peer_rtt_ms: rounded(member.peer_rtt_ms(&peers)),
         read_ms: rounded(Latency::of(&member.reads).map(|reads| reads.median)),
         cpu_wait_percent: rounded(member.on_host.as_ref().and_then(|host| Some(host.cpu_wait? * 100.0))),
-        client_in_bytes_per_second: member.rate(CLIENT_IN).map(whole),
-        client_out_bytes_per_second: member.rate(CLIENT_OUT).map(whole),
+        client_in_bytes_per_second: member.rate(CLIENT_IN).map(to_integer),
+        client_out_bytes_per_second: member.rate(CLIENT_OUT).map(to_integer),
         file_descriptors: member.open_files(),
     }
 }

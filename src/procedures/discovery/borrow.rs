@@ -10,12 +10,12 @@ use super::tls_search::{CertificateFile, Trust};
 use super::{Connect, DiscoveryError, hosts};
 use crate::base::files::{create_private_dir, sanitize_file_name, write_private};
 use crate::base::memory_file::MemoryFile;
-use crate::cluster::certificate::pem;
+use crate::cluster::certificate::encode_pem;
 use crate::cluster::host::TlsFiles;
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{self, CallError, Fault};
 use crate::transport::tls::Tls;
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 const CA: &str = "ca.crt";
 const CERTIFICATE: &str = "client.crt";
@@ -41,7 +41,7 @@ impl HostFiles {
             return None;
         }
         let part = op::ReadPart { path: path.to_owned(), offset: 0, length };
-        match ask_host(&self.host, part, &*self.transport, HOST_QUERY_TIMEOUT).await {
+        match query_host(&self.host, part, &*self.transport, HOST_QUERY_TIMEOUT).await {
             Ok(part) => Some(part.bytes).filter(|bytes| !bytes.is_empty()),
             Err(error) => {
                 if matches!(error.fault, Fault::Connect | Fault::Timeout | Fault::NoResponse | Fault::ConnectionLost) {
@@ -116,7 +116,7 @@ impl Borrowed {
         self.pins_server |= trust.is_server;
         let earlier = self.files.iter().filter(|file| file.name == CA).flat_map(|file| file.sources.clone());
         let sources = earlier.chain([format!("{host}:{}", trust.file.path)]).collect();
-        let bundle = CopiedFile::new(CA, sources, pem(&self.cas).into_bytes());
+        let bundle = CopiedFile::new(CA, sources, encode_pem(&self.cas).into_bytes());
         draft.tls.ca = Some(self.keep(host, bundle));
     }
 
@@ -128,7 +128,7 @@ impl Borrowed {
         certificate: &CertificateFile,
         (key_path, key): (&str, Vec<u8>),
     ) -> bool {
-        let chain = pem(&certificate.certificates).into_bytes();
+        let chain = encode_pem(&certificate.certificates).into_bytes();
         let certificate = CopiedFile::new(CERTIFICATE, vec![format!("{host}:{}", certificate.path)], chain);
         let key = CopiedFile::new(KEY, vec![format!("{host}:{key_path}")], key);
         if Tls::load(&TlsFiles { ca: None, cert: Some(certificate.path()), key: Some(key.path()) }).is_err() {
@@ -194,7 +194,7 @@ fn free_directory(parent: &Path, name: &str, files: &[CopiedFile]) -> PathBuf {
 mod tests {
     use super::*;
     use crate::base::clock::now;
-    use crate::cluster::certificate::{all, new_ca};
+    use crate::cluster::certificate::{decode_pem, new_ca};
 
     #[test]
     fn the_certificates_of_another_cluster_are_not_overwritten() {
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn only_the_files_that_the_inventory_uses_are_kept() {
         let [one, two] = ["one", "two"].map(|name| new_ca(name, now()).unwrap());
-        let file = |text: &str| CertificateFile { path: "/tls/server.crt".to_owned(), certificates: all(text) };
+        let file = |text: &str| CertificateFile { path: "/tls/server.crt".to_owned(), certificates: decode_pem(text) };
         let (mut borrowed, mut draft) = (Borrowed::default(), ClusterDraft::default());
         for (host, own) in [("a", &one), ("b", &two), ("c", &two)] {
             borrowed.add_ca(&mut draft, host, Trust { file: file(&own.certificate), is_server: true });

@@ -15,8 +15,8 @@ use crate::cluster::observed::{CauseKind, MemberState, Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op;
 use crate::op::query::HOST_QUERY_TIMEOUT;
-use crate::transport::ask_host;
 use crate::transport::host::SshAliases;
+use crate::transport::query_host;
 
 fn addresses(urls: &[String]) -> Vec<Address> {
     urls.iter().filter_map(|url| parse_url(url)).collect()
@@ -72,7 +72,7 @@ pub(super) async fn resolve_on_seed(
     let transport = connector.connect(&hosts::with_hosts(draft, std::slice::from_ref(&seed.host))?)?;
     let peer_urls = unknown.iter().flat_map(|member| member.peer_urls.clone()).collect();
     let query = op::InspectWithLinks { peer_urls, ..Default::default() };
-    let links = ask_host(&seed.host, query, &*transport, HOST_QUERY_TIMEOUT)
+    let links = query_host(&seed.host, query, &*transport, HOST_QUERY_TIMEOUT)
         .await
         .map(|service| service.peer_links)
         .unwrap_or_default();

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use rustls::pki_types::CertificateDer;
 
 use crate::cluster::certificate::path::allows_clients;
-use crate::cluster::certificate::{Certificate, all, chains_to, pem};
+use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::host::service::ServiceState;
 use crate::host::settings::tls::{tls_file, tls_switch};
 
@@ -98,7 +98,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
     async fn certificates(&self, path: &str) -> Option<CertificateFile> {
         let (path, content) = self.find(path, LARGEST).await?;
         let lines: Vec<String> = String::from_utf8_lossy(&content).lines().map(|line| line.trim().to_owned()).collect();
-        let certificates = all(&lines.join("\n"));
+        let certificates = decode_pem(&lines.join("\n"));
         (!certificates.is_empty()).then_some(CertificateFile { path, certificates })
     }
 
@@ -201,7 +201,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
         let file = self.certificates(&pair.certificate).await?;
         let leaf = file.certificates.first()?;
         let is_usable = allows_clients(leaf)
-            && Certificate::read(leaf)?.validity_error(now).is_none()
+            && Certificate::from_der(leaf)?.validity_error(now).is_none()
             && trusted.is_none_or(|trusted| is_trusted(&file, &trusted.certificates));
         if !is_usable {
             return None;
@@ -212,7 +212,7 @@ impl<R: AsyncFn(&str, u64) -> Option<Vec<u8>>> Search<'_, R> {
 }
 
 fn is_trusted(file: &CertificateFile, cas: &[CertificateDer<'static>]) -> bool {
-    let chain = pem(&file.certificates);
+    let chain = encode_pem(&file.certificates);
     cas.iter().any(|ca| file.certificates.first() == Some(ca) || chains_to(&chain, ca, &[]))
 }
 

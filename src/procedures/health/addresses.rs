@@ -5,7 +5,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::problem::{Code, Problem, warning};
 use crate::findings::{CheckResult, Links, Outcome};
 use crate::host::service::{AddressChange, ServiceState};
@@ -20,7 +20,7 @@ pub(super) fn check(
     let is_alone = observed.members.iter().filter(|state| state.member.is_some()).count() == 1;
     let names: Vec<&str> = hosts.iter().map(|(host, _)| host.as_str()).collect();
     let found = own_units(cluster, observed, hosts).into_iter().filter_map(|(host, service)| {
-        let member = observed.on_host(host).filter(|state| state.standing == Standing::Healthy)?.member.as_ref()?;
+        let member = observed.on_host(host).filter(|state| state.standing == MemberHealth::Healthy)?.member.as_ref()?;
         // A peer URL that the other members reach is correct, whatever addresses the host has.
         let is_cut = || matches!(links.reached(host, &names), Outcome::Failed(_));
         let peer = || stale_peer_url(host, service, member).filter(|_| is_alone || is_cut());
@@ -75,15 +75,19 @@ mod tests {
             config: config.into(),
             ..ServiceState::default()
         };
-        service.ground.addresses = Some(vec!["10.0.0.21".parse().unwrap()]);
+        service.start_environment.addresses = Some(vec!["10.0.0.21".parse().unwrap()]);
         service
     }
 
     fn problems(service: ServiceState, client: &str, peer: &str) -> Vec<(Code, String)> {
         let (client_urls, peer_urls) = (vec![format!("https://{client}:2379")], vec![format!("https://{peer}:2380")]);
         let member = Some(Member { peer_urls, client_urls, ..sample::member(1) });
-        let state =
-            MemberState { member, host: Some("cp".to_owned()), standing: Standing::Healthy, ..MemberState::default() };
+        let state = MemberState {
+            member,
+            host: Some("cp".to_owned()),
+            standing: MemberHealth::Healthy,
+            ..MemberState::default()
+        };
         let observed = Observed { members: vec![state], ..Observed::default() };
         let results = check(&ClusterConfig::default(), &observed, &[("cp".to_owned(), service)], &Links::default());
         let problem = |result: CheckResult| match result.outcome {

@@ -8,10 +8,10 @@ use super::next_start::{UnitOnHost, own_units, results};
 use super::problems::and_list;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::certificate::{Certificate, all, chains_to, find_limiting_ca};
+use crate::cluster::certificate::{Certificate, chains_to, decode_pem, find_limiting_ca};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::problem::{Code, Problem, critical, warning};
 use crate::findings::{Check, CheckResult};
 use crate::host::service::ServiceState;
@@ -28,7 +28,7 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
     let mut found = results(Check::Certificates, observed, &units);
     // An unhealthy member has a problem of its own.
     let healthy = units.iter().filter_map(|(host, service)| {
-        let member = observed.on_host(host).filter(|state| state.standing == Standing::Healthy)?;
+        let member = observed.on_host(host).filter(|state| state.standing == MemberHealth::Healthy)?;
         Some(Peer { host, service, member })
     });
     let peers: Vec<Peer<'_>> = healthy.collect();
@@ -66,7 +66,7 @@ struct Peer<'a> {
 
 impl Peer<'_> {
     fn certificates(&self, path: &str) -> Option<&str> {
-        Some(self.service.ground.needs.pem.get(path)?.certificates.as_str()).filter(|pem| !pem.is_empty())
+        Some(self.service.start_environment.needs.pem.get(path)?.certificates.as_str()).filter(|pem| !pem.is_empty())
     }
 
     /// The certificates in a peer TLS file of the next start.
@@ -81,7 +81,7 @@ impl Peer<'_> {
     /// The host of the peer URL, if the next start has another peer certificate that is not valid for it.
     fn uncovered_name(&self) -> Option<String> {
         self.service.at_next_start.get("peer-cert-file")?;
-        let names = Certificate::first(self.peer_file("cert-file")?)?.names;
+        let names = Certificate::first_from_pem(self.peer_file("cert-file")?)?.names;
         let covers = |host: &String| {
             let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
             names.iter().any(|name| name.eq_ignore_ascii_case(host) || Some(name) == wildcard.as_ref())
@@ -132,10 +132,10 @@ impl Peer<'_> {
             let Some(pem) = self.certificates(path) else { continue };
             if key.ends_with("ca-file") {
                 // An expired CA may be next to its successor.
-                let last = Certificate::all(pem).into_iter().max_by_key(|ca| ca.not_after);
+                let last = Certificate::all_from_pem(pem).into_iter().max_by_key(|ca| ca.not_after);
                 ends.extend(last.map(|ca| (ca.not_after, path, Some(ca.subject))));
             } else {
-                ends.extend(Certificate::first(pem).map(|own| (own.not_after, path, None)));
+                ends.extend(Certificate::first_from_pem(pem).map(|own| (own.not_after, path, None)));
                 chains.push((if key.starts_with("peer-") { "peer-" } else { "" }, path, pem));
             }
         }
@@ -144,8 +144,8 @@ impl Peer<'_> {
         for (prefix, path, pem) in chains {
             let bundle_path = tls_file(&self.service.config.settings, prefix, "trusted-ca-file").unwrap_or_default();
             let bundle = self.certificates(bundle_path).unwrap_or_default();
-            if let Some(ca) = find_limiting_ca(&all(pem), &all(bundle)) {
-                let path = if Certificate::all(bundle).contains(&ca) { bundle_path } else { path };
+            if let Some(ca) = find_limiting_ca(&decode_pem(pem), &decode_pem(bundle)) {
+                let path = if Certificate::all_from_pem(bundle).contains(&ca) { bundle_path } else { path };
                 ends.push((ca.not_after, path, Some(ca.subject)));
             }
         }
@@ -173,13 +173,13 @@ impl Peer<'_> {
 
     /// Whether this member trusts the peer certificate of another. `None`: it verifies none, or a file is unknown.
     fn trusts(&self, other: &Peer<'_>) -> Option<bool> {
-        let cas = all(self.peer_file("trusted-ca-file")?);
+        let cas = decode_pem(self.peer_file("trusted-ca-file")?);
         let Some(presented) = other.peer_file("cert-file") else {
             // No CA signs a certificate of auto-TLS.
             let is_automatic = other.peer_setting("cert-file").is_none() && other.peer_setting("auto-tls").is_some();
             return is_automatic.then_some(false);
         };
-        let is_listed = all(presented).first().is_some_and(|own| cas.contains(own));
+        let is_listed = decode_pem(presented).first().is_some_and(|own| cas.contains(own));
         Some(is_listed || cas.iter().any(|ca| chains_to(presented, ca, &[])))
     }
 
@@ -232,14 +232,14 @@ mod tests {
         for (number, (own, trusted)) in (1..).zip(files) {
             let host = format!("etcd-{number}");
             let member = Member { peer_urls: vec![format!("https://{host}:2380")], ..sample::member(number) };
-            let (member, standing) = (Some(member), Standing::Healthy);
+            let (member, standing) = (Some(member), MemberHealth::Healthy);
             observed.members.push(MemberState { member, host: Some(host.clone()), standing, ..MemberState::default() });
             let mut config = ConfigState::default();
             let mut service = ServiceState { started_at: Some(2_000_000_000), age: Some(0), ..ServiceState::default() };
             for (key, pem) in [("peer-cert-file", own), ("peer-trusted-ca-file", trusted)] {
                 config.settings.insert(key.to_owned(), Setting { value: format!("/{key}"), from: SettingFrom::Flag });
                 let file = PemFile { certificates: pem.to_owned(), ..PemFile::default() };
-                service.ground.needs.pem.insert(format!("/{key}"), file);
+                service.start_environment.needs.pem.insert(format!("/{key}"), file);
             }
             hosts.push((host, ServiceState { config: config.into(), ..service }));
         }
@@ -262,7 +262,7 @@ mod tests {
             config.settings.insert("peer-trusted-ca-file".to_owned(), trusted);
             let mut service = ServiceState { started_at: Some(2_000_000_000), age: Some(0), ..ServiceState::default() };
             service.config = config.into();
-            service.ground.needs.pem.insert("/ca.crt".to_owned(), file(ca.pem()));
+            service.start_environment.needs.pem.insert("/ca.crt".to_owned(), file(ca.pem()));
             let nearby = [("/apiserver-etcd-client.crt", client), ("/apiserver.crt", self_signed(2020))];
             service.traces.certificates = nearby.map(|(path, pem)| (path.to_owned(), file(pem))).into();
             let problem = Peer { host: "cp", service: &service, member: &MemberState::default() }.of_clients()?;

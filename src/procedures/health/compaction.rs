@@ -4,7 +4,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::format_thousands;
 use crate::base::size::format_bytes;
 use crate::cluster::host::ServiceKind;
-use crate::cluster::metrics::whole;
+use crate::cluster::metrics::to_integer;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
 use crate::host::service::ServiceState;
@@ -45,7 +45,7 @@ fn has_no_compactor(service: &ServiceState) -> bool {
     let is_kubernetes = matches!(service.kind, ServiceKind::StaticPod | ServiceKind::K3s)
         || service.traces.kubeadm
         || !service.api_server_endpoints.is_empty();
-    let is_known = service.process_unread.is_none() && service.config.not_understood().is_none();
+    let is_known = service.process_read_error.is_none() && service.config.not_understood().is_none();
     let retention = service.setting("auto-compaction-retention").unwrap_or_default();
     is_known && !is_kubernetes && !retention.contains(|digit: char| ('1'..='9').contains(&digit))
 }
@@ -59,7 +59,7 @@ pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceState)]) -> Op
     let history = observed.members.iter().filter(|state| state.member.is_some()).find_map(|state| {
         Some(History {
             revision: state.revision?,
-            compacted: whole(evidence.metrics.get(&state.endpoint)?.value(COMPACT_REVISION)?),
+            compacted: to_integer(evidence.metrics.get(&state.endpoint)?.value(COMPACT_REVISION)?),
             keys: evidence.key_count().unwrap_or(0),
             in_use: state.db_size_in_use.or(state.db_size)?,
             quota: state.db_quota.unwrap_or(quota::DEFAULT),

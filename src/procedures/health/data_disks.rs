@@ -23,7 +23,7 @@ fn nearly_full(service: &ServiceState) -> Option<(&'static str, &DiskState)> {
 }
 
 fn runs(service: &ServiceState) -> bool {
-    service.main_pid.is_some() || service.ground.runs_on.is_some()
+    service.main_pid.is_some() || service.start_environment.runs_on.is_some()
 }
 
 /// Checks the data and WAL disks of each host.
@@ -46,9 +46,9 @@ pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost])
 /// One problem for each host that has any.
 fn problems(found: &[UnitOnHost]) -> Vec<Problem> {
     let about = |(host, service): &UnitOnHost| {
-        let left = (!service.defrag_left.is_empty()).then(|| remove_left(host, &service.defrag_left));
+        let left = (!service.defrag_leftovers.is_empty()).then(|| remove_left(host, &service.defrag_leftovers));
         let Some((name, disk)) = nearly_full(service) else {
-            let size = format_bytes(service.defrag_left.values().sum());
+            let size = format_bytes(service.defrag_leftovers.values().sum());
             return Some(warning(
                 Code::DefragLeftover,
                 format!("A failed defragmentation left {size} of temporary files on {host}."),
@@ -73,7 +73,7 @@ mod tests {
         let service = ServiceState {
             main_pid: runs.then_some(7),
             data_disk: Some(DiskState { free, total, device: None }),
-            defrag_left: left.iter().map(|(path, size)| ((*path).to_owned(), *size)).collect(),
+            defrag_leftovers: left.iter().map(|(path, size)| ((*path).to_owned(), *size)).collect(),
             ..ServiceState::default()
         };
         let problems = problems(&[("etcd-2".to_owned(), service)]);

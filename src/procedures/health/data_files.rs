@@ -4,7 +4,7 @@ use super::next_start::{UnitOnHost, own_units, results};
 use super::problems::and_list;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::problem::{Code, Problem, critical};
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::host::service::ServiceState;
@@ -21,7 +21,7 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
         found.push(CheckResult::failed(hosts, problem(&lost, observed)));
     }
     for (host, service) in units {
-        let is_healthy = observed.on_host(host).is_some_and(|state| state.standing == Standing::Healthy);
+        let is_healthy = observed.on_host(host).is_some_and(|state| state.standing == MemberHealth::Healthy);
         let gap = gap(service, is_healthy).filter(|_| lost.iter().all(|one| one.host != host));
         found.extend(gap.map(|gap| CheckResult::of_host(Check::DataFiles, host, Outcome::NotChecked(gap))));
     }
@@ -30,7 +30,7 @@ pub(super) fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitO
 
 /// Why the open files could not be compared with those on disk.
 fn gap(service: &ServiceState, is_healthy: bool) -> Option<Gap> {
-    let files = service.ground.needs.stored.as_ref().filter(|_| is_healthy && service.is_active())?;
+    let files = service.start_environment.needs.stored.as_ref().filter(|_| is_healthy && service.is_active())?;
     match &files.open {
         None => Some(Gap::Unavailable("the process that has the WAL open was not found".to_owned())),
         Some(open) => (!open.db).then(|| Gap::Failed("etcd is replacing its database".to_owned())),
@@ -50,8 +50,9 @@ fn problem(lost: &[Lost<'_>], observed: &Observed) -> Problem {
         _ => lost.iter().map(|one| format!("on {}, {}", one.host, one.cause)).collect::<Vec<_>>().join("; "),
     };
     let (runs, it) = if hosts.len() == 1 { ("runs", "it") } else { ("run", "them") };
-    let displaced =
-        lost.iter().filter_map(|one| Some((one.host, one.service.ground.needs.stored.as_ref()?.displaced()?)));
+    let displaced = lost
+        .iter()
+        .filter_map(|one| Some((one.host, one.service.start_environment.needs.stored.as_ref()?.displaced()?)));
     let displaced: Vec<_> = displaced.collect();
     let state = if displaced.len() == lost.len() { "moved or hidden" } else { "deleted" };
     let text =

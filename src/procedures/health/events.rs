@@ -6,7 +6,7 @@ use super::alert::Alert;
 use super::problems::name;
 use super::summary::predicate;
 use super::verdict::Health;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 
 /// The number of events that are kept.
 const KEPT: usize = 20;
@@ -59,9 +59,9 @@ fn member_changes(before: &Observed, now: &Observed) -> Vec<String> {
         None => (lists_known && state.member.is_some()).then_some("was added"),
         Some(earlier) if earlier.standing == state.standing => None,
         Some(_) => Some(match state.standing {
-            Standing::Healthy => "is up",
-            Standing::Unhealthy => "is unhealthy",
-            Standing::Unreachable => "is unreachable",
+            MemberHealth::Healthy => "is up",
+            MemberHealth::Unhealthy => "is unhealthy",
+            MemberHealth::Unreachable => "is unreachable",
         }),
     };
     let is_removed = |state: &&MemberState| lists_known && state.member.is_some() && same_member(now, state).is_none();

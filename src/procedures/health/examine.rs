@@ -24,7 +24,7 @@ use super::{
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::findings::Gap;
 use crate::host::service::ServiceState;
 use crate::host::settings::quota;
@@ -272,7 +272,7 @@ fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceState)]) -> Ev
         for state in evidence.observed.members.iter_mut().filter(|state| state.host.as_ref() == Some(host)) {
             state.db_quota = state.db_quota.or(configured);
         }
-        let is_unhealthy = evidence.observed.on_host(host).is_some_and(|state| state.standing != Standing::Healthy);
+        let is_unhealthy = evidence.observed.on_host(host).is_some_and(|state| state.standing != MemberHealth::Healthy);
         if (is_unhealthy || is_split) && !matches!(evidence.services.get(host), Some(Ok(_))) {
             evidence.services.insert(host.clone(), Ok(service.clone()));
         } else if let Some(Ok(known)) = evidence.services.get_mut(host) {

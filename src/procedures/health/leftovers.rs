@@ -6,7 +6,7 @@ use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::Gap;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::observe::query_hosts;
@@ -19,7 +19,7 @@ pub use crate::observe::known_runs::HostLeftovers;
 
 /// Asks these hosts in parallel, each within `timeout`. Asks none if the transport does not reach hosts.
 pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span) -> Vec<HostLeftovers> {
-    let hosts = if transport.reaches_hosts() { hosts } else { &[] };
+    let hosts = if transport.can_reach_hosts() { hosts } else { &[] };
     query_hosts(hosts, op::Leftovers { any_freeze: true }, transport, timeout).await
 }
 
@@ -88,8 +88,9 @@ impl Leftover {
 
 /// Reports the hosts that did not respond: their leftovers are unknown. A host whose member is unreachable has a
 /// problem already.
-pub fn unanswered_host(found: &[HostLeftovers], observed: &Observed) -> Vec<Problem> {
-    let is_reported = |host: &str| observed.on_host(host).is_some_and(|state| state.standing == Standing::Unreachable);
+pub fn report_unreachable_hosts(found: &[HostLeftovers], observed: &Observed) -> Vec<Problem> {
+    let is_reported =
+        |host: &str| observed.on_host(host).is_some_and(|state| state.standing == MemberHealth::Unreachable);
     let silent: Vec<String> = found
         .iter()
         .filter(|(host, _)| !is_reported(host))
@@ -177,14 +178,17 @@ mod tests {
     #[test]
     fn a_host_that_could_not_be_asked_is_named() {
         let asked = ("etcd-1".to_owned(), Ok(LeftoversState::default()));
-        assert_eq!(unanswered_host(std::slice::from_ref(&asked), &Observed::default()), Vec::new());
+        assert_eq!(report_unreachable_hosts(std::slice::from_ref(&asked), &Observed::default()), Vec::new());
         let error = CallError::new(Fault::Timeout, "look for what was left", "etcd-2", "no answer in time");
         let found = [asked, ("etcd-2".to_owned(), Err(error))];
-        assert_contains(&unanswered_host(&found, &Observed::default())[0].text, "on etcd-2 (no answer in time)");
+        assert_contains(
+            &report_unreachable_hosts(&found, &Observed::default())[0].text,
+            "on etcd-2 (no answer in time)",
+        );
         let down =
             MemberState { host: Some("etcd-2".to_owned()), member: Some(member(2)), ..MemberState::unreachable("") };
         let observed = Observed { members: vec![down], ..Observed::default() };
-        assert_eq!(unanswered_host(&found, &observed), [], "it is reported as down");
+        assert_eq!(report_unreachable_hosts(&found, &observed), [], "it is reported as down");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use crate::host::service::ServiceState;
 use crate::op::{self, CallError};
 use crate::step::actions::service_inspect::{effective_log_level, is_debug_until_restart};
 use crate::step::log_level;
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// The name of the override and of its timer on a host.
 const DEBUG_LOG: &str = "debug-log";
@@ -47,11 +47,11 @@ pub async fn ask(hosts: &[&str], transport: &dyn Transport, timeout: Span) -> Ve
 }
 
 async fn on_host(host: &str, transport: &dyn Transport, timeout: Span) -> Result<Logging, CallError> {
-    let service = ask_host(host, op::InspectService, transport, timeout).await?;
+    let service = query_host(host, op::InspectService, transport, timeout).await?;
     let log = if service.version.is_none_or(Version::log_level_needs_restart) {
         None
     } else {
-        Some(ask_host(host, log_level::query(), transport, timeout).await)
+        Some(query_host(host, log_level::query(), transport, timeout).await)
     };
     let level = service.is_active().then(|| effective_log_level(&service, log.as_ref().map(Result::as_ref)));
     Ok(Logging { level, until: until(&service) })

@@ -4,7 +4,7 @@ use super::next_start::UnitOnHost;
 use super::problems::and_list;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::quote::quote;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, Problem, warning};
 use crate::host::service::boot::{BootFault, StorageFault};
@@ -17,9 +17,9 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
     let mut shared: Vec<(&BootFault, Vec<String>)> = Vec::new();
     for (host, service) in units.iter().filter(|(host, _)| !observed.is_new_on(host)) {
         // A stopped member may be disabled on purpose, and a masked or deleted unit has a problem of its own.
-        let should_start = service.is_active() && service.ground.needs.unit.is_none();
+        let should_start = service.is_active() && service.start_environment.needs.unit.is_none();
         let matters = |fault: &&BootFault| should_start || matches!(fault, BootFault::Storage { .. });
-        for fault in service.boot.iter().filter(matters) {
+        for fault in service.boot_faults.iter().filter(matters) {
             match shared.iter_mut().find(|(known, _)| *known == fault) {
                 Some((_, hosts)) => hosts.push(host.clone()),
                 None => shared.push((fault, vec![host.clone()])),
@@ -34,7 +34,7 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
 /// The members that serve although systemd still waits for their start.
 fn check_readiness(observed: &Observed, units: &[&UnitOnHost]) -> Option<CheckResult> {
     let stuck = units.iter().filter(|(host, service)| {
-        let serves = observed.on_host(host).is_some_and(|state| state.standing == Standing::Healthy);
+        let serves = observed.on_host(host).is_some_and(|state| state.standing == MemberHealth::Healthy);
         serves && service.awaits_readiness() && service.age.is_some_and(|age| age >= READY_SECONDS)
     });
     let hosts: Vec<String> = stuck.map(|(host, _)| host.clone()).collect();

@@ -8,7 +8,7 @@ use super::{next_boot, settings_drift};
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::{ClusterConfig, Host};
-use crate::cluster::observed::{Observed, Remembered};
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::cluster::version::Version;
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
@@ -66,7 +66,7 @@ pub fn problems(cluster: &ClusterConfig, found: &[UnitOnHost], observed: &Observ
 }
 
 fn misplaced(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<Misplaced> {
-    let before = Remembered::default();
+    let before = LastKnownState::default();
     let homes = Homes::new(cluster, observed, &before);
     let units = |name: &str| hosts.iter().find(|(host, _)| host == name).map(|(_, service)| service);
     cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units)).collect()
@@ -85,7 +85,7 @@ pub(super) fn own_units<'h>(
 /// Why etcd's settings are not fully known. A setup such as a wrapper script never reveals them all.
 fn unread(service: &ServiceState) -> Option<Gap> {
     let doubt = service.config.doubt_about_start().map(Doubt::to_string);
-    let process = || service.process_unread.as_ref().map(|_| "reading etcd's process needs root".to_owned());
+    let process = || service.process_read_error.as_ref().map(|_| "reading etcd's process needs root".to_owned());
     doubt.or_else(process).map(Gap::Unavailable)
 }
 
@@ -95,7 +95,7 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
     let mut others = Vec::new();
     for (host, service) in units {
         // A new member has nothing to continue, and a stopped one is explained elsewhere.
-        let runs = service.main_pid.is_some() || service.ground.runs_on.is_some();
+        let runs = service.main_pid.is_some() || service.start_environment.runs_on.is_some();
         let is_abandoned = service.fenced && observed.quorum_verified && observed.on_host(host).is_none();
         let matters = |fault: &StartFault| {
             (fault.check, fault.code) == (check, Code::NextStartUnsafe)
@@ -114,7 +114,7 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
                 None => shared.push(SharedFault { hosts: vec![host], fault, shared_text }),
             }
         }
-        let gap = service.ground.needs.unchecked.iter().find(|(of, _)| *of == check && service.is_active());
+        let gap = service.start_environment.needs.unchecked.iter().find(|(of, _)| *of == check && service.is_active());
         let outcome = gap.map_or(Outcome::Passed, |(_, gap)| Outcome::NotChecked(gap.clone()));
         others.push(CheckResult::of_host(check, host, outcome));
     }
@@ -181,7 +181,8 @@ impl SharedFault<'_> {
 fn before_upgrade(found: &[&UnitOnHost]) -> Option<CheckResult> {
     // A member of 3.6 has such requests for a while after its upgrade.
     let old = |(_, service): &&&UnitOnHost| service.version.is_some_and(Version::has_v2_api);
-    let left = |(host, service): &&UnitOnHost| Some((host.clone(), service.ground.v2_before_upgrade.clone()?));
+    let left =
+        |(host, service): &&UnitOnHost| Some((host.clone(), service.start_environment.v2_before_upgrade.clone()?));
     let (hosts, requests): (Vec<String>, Vec<String>) = found.iter().filter(old).filter_map(left).unzip();
     let request = requests.first()?;
     let problem = notice(
@@ -231,7 +232,7 @@ mod tests {
     #[test]
     fn one_fault_in_the_settings_of_several_hosts_is_one_line() {
         let why_not_restorable =
-            ConfigState { exists: true, lacks: vec!["/etc/etcd.env".to_owned()], ..ConfigState::default() };
+            ConfigState { exists: true, missing_files: vec!["/etc/etcd.env".to_owned()], ..ConfigState::default() };
         let both = reported(&["etcd-1", "etcd-2"], &why_not_restorable);
         assert_eq!(both.len(), 1, "{both:?}");
         assert!(

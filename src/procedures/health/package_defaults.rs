@@ -40,7 +40,7 @@ fn unconfigured_spare(evidence: &Evidence, host: &str, service: &ServiceState) -
     let is_reported = evidence.separate_clusters.iter().any(|separate| separate.host.as_deref() == Some(host));
     let is_spare = evidence.observed.on_host(host).is_none() && evidence.observed.is_new_on(host);
     let runs_etcd = service.kind == ServiceKind::Systemd && service.main_pid.is_some() && service.wrapper().is_none();
-    let has_defaults = service.process_unread.is_none() && service.setting(FOR_PEERS).is_none();
+    let has_defaults = service.process_read_error.is_none() && service.setting(FOR_PEERS).is_none();
     (is_spare && runs_etcd && has_defaults && !is_reported).then(|| {
         warning(
             Code::UnconfiguredEtcd,

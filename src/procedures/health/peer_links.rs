@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::problem::{Code, warning};
 use crate::findings::{Check, CheckResult, Links, Outcome, Report};
 use crate::host::service::{LinkFault, PeerReply, ServiceState};
@@ -49,7 +49,7 @@ pub fn check(
     let tested = LinkTests { observed, hosts };
     // A member that has just stopped refuses connections, and is reported as stopped.
     let has_stopped = |state: &&MemberState| {
-        state.standing != Standing::Healthy
+        state.standing != MemberHealth::Healthy
             && tested.service(member_label(state)).is_some_and(|service| service.main_pid.is_none())
     };
     let members: Vec<&MemberState> = responsive_members(observed).filter(|state| !has_stopped(state)).collect();
@@ -122,7 +122,7 @@ fn is_cut_off(observed: &Observed, links: &Links, state: &MemberState) -> bool {
     let leader = observed.leader.and_then(|leader| observed.by_id(leader));
     let is_cut =
         |leader: &MemberState| matches!(links.between(member_label(state), member_label(leader)), Outcome::Failed(_));
-    state.standing != Standing::Healthy && state.leader.is_none() && leader.is_some_and(is_cut)
+    state.standing != MemberHealth::Healthy && state.leader.is_none() && leader.is_some_and(is_cut)
 }
 
 /// Faults of one family on links of one member are taken to have one cause.
@@ -261,21 +261,21 @@ impl Survey<'_> {
         let is_lost = |other: &str| distrusts(other) || matches!(self.links.between(own, other), Outcome::Failed(_));
         let others: Vec<&str> = self.voters_up().into_iter().filter(|other| *other != own).collect();
 
-        state.standing == Standing::Healthy && !others.is_empty() && others.into_iter().all(is_lost)
+        state.standing == MemberHealth::Healthy && !others.is_empty() && others.into_iter().all(is_lost)
     }
 
     fn voters_up(&self) -> Vec<&str> {
         let is_voter = |state: &&MemberState| state.member.as_ref().is_some_and(|member| !member.learner);
         responsive_members(self.observed)
             .filter(is_voter)
-            .filter(|state| state.standing == Standing::Healthy)
+            .filter(|state| state.standing == MemberHealth::Healthy)
             .map(member_label)
             .collect()
     }
 
     /// How the links reduce the tolerance, if they do.
     fn quorum_risk(&self) -> Option<String> {
-        let (up, needed) = (self.voters_up(), self.observed.model().needed());
+        let (up, needed) = (self.voters_up(), self.observed.model().quorum_size());
         let tolerance = self.links.tolerance(&up, needed).at_most;
         if tolerance >= up.len().saturating_sub(needed) {
             return None;

@@ -22,8 +22,8 @@ pub(super) mod separate;
 mod sides;
 pub(crate) mod space;
 
+mod cluster_wide;
 mod versions;
-mod whole;
 
 use super::verdict::{Circumstances, ClusterVerdict, Quorum};
 use crate::base::hint::{Hint, etcdops};
@@ -35,14 +35,14 @@ use crate::observe::Evidence;
 use crate::op::comparison::host_or_endpoint;
 
 use self::advertised::advertised;
-use self::groups::{TroubledMembers, groups};
+use self::cluster_wide::find_cluster_problem;
+use self::groups::{UnhealthyGroup, groups};
 use self::limits::certificates;
 use self::member::{behind, member, stray};
 use self::membership::{even, learners, unknown_to_inventory, views};
 use self::names::host_or_name;
 pub use self::names::{and_list, name, subject};
 use self::versions::{stale_store, versions};
-use self::whole::whole;
 
 /// A member this many raft entries behind the leader is behind: etcd itself refuses writes at 5000 unapplied ones.
 const BEHIND: u64 = 5000;
@@ -85,27 +85,27 @@ pub(super) fn all(
     if let Some(proxy) = proxy::hides_members(evidence) {
         return vec![placed(proxy)];
     }
-    let ill = members
+    let unhealthy = members
         .iter()
         .filter(|state| !separate::is_reported(evidence, state) && !losses::is_reported(evidence, state))
         .filter(|state| !chains::prevents_connection(state))
         .filter_map(|state| Some((state, member(evidence, cluster, state, (verdict, quorum), around)?)));
-    let mut ill = groups(evidence, ill);
+    let mut unhealthy = groups(evidence, unhealthy);
     let mut first = alarms::all(evidence);
     // A reason that refuses all writes comes first, unless there is no quorum: then only that counts.
-    first.splice(..0, whole(evidence, cluster, (verdict, quorum), &mut ill));
+    first.splice(..0, find_cluster_problem(evidence, cluster, (verdict, quorum), &mut unhealthy));
     first.extend(losses::all(evidence, cluster));
     first.extend(separate::all(evidence, cluster));
     let mut found: Vec<CheckResult> = first.into_iter().map(placed).collect();
     found.extend(chains::all(members, around.now));
     // A plugin's line has room for one problem: the reason for the verdict comes before a warning about the coming weeks.
-    found.extend(ill.iter().map(TroubledMembers::result));
+    found.extend(unhealthy.iter().map(UnhealthyGroup::result));
     let strays = members.iter().filter_map(|state| Some((state, stray(evidence, state)?)));
-    found.extend(groups(evidence, strays).iter().map(TroubledMembers::result));
+    found.extend(groups(evidence, strays).iter().map(UnhealthyGroup::result));
     let lagging = members.iter().filter_map(|state| Some((host_or_endpoint(state), behind(evidence, state)?)));
     found.extend(lagging.map(|(host, problem)| CheckResult::failed(vec![host], problem)));
     let unreachable = members.iter().filter_map(|state| Some((state, advertised(cluster, state)?)));
-    found.extend(groups(evidence, unreachable).iter().map(TroubledMembers::result));
+    found.extend(groups(evidence, unreachable).iter().map(UnhealthyGroup::result));
     found.extend(certificates(members, around.now));
     let mut last: Vec<Problem> = auth_disabled(evidence, cluster).into_iter().collect();
     if around.inventory {

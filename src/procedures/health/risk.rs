@@ -2,7 +2,7 @@
 
 use super::alert::Alert;
 use super::verdict::{ClusterVerdict, Health};
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::findings::{Check, CheckResult, Effect, Gap, Outcome};
@@ -11,7 +11,7 @@ use crate::op::comparison::{host_or_endpoint, is_started_voter};
 fn healthy_voters(observed: &Observed) -> Vec<String> {
     let members = observed.members.iter();
     members
-        .filter(|state| is_started_voter(state) && state.standing == Standing::Healthy)
+        .filter(|state| is_started_voter(state) && state.standing == MemberHealth::Healthy)
         .map(host_or_endpoint)
         .collect()
 }

@@ -29,7 +29,7 @@ const COMPARED: [&str; 9] = [
 pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResult> {
     let is_known = |service: &ServiceState| {
         service.is_active()
-            && service.process_unread.is_none()
+            && service.process_read_error.is_none()
             && service.unreadable.is_none()
             && service.overrides.is_empty()
     };

@@ -2,8 +2,8 @@
 
 use super::verdict::{ClusterVerdict, Health, Quorum};
 use super::{risk, unchecked};
-use crate::cluster::model::needed;
-use crate::cluster::observed::{CauseKind, Observed, Standing};
+use crate::cluster::model::quorum_size;
+use crate::cluster::observed::{CauseKind, MemberHealth, Observed};
 use crate::findings::problem::Code;
 
 const DENIED: &str = "etcd denied access";
@@ -15,7 +15,8 @@ pub fn sentence(cluster: &str, observed: &Observed) -> String {
     }
     let model = observed.model();
     let (voters, healthy) = (model.voter_count(), model.healthy_voters());
-    let quorum = Quorum { voters, healthy, needed: needed(voters), tolerates: healthy.saturating_sub(needed(voters)) };
+    let quorum =
+        Quorum { voters, healthy, needed: quorum_size(voters), tolerates: healthy.saturating_sub(quorum_size(voters)) };
     if is_healthy(observed) {
         return format!("{cluster} is healthy: {}.", members_up(observed, quorum));
     }
@@ -36,7 +37,7 @@ fn alarm(observed: &Observed) -> Option<&String> {
 
 /// Whether no read has verified the quorum, although a majority responds and nothing says that it is lost.
 pub fn is_unverified(observed: &Observed) -> bool {
-    let has_majority = running(observed) >= needed(observed.model().voter_count());
+    let has_majority = running(observed) >= quorum_size(observed.model().voter_count());
     !observed.quorum_verified && has_majority && (observed.leader.is_some() || denies_access(observed))
 }
 
@@ -48,7 +49,7 @@ fn denies_access(observed: &Observed) -> bool {
 fn running(observed: &Observed) -> usize {
     let running = observed.members.iter().filter(|state| {
         let votes = state.member.as_ref().is_none_or(|member| member.started() && !member.learner);
-        votes && state.standing != Standing::Unreachable
+        votes && state.standing != MemberHealth::Unreachable
     });
     running.count()
 }
@@ -105,7 +106,7 @@ pub fn counts(observed: &Observed, verdict: ClusterVerdict, quorum: Quorum) -> S
             let up = members_up(observed, Quorum { healthy: running, ..quorum });
             if running < quorum.needed { format!("{up}, {} needed", quorum.needed) } else { format!("{up}, no leader") }
         }
-        ClusterVerdict::Unknown if observed.members.iter().all(|state| state.standing == Standing::Unreachable) => {
+        ClusterVerdict::Unknown if observed.members.iter().all(|state| state.standing == MemberHealth::Unreachable) => {
             "no member responds".to_owned()
         }
         ClusterVerdict::Unknown if denies_access(observed) => DENIED.to_owned(),
@@ -131,7 +132,7 @@ mod tests {
     use crate::cluster::observed::{MemberState, Role};
     use crate::observe::sample;
 
-    fn observed(standings: &[Standing]) -> Observed {
+    fn observed(standings: &[MemberHealth]) -> Observed {
         let members = standings.iter().zip(1..).map(|(standing, id)| MemberState {
             member: Some(sample::member(id)),
             standing: *standing,
@@ -143,7 +144,7 @@ mod tests {
 
     #[test]
     fn each_state_has_a_sentence() {
-        use Standing::{Healthy, Unhealthy, Unreachable};
+        use MemberHealth::{Healthy, Unhealthy, Unreachable};
         for (standings, expected) in [
             (&[Healthy, Healthy, Healthy][..], "prod is healthy: 3 of 3 members up."),
             (&[Healthy][..], "prod is healthy: 1 of 1 member up."),

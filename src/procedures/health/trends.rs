@@ -14,7 +14,7 @@ use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{and_list, format_count, format_seconds, format_thousands};
 use crate::cluster::member::Id;
 use crate::cluster::metrics::{Metrics, START_TIME, Timings, WAL_FSYNC, is_same_start, milliseconds};
-use crate::cluster::observed::{MemberState, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::host::service::ServiceState;
 use crate::observe::Evidence;
@@ -170,8 +170,11 @@ fn slow_disk(state: &MemberState, disk: &Disk, now: Timestamp) -> Option<Problem
 fn few_files(reading: &Reading<'_>, state: &MemberState) -> Option<Problem> {
     let on_host = reading.service(state).and_then(|service| service.open_files);
     let files = on_host.or_else(|| reading.metrics(state)?.open_files()).filter(|files| files.is_near_limit())?;
-    let effect =
-        if state.standing == Standing::Unreachable { "accepts no more clients" } else { "will soon refuse clients" };
+    let effect = if state.standing == MemberHealth::Unreachable {
+        "accepts no more clients"
+    } else {
+        "will soon refuse clients"
+    };
     let text = format!(
         "{} has {} of {} file descriptors open, and {effect}.",
         name(state),

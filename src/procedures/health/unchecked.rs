@@ -2,7 +2,7 @@
 
 use super::problems::and_list;
 use super::verdict::{ClusterVerdict, Health};
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::op::comparison::host_or_endpoint;
@@ -69,8 +69,8 @@ fn unexplained_hosts<'a>(health: &Health, observed: &Observed, result: &'a Check
         let standing =
             observed.members.iter().find(|state| host_or_endpoint(state) == host).map(|state| state.standing);
         health.verdict != ClusterVerdict::Healthy
-            && (standing == Some(Standing::Unreachable)
-                || standing == Some(Standing::Unhealthy) && !needs_ssh && result.check != Check::Hashes)
+            && (standing == Some(MemberHealth::Unreachable)
+                || standing == Some(MemberHealth::Unhealthy) && !needs_ssh && result.check != Check::Hashes)
     };
     let hosts: Vec<&str> = result.hosts.iter().map(String::as_str).filter(|host| !is_explained(host)).collect();
     (result.hosts.is_empty() || !hosts.is_empty()).then_some(hosts)

@@ -9,7 +9,7 @@ use super::verdict::Health;
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::cluster::runs::summary::{RunSummary, UnfencedHost};
 use crate::cluster::side::ServingSide;
 use crate::findings::Outcome;
@@ -71,7 +71,7 @@ impl Unfenced<'_> {
         let is_new = self.listed(observed).is_some_and(|id| !old.is_empty() && !old.contains(&id));
         let serves = observed.sides.iter().any(|side| side.places.contains(self.host()));
         let has_rejoined = serves && !self.joined.is_empty() && self.stale_side(observed).is_none();
-        is_fenced || observed.quorum_verified && is_new || has_rejoined || serves && is_whole(observed)
+        is_fenced || observed.quorum_verified && is_new || has_rejoined || serves && is_fully_healthy(observed)
     }
 
     fn warning(&self, observed: &Observed, left: &[HostLeftovers]) -> Option<Problem> {
@@ -98,9 +98,9 @@ impl Unfenced<'_> {
 }
 
 /// Whether one cluster serves, and all its members are healthy.
-fn is_whole(observed: &Observed) -> bool {
+fn is_fully_healthy(observed: &Observed) -> bool {
     let mut members = observed.members.iter().filter(|row| row.member.is_some());
-    observed.sides.len() == 1 && members.all(|row| row.standing == Standing::Healthy)
+    observed.sides.len() == 1 && members.all(|row| row.standing == MemberHealth::Healthy)
 }
 
 /// Adds the problems of unfenced hosts. A host that was removed from the inventory is permanently lost.
@@ -170,7 +170,7 @@ mod tests {
         let row = |number: &u64| MemberState {
             member: Some(member(*number)),
             host: Some(host(number)),
-            standing: if sides[0].contains(number) { Standing::Healthy } else { Standing::Unreachable },
+            standing: if sides[0].contains(number) { MemberHealth::Healthy } else { MemberHealth::Unreachable },
             ..MemberState::default()
         };
         let side = |numbers: &&[u64]| ServingSide {

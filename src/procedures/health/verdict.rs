@@ -10,8 +10,8 @@ use super::problems;
 use super::writes::{self, Writes, writes};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::model::needed;
-use crate::cluster::observed::{CauseKind, MemberState, Role, Standing};
+use crate::cluster::model::quorum_size;
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role};
 use crate::etcd_files::BackupList;
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::{Code, Problem, critical};
@@ -219,8 +219,8 @@ fn count(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstances) ->
     let guess = || cluster.hosts.iter().filter(|host| host.client_url.is_some()).count();
     let voters_count =
         if evidence.observed.member_list_known { rows } else { around.voters.unwrap_or_else(|| rows.max(guess())) };
-    let healthy = voters(evidence).filter(|state| state.standing == Standing::Healthy).count();
-    let needed = if voters_count == 0 { 0 } else { needed(voters_count) };
+    let healthy = voters(evidence).filter(|state| state.standing == MemberHealth::Healthy).count();
+    let needed = if voters_count == 0 { 0 } else { quorum_size(voters_count) };
     Quorum { voters: voters_count, healthy, needed, tolerates: healthy.saturating_sub(needed) }
 }
 
@@ -271,7 +271,7 @@ fn is_starting(evidence: &Evidence, state: &MemberState) -> bool {
 fn cannot_vote(evidence: &Evidence, state: &MemberState) -> bool {
     evidence.service_of(state).is_some_and(|service| {
         let crashes =
-            state.standing == Standing::Unreachable && (service.is_restarting() || service.has_just_crashed());
+            state.standing == MemberHealth::Unreachable && (service.is_restarting() || service.has_just_crashed());
         service.is_verified_stopped()
             || crashes && explain(service, false).is_some_and(|reason| reason.reason.is_lost())
     })
@@ -289,7 +289,7 @@ fn impaired(evidence: &Evidence, quorum: Quorum) -> bool {
     let behind = voters(evidence).any(|state| problems::lag(evidence, state).is_some());
     // Without a member list, endpoints that only demand a login do not count as unhealthy members.
     let unhealthy = voters(evidence).any(|state| {
-        state.standing != Standing::Healthy
+        state.standing != MemberHealth::Healthy
             && (observed.member_list_known || state.cause.as_ref().is_none_or(|cause| cause.kind != CauseKind::Auth))
     });
     let unstarted = voters(evidence).any(|state| state.role == Some(Role::Unstarted));

@@ -14,21 +14,26 @@ use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::size;
 use crate::cluster::host::Host;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::etcd_files::{BackupList, Manifest};
 use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::query_hosts;
 use crate::op::data_dir::{DataDirState, Relation};
 use crate::op::host::{OldDataDir, OldDataDirList};
 use crate::op::{self, CallError};
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// A host, and what is on it.
 pub type OldDataOnHost = (String, Result<OldDataDirList, CallError>);
 
 /// Queries the hosts in parallel. `with_last_entry` also reads the last entry of each data directory, which is slower.
-pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span, whole: bool) -> Vec<OldDataOnHost> {
-    query_hosts(hosts, op::ListOldDataDirs { read_contents: whole }, transport, timeout).await
+pub async fn ask(
+    hosts: &[&Host],
+    transport: &dyn Transport,
+    timeout: Span,
+    with_last_entry: bool,
+) -> Vec<OldDataOnHost> {
+    query_hosts(hosts, op::ListOldDataDirs { read_contents: with_last_entry }, transport, timeout).await
 }
 
 /// Reports old data directories and their size. Hosts that do not respond are reported elsewhere.
@@ -57,7 +62,7 @@ pub fn problems(found: &[OldDataOnHost]) -> Vec<Problem> {
 pub struct CleanupDecision {
     pub host: String,
     pub data_dir: OldDataDir,
-    pub goes: bool,
+    pub is_removable: bool,
     pub reason: String,
     /// `recover --put-back` could use it now.
     pub put_back: bool,
@@ -94,7 +99,7 @@ pub fn decide(found: &[OldDataOnHost], observed: &Observed, backup_list: &Backup
     data_dirs.sort_by_key(|(host, data_dir)| (Reverse(last(data_dir)), *host, &data_dir.path));
     let mut covers = member_covers(observed);
     covers.extend(backup_covers(backup_list));
-    let mut fates: Vec<CleanupDecision> = Vec::new();
+    let mut decisions: Vec<CleanupDecision> = Vec::new();
     for (host, data_dir) in data_dirs {
         let history = History::from_data_dir(data_dir);
         let covering = history.as_ref().and_then(|own| covers.iter().find(|cover| cover.has_all_of(data_dir, own)));
@@ -107,13 +112,19 @@ pub fn decide(found: &[OldDataOnHost], observed: &Observed, backup_list: &Backup
         // Coverage is transitive, which matters if members were replaced one after another.
         let name = covering.or_else(|| judged.is_err().then(|| format!("{} on {host}, which stays,", data_dir.path)));
         covers.extend(history.zip(name).map(|(history, name)| Cover { history, taken: None, v2_data: true, name }));
-        let goes = judged.is_ok();
+        let is_removable = judged.is_ok();
         let (Ok(reason) | Err(reason)) = judged;
-        fates.push(CleanupDecision { host: host.clone(), data_dir: data_dir.clone(), goes, reason, put_back: false });
+        decisions.push(CleanupDecision {
+            host: host.clone(),
+            data_dir: data_dir.clone(),
+            is_removable,
+            reason,
+            put_back: false,
+        });
     }
-    keep_logs_with_their_data(&mut fates);
-    fates.sort_by(|one, other| (&one.host, &one.data_dir.path).cmp(&(&other.host, &other.data_dir.path)));
-    fates
+    keep_logs_with_their_data(&mut decisions);
+    decisions.sort_by(|one, other| (&one.host, &one.data_dir.path).cmp(&(&other.host, &other.data_dir.path)));
+    decisions
 }
 
 /// Marks the data whose writes differ from those of the serving cluster. After a rollback or a manual restore, the IDs
@@ -131,7 +142,7 @@ pub async fn mark_other_histories(
         .filter(|data_dir| data_dir.contents.as_ref().is_some_and(|held| held.cluster == observed.cluster_id))
         .collect();
     let Some(host) = serving.filter(|_| !data_dirs.is_empty()) else { return };
-    let kept = ask_host(&host, op::ReadDataDir, transport, timeout).await;
+    let kept = query_host(&host, op::ReadDataDir, transport, timeout).await;
     for data_dir in data_dirs {
         data_dir.is_superseded |= data_dir
             .contents
@@ -144,26 +155,28 @@ pub async fn mark_other_histories(
 /// Marks data directories with which etcd could start again, on hosts without a healthy member. Those on hosts that do
 /// not respond are not marked.
 pub async fn find_put_back(
-    fates: &mut [CleanupDecision],
+    decisions: &mut [CleanupDecision],
     observed: &Observed,
     transport: &dyn Transport,
     timeout: Span,
 ) {
-    let hosts: BTreeSet<String> = fates
+    let hosts: BTreeSet<String> = decisions
         .iter()
-        .filter(|fate| fate.goes && fate.data_dir.contents.is_some() && !healthy_on(observed, &fate.host))
-        .map(|fate| fate.host.clone())
+        .filter(|decision| {
+            decision.is_removable && decision.data_dir.contents.is_some() && !healthy_on(observed, &decision.host)
+        })
+        .map(|decision| decision.host.clone())
         .collect();
-    let queries = hosts.iter().map(async |host| (host, ask_host(host, op::ReadDataDir, transport, timeout).await));
+    let queries = hosts.iter().map(async |host| (host, query_host(host, op::ReadDataDir, transport, timeout).await));
     let read: BTreeMap<&String, Result<DataDirState, CallError>> = join_all(queries).await.into_iter().collect();
-    for fate in fates.iter_mut().filter(|fate| fate.goes) {
-        let startable = read.get(&fate.host).into_iter().flatten().flat_map(|data_dir| &data_dir.set_aside);
-        fate.put_back = startable.into_iter().any(|copy| copy.path == fate.data_dir.path);
+    for decision in decisions.iter_mut().filter(|decision| decision.is_removable) {
+        let startable = read.get(&decision.host).into_iter().flatten().flat_map(|data_dir| &data_dir.set_aside);
+        decision.put_back = startable.into_iter().any(|copy| copy.path == decision.data_dir.path);
     }
 }
 
 fn member_covers(observed: &Observed) -> Vec<Cover> {
-    let healthy = observed.members.iter().filter(|state| state.standing == Standing::Healthy);
+    let healthy = observed.members.iter().filter(|state| state.standing == MemberHealth::Healthy);
     let covers = healthy.filter_map(|state| {
         let name = format!("the member {}", state.member.as_ref()?.name);
         Some(Cover { history: History::of_member(state, observed)?, taken: None, v2_data: true, name })
@@ -174,8 +187,8 @@ fn member_covers(observed: &Observed) -> Vec<Cover> {
 fn backup_covers(backup_list: &BackupList) -> Vec<Cover> {
     let manifests = backup_list.backups.iter().map(|kept| &kept.manifest);
     // What was made from damaged data or from another backup may lack keys, or their history.
-    let is_whole = |manifest: &&Manifest| manifest.salvaged.is_none() && manifest.extracted.is_none();
-    let covers = manifests.filter(|manifest| manifest.is_good()).filter(is_whole).filter_map(|manifest| {
+    let is_original = |manifest: &&Manifest| manifest.salvaged.is_none() && manifest.extracted.is_none();
+    let covers = manifests.filter(|manifest| manifest.is_good()).filter(is_original).filter_map(|manifest| {
         Some(Cover {
             history: History::of_backup(manifest)?,
             taken: Some(manifest.taken.as_second()),
@@ -200,7 +213,7 @@ fn judge_binaries(host: &str, data_dir: &OldDataDir, observed: &Observed) -> Res
 
 fn healthy_on(observed: &Observed, host: &str) -> bool {
     let mut members = observed.members.iter();
-    members.any(|state| state.standing == Standing::Healthy && state.host.as_deref() == Some(host))
+    members.any(|state| state.standing == MemberHealth::Healthy && state.host.as_deref() == Some(host))
 }
 
 /// Returns the reason to delete the directory (`Ok`) or to keep it (`Err`). `covering` names a source that has all its
@@ -244,18 +257,18 @@ fn judge(data_dir: &OldDataDir, covering: Option<&str>, backup_list: &BackupList
 }
 
 /// A log that was moved aside with a data directory goes or stays with it.
-fn keep_logs_with_their_data(fates: &mut [CleanupDecision]) {
-    let ending =
-        |fate: &CleanupDecision| Some((fate.host.clone(), fate.data_dir.path.rsplit_once(".etcdops-")?.1.to_owned()));
-    let data: Vec<_> = fates.iter().filter(|fate| fate.data_dir.contents.is_some()).cloned().collect();
-    for fate in fates
-        .iter_mut()
-        .filter(|fate| fate.data_dir.contents.is_none() && fate.data_dir.backup.is_none() && !fate.data_dir.is_binary)
-    {
-        let own = ending(fate);
+fn keep_logs_with_their_data(decisions: &mut [CleanupDecision]) {
+    let ending = |decision: &CleanupDecision| {
+        Some((decision.host.clone(), decision.data_dir.path.rsplit_once(".etcdops-")?.1.to_owned()))
+    };
+    let data: Vec<_> = decisions.iter().filter(|decision| decision.data_dir.contents.is_some()).cloned().collect();
+    for decision in decisions.iter_mut().filter(|decision| {
+        decision.data_dir.contents.is_none() && decision.data_dir.backup.is_none() && !decision.data_dir.is_binary
+    }) {
+        let own = ending(decision);
         if let Some(data) = data.iter().find(|data| own.is_some() && ending(data) == own) {
-            fate.goes = data.goes;
-            fate.reason = format!("WAL of {}", data.data_dir.path);
+            decision.is_removable = data.is_removable;
+            decision.reason = format!("WAL of {}", data.data_dir.path);
         }
     }
 }

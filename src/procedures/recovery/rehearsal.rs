@@ -45,10 +45,10 @@ fn seconds(milliseconds: u64) -> String {
 impl Rehearsal {
     /// `41 s, 9 s of them without service`.
     pub fn times(&self) -> String {
-        let whole = seconds(self.took_ms);
+        let total = seconds(self.took_ms);
         match self.without_service_ms {
-            Some(without) => format!("{whole}, {} of them without service", seconds(without)),
-            None => whole,
+            Some(without) => format!("{total}, {} of them without service", seconds(without)),
+            None => total,
         }
     }
 

@@ -159,7 +159,7 @@ pub(super) fn on_member(name: &str, member: &Inspected<'_>) -> OnMember {
         Some(SettingFrom::Process) => Source::Process,
         None => Source::Default,
     };
-    let place = service.config.place_of(&key).filter(|_| !matches!(source, Source::Process | Source::Default));
+    let place = service.config.locate_setting(&key).filter(|_| !matches!(source, Source::Process | Source::Default));
     let next = || given(&service.config.settings, &key).map(|setting| kind.normalize(setting)).unwrap_or_default();
     let value = value.or(default);
     OnMember {

@@ -85,7 +85,7 @@ impl<'a> MemberChange<'a> {
                 "add the settings to `etcd-arg` in their config.yaml, then restart one server at a time",
             ));
         }
-        if let Some(reason) = self.service.lacks_unit() {
+        if let Some(reason) = self.service.missing_unit_error() {
             return Err(Rejection::new(format!("{host}: {reason}"), "etcdops config check"));
         }
         // The edits would go to the override's files, which disappear with it.
@@ -97,7 +97,7 @@ impl<'a> MemberChange<'a> {
         }
         let by_hand = |reason: String, lines: &[String]| {
             let restart = || format!("then run: etcdops restart {}", quote(host));
-            let apply = self.config.how_to_apply(host).unwrap_or_else(restart);
+            let apply = self.config.apply_hint(host).unwrap_or_else(restart);
             let lines = if lines.is_empty() { String::new() } else { format!(": {}", lines.join(" ")) };
             Rejection::new(format!("{host}: {reason}"), format!("edit the configuration of {host}{lines}\n{apply}"))
         };
@@ -112,7 +112,7 @@ impl<'a> MemberChange<'a> {
 
     /// Whether the running process is known to have other values than the files.
     pub(super) fn is_outdated(&self) -> bool {
-        let differs = |name: &str| self.service.outdated(&self.config.key_for(name)) == Some(true);
+        let differs = |name: &str| self.service.is_outdated(&self.config.key_for(name)) == Some(true);
         self.change.names().into_iter().any(differs) || self.reports_other_quota()
     }
 
@@ -127,6 +127,6 @@ impl<'a> MemberChange<'a> {
 
     /// Whether the values of the running process can be compared with the files.
     pub(super) fn is_process_known(&self) -> bool {
-        !self.config.uses_config_file() && self.service.process_unread.is_none()
+        !self.config.uses_config_file() && self.service.process_read_error.is_none()
     }
 }

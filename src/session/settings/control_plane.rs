@@ -211,7 +211,7 @@ fn tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
         }
     }
     let is_valid = |(cert, _): &&(PathBuf, PathBuf)| {
-        let certificate = fs::read_to_string(cert).ok().and_then(|pem| Certificate::first(&pem));
+        let certificate = fs::read_to_string(cert).ok().and_then(|pem| Certificate::first_from_pem(&pem));
         certificate.is_some_and(|certificate| certificate.validity_error(clock::now()).is_none())
     };
     let (cert, key) = usable.iter().find(is_valid).or(usable.first()).cloned().unzip();

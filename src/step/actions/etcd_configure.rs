@@ -176,10 +176,10 @@ impl Action for EtcdConfigure {
             return Some(observation::host_call(context, op::Reload));
         }
         let edit = self.plan_edits(context, config).ok()?.into_iter().next()?;
-        let later = config.later.as_ref();
+        let later = config.pending_manifest.as_ref();
         let exists = later.map_or_else(
-            || config.files.iter().any(|file| file.target == edit.path && file.there),
-            |later| later.there,
+            || config.files.iter().any(|file| file.target == edit.path && file.exists),
+            |later| later.exists,
         );
         let op = op::WriteFile {
             expected: Some(FileState::from_content(exists.then_some(edit.before.as_str()))),
@@ -193,8 +193,10 @@ impl Action for EtcdConfigure {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let named = context.host.and_then(|host| host.service.env_file.as_deref());
-        let (place, afterwards) =
-            context.host.map_or_else(|| service::of_kind(ServiceKind::Systemd), service::manager).settings_by_hand();
+        let (place, afterwards) = context
+            .host
+            .map_or_else(|| service::manager_for_kind(ServiceKind::Systemd), service::manager)
+            .settings_hint();
         let place = named.unwrap_or(place);
         let removed = self.unset.iter().map(|name| format!("remove {name}"));
         let lines = self.env_file_lines(context).into_iter().chain(removed).map(|line| format!("# in {place}: {line}"));

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
-use crate::host::service::inside;
+use crate::host::service::strip_dir_prefix;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
 use crate::step::membership::unstarted_member;
@@ -75,7 +75,7 @@ impl EtcdSwap {
     fn swaps<'a>(&'a self, context: &StepContext<'_>) -> Vec<DirectorySwap<'a>> {
         let wal = self.wal_dir.as_deref().zip(self.new_wal.as_deref());
         // A WAL inside the data directory moves with it.
-        let wal = wal.filter(|(path, _)| inside(path, self.data_dir.trim_end_matches('/')).is_none());
+        let wal = wal.filter(|(path, _)| strip_dir_prefix(path, self.data_dir.trim_end_matches('/')).is_none());
         let data = (self.data_dir.as_str(), self.new.as_str());
         wal.into_iter().chain([data]).map(|(path, new)| DirectorySwap::new(context, path, new)).collect()
     }

@@ -93,7 +93,7 @@ impl Action for ServiceInspect {
             self.log_level.then(|| crate::step::log_level::read_level_changes(context, observations)),
         );
         let service = service?;
-        if let Some(reason) = service.process_unread.as_ref().filter(|_| self.process) {
+        if let Some(reason) = service.process_read_error.as_ref().filter(|_| self.process) {
             return unknown(reason.clone());
         }
         if let Some(host) = context.host.filter(|_| self.required && !service.exists && service.masked.is_none()) {
@@ -127,7 +127,7 @@ impl Action for ServiceInspect {
             "copy_size": cold_copy::needed_space(service),
             "wal_dir": service.wal_dir,
             "wal_dir_is_mount": service.wal_dir_is_mount,
-            "wal_inside": service.log_inside(),
+            "wal_inside": service.nested_wal_dir(),
             "restore_into": restore_path(service, context),
             "restore_wal_into": wal_restore_path(service, context),
             "name": member_name(service, context),
@@ -158,7 +158,7 @@ fn restore_path(service: &ServiceState, context: &StepContext<'_>) -> Option<Str
 
 /// The path for a restored WAL directory, or `None` for the default location.
 fn wal_restore_path(service: &ServiceState, context: &StepContext<'_>) -> Option<String> {
-    match service.log_inside() {
+    match service.nested_wal_dir() {
         Some(inside) => Some(format!("{}/{inside}", restore_path(service, context)?)),
         None => Some(staging_path(service.wal_dir.as_deref()?, service.wal_dir_is_mount, context)),
     }
@@ -194,7 +194,7 @@ fn describe_foreign_listener(service: &ServiceState, context: &StepContext<'_>) 
 
 /// The current log level. `log` holds the log lines about level changes, if they were queried.
 pub(crate) fn effective_log_level(service: &ServiceState, log: Option<QueryResult<'_, LogState>>) -> String {
-    let configured = match service.process_unread {
+    let configured = match service.process_read_error {
         Some(_) => "not known (what etcd was started with cannot be read there)".to_owned(),
         None => log_level::configured(service).to_lowercase(),
     };
@@ -203,7 +203,7 @@ pub(crate) fn effective_log_level(service: &ServiceState, log: Option<QueryResul
     let Some(log) = log.filter(|_| may_have_changed) else { return configured };
     match log.map(|log| crate::step::log_level::current(service, log)) {
         Ok(crate::step::log_level::Level::Known(level)) => level.to_lowercase(),
-        _ if service.process_unread.is_some() => configured,
+        _ if service.process_read_error.is_some() => configured,
         Ok(crate::step::log_level::Level::Unknown(reason)) => format!("not known ({reason})"),
         Err(_) => format!("{configured}, if none was set since its start (its log cannot be read)"),
     }
@@ -213,7 +213,7 @@ pub(crate) fn effective_log_level(service: &ServiceState, log: Option<QueryResul
 pub(crate) fn is_debug_until_restart(service: &ServiceState) -> bool {
     // The override's copy of a config file was removed with the settings in it.
     let by_copy = service.setting("config-file").is_some_and(|path| path.starts_with("/run/etcdops/"));
-    let outdated = service.outdated("log-level") == Some(true);
+    let outdated = service.is_outdated("log-level") == Some(true);
     service.main_pid.is_some() && outdated && (by_copy || service.setting("log-level") == Some("debug"))
 }
 

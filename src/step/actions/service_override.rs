@@ -69,7 +69,7 @@ impl Action for ServiceOverride {
                 (false, Some(_)) => not_yet("the host's timer is armed"),
             };
         }
-        if let Some(reason) = service.lacks_unit() {
+        if let Some(reason) = service.missing_unit_error() {
             return conflict(reason);
         }
         // Replace the revert timer of an earlier run, which could fire too early.

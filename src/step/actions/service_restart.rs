@@ -46,7 +46,7 @@ impl Action for ServiceRestart {
             return not_yet("not restarted yet");
         };
         // A reboot also changes the invocation, but does not put a prepared manifest in place.
-        let changes_wait = service.config.later.as_ref().is_some_and(|later| later.there);
+        let changes_wait = service.config.pending_manifest.as_ref().is_some_and(|later| later.exists);
         let renewed = !changes_wait && service.invocation.is_some() && first.as_str() != service.invocation.as_deref();
         if renewed && service.is_active() && service.main_pid.is_some() {
             return Ok(json!({ "invocation": service.invocation }));

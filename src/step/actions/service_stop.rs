@@ -57,7 +57,7 @@ impl ServiceStop {
 
     /// Whether the timer of an earlier temporary stop would undo this permanent stop. A fence blocks such a timer.
     fn would_restart(&self, service: &ServiceState) -> bool {
-        service.starts_again && self.restart_delay().is_none() && !self.fence
+        service.restart_timer_armed && self.restart_delay().is_none() && !self.fence
     }
 
     /// This step has not armed its own timer yet. The timer of an earlier stop could start etcd too early.
@@ -90,7 +90,7 @@ impl Action for ServiceStop {
 
     /// An etcd that was stopped before stays stopped: the end of this hold must not start it.
     fn hold_skip_reason(&self, service: &ServiceState) -> Option<&'static str> {
-        let stays = if self.fence { service.fenced } else { !service.starts_again };
+        let stays = if self.fence { service.fenced } else { !service.restart_timer_armed };
         let has_unit = service.exists || self.accepts_mask(service);
         (has_unit && service.is_verified_stopped() && stays).then_some("etcd is already stopped and stays stopped")
     }
@@ -221,7 +221,7 @@ mod tests {
         let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
             exists: true,
             active: "inactive".to_owned(),
-            starts_again: true,
+            restart_timer_armed: true,
             ..ServiceState::default()
         })))];
         let lasting = ServiceStop::default();
@@ -238,7 +238,7 @@ mod tests {
             let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
                 exists: true,
                 active: "inactive".to_owned(),
-                starts_again: restart_timer_armed,
+                restart_timer_armed,
                 ..ServiceState::default()
             })))];
             with_context(|context| {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::model::Model;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::Observations;
 use crate::step::condition::progress::{WaitContext, WaitProgress};
 use crate::step::condition::{Condition, ConditionKind, Verdict, enabled_labels, refuse};
@@ -77,7 +77,7 @@ impl Condition for ClusterIs {
         if model.has_quorum() {
             return None;
         }
-        Some(refuse(model.strip(), RECOVER))
+        Some(refuse(model.quorum_summary(), RECOVER))
     }
 }
 
@@ -86,12 +86,12 @@ const RECOVER: &str = "etcdops recover";
 
 fn is_unhealthy_voter(state: &MemberState) -> bool {
     let voter = state.member.as_ref().is_some_and(|member| !member.learner);
-    voter && state.standing != Standing::Healthy
+    voter && state.standing != MemberHealth::Healthy
 }
 
 fn summary(observed: &Observed) -> String {
     // An endpoint of the inventory may no longer belong to a member.
     let members = || observed.members.iter().filter(|state| state.member.is_some());
-    let healthy = members().filter(|state| state.standing == Standing::Healthy).count();
+    let healthy = members().filter(|state| state.standing == MemberHealth::Healthy).count();
     format!("{healthy} of {} members healthy", members().count())
 }

@@ -115,7 +115,7 @@ impl Condition for Configurable {
             match self.build_action(context, observed, config, host).preview_edits(&host_context, config) {
                 Err(reason) => {
                     let saw = format!("{host}: {reason}");
-                    return match config.how_to_apply(host) {
+                    return match config.apply_hint(host) {
                         Some(steps) => refuse(saw, format!("{steps}\nthen run the command again")),
                         None => refuse_without_hint(saw),
                     };

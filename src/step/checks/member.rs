@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::size::format_bytes;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::cluster::upgrade::WantedVersion;
 use crate::op::Observations;
 use crate::step::condition::progress::WaitContext;
@@ -105,7 +105,7 @@ impl Condition for MemberIs {
     }
 
     fn awaited_hosts(&self, context: &StepContext<'_>, model: &Model) -> Vec<String> {
-        let planned = model.find_at(self.is.known_text()).ok().flatten();
+        let planned = model.find_preferring_host(self.is.known_text()).ok().flatten();
         let host = planned.map_or_else(|| self.host(context), |member| member.host.as_deref());
         host.filter(|_| self.started || self.healthy || self.caught_up).map(str::to_owned).into_iter().collect()
     }
@@ -150,7 +150,7 @@ impl MemberIs {
         {
             return Some(format!("{who} runs etcd {version}"));
         }
-        if self.healthy && found.standing != Standing::Healthy {
+        if self.healthy && found.standing != MemberHealth::Healthy {
             return Some(format!("{who} {}", describe(found)));
         }
         if self.caught_up {
@@ -173,10 +173,10 @@ fn leader_index(observed: &Observed) -> Option<u64> {
 
 fn describe(state: &MemberState) -> String {
     match (state.standing, &state.cause) {
-        (Standing::Healthy, _) => "is healthy".to_owned(),
-        (Standing::Unhealthy, Some(cause)) => format!("is unhealthy: {}", cause.message),
-        (Standing::Unreachable, Some(cause)) => format!("is unreachable: {}", cause.message),
-        (Standing::Unhealthy, None) => "is unhealthy".to_owned(),
-        (Standing::Unreachable, None) => "is unreachable".to_owned(),
+        (MemberHealth::Healthy, _) => "is healthy".to_owned(),
+        (MemberHealth::Unhealthy, Some(cause)) => format!("is unhealthy: {}", cause.message),
+        (MemberHealth::Unreachable, Some(cause)) => format!("is unreachable: {}", cause.message),
+        (MemberHealth::Unhealthy, None) => "is unhealthy".to_owned(),
+        (MemberHealth::Unreachable, None) => "is unreachable".to_owned(),
     }
 }

@@ -6,7 +6,7 @@ use crate::cluster::observed::{MemberState, Observed};
 use crate::findings::Check;
 use crate::findings::problem::Code;
 use crate::host::service::{DirectoryObstacle, ServiceState};
-use crate::host::settings::Place;
+use crate::host::settings::FileLocation;
 use crate::host::settings::next_start::needs::PathFault;
 use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
 use crate::op::{self, Observations};
@@ -75,7 +75,7 @@ pub fn find_start_blocker(service: &ServiceState, cluster: &KnownCluster, prepar
         let mut names = service.overrides.keys();
         names.any(|name| is_from_override(name, fault.place.as_ref()))
     };
-    let is_read_only = service.ground.needs.unusable.iter().any(|path| path.fault == PathFault::ReadOnly);
+    let is_read_only = service.start_environment.needs.unusable.iter().any(|path| path.fault == PathFault::ReadOnly);
     // A stopped host without data may be a new member, so leave that case to `bootstrap`.
     let counts = |fault: &StartFault| match fault.outcome {
         StartOutcome::Forces => !prepared || !ours(fault),
@@ -88,7 +88,7 @@ pub fn find_start_blocker(service: &ServiceState, cluster: &KnownCluster, prepar
 
 /// Whether a setting comes from the etcdops override `name`. `place` is `None` for the flags of a process without a
 /// unit.
-fn is_from_override(name: &str, place: Option<&Place>) -> bool {
+fn is_from_override(name: &str, place: Option<&FileLocation>) -> bool {
     let Some(place) = place else { return true };
     let file = place.path.rsplit('/').next().unwrap_or_default();
     let own =
@@ -154,7 +154,7 @@ mod tests {
             target: path.to_owned(),
             kind: ConfigKind::EnvFile,
             text: Some("ETCD_FORCE_NEW_CLUSTER=true\n".to_owned()),
-            there: true,
+            exists: true,
         };
         let config = ConfigState {
             settings: BTreeMap::from([("force-new-cluster".to_owned(), setting)]),

@@ -45,19 +45,22 @@ impl QuorumSurvives {
 
     /// Applies the change and reports whether there is a quorum before and after.
     fn simulate(&self, context: &StepContext<'_>, model: &Model) -> Verdict {
-        if model.is_out_of_sight() {
+        if model.is_quorum_unreachable() {
             return refuse(
-                format!("the cluster has quorum, but some of its members are unreachable from here: {}", model.strip()),
+                format!(
+                    "the cluster has quorum, but some of its members are unreachable from here: {}",
+                    model.quorum_summary()
+                ),
                 UNREACHABLE_HINT,
             );
         }
         if !model.has_quorum() {
-            let saw = format!("quorum is lost already: {}", model.strip());
+            let saw = format!("quorum is lost already: {}", model.quorum_summary());
             return refuse(saw, "etcdops recover");
         }
         let mut after = model.clone();
         let word = if self.survives == Change::Add { "" } else { self.target_member(context) };
-        let target = match model.find_at(word) {
+        let target = match model.find_preferring_host(word) {
             Ok(target) => target,
             Err(ambiguous) => return refuse(ambiguous.to_string(), ambiguous.hint()),
         };
@@ -81,9 +84,9 @@ impl QuorumSurvives {
             return Ok("a single voter: no quorum until the new one has started".to_owned());
         }
         if after.has_quorum() {
-            return Ok(format!("afterwards {}", after.strip()));
+            return Ok(format!("afterwards {}", after.quorum_summary()));
         }
-        let saw = format!("quorum would be lost ({})", after.strip());
+        let saw = format!("quorum would be lost ({})", after.quorum_summary());
         refuse(saw, "etcdops health")
     }
 }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::humanize::and_list;
-use crate::cluster::observed::{MemberState, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::findings::Outcome;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
@@ -40,7 +40,7 @@ impl Condition for Reached {
         let Some(target) = observed.on_host(on).filter(|target| target.member.is_some()) else {
             return Ok(format!("{on} is not a member"));
         };
-        let is_source = |other: &&MemberState| other.standing == Standing::Healthy && other.member.is_some();
+        let is_source = |other: &&MemberState| other.standing == MemberHealth::Healthy && other.member.is_some();
         let sources: Vec<&MemberState> =
             observed.members.iter().filter(is_source).filter(|other| member_label(other) != on).collect();
         if sources.is_empty() {

@@ -134,7 +134,7 @@ impl Condition for ServiceIs {
         if let Some(reason) = self.may_override.as_ref().and_then(reason) {
             return refuse(format!("{host}: {reason}"), "resume or abandon the run that fenced it: etcdops runs list");
         }
-        if let Some(reason) = service.process_unread.as_ref().filter(|_| self.checks_process_settings()) {
+        if let Some(reason) = service.process_read_error.as_ref().filter(|_| self.checks_process_settings()) {
             return Err(Unmet::Unknown(format!("{host}: {reason}")));
         }
         Ok(format!("{host}: unit is {}", service.active))
@@ -188,13 +188,13 @@ fn refuse_fresh_start(host: &str, service: &ServiceState) -> Option<Verdict> {
     if let Some(obstacle) = &service.directories.obstacle {
         return Some(refuse_directories(host, service, obstacle));
     }
-    let needs = &service.ground.needs;
+    let needs = &service.start_environment.needs;
     // A command of the unit may create the account.
     if let Some(UnitFault::NoAccount(account)) = needs.unit.as_ref().filter(|_| !needs.prepared) {
         let saw = format!("{host}: the unit's {account} does not exist");
         return Some(refuse(saw, format!("create the {account} on {host}")));
     }
-    let (reason, data) = (service.cannot_begin.as_ref()?, service.data_dir.clone()?);
+    let (reason, data) = (service.create_data_error.as_ref()?, service.data_dir.clone()?);
     let user = service.user.as_deref().unwrap_or("root");
     let hint = match service.data_dir_link.clone() {
         Some(link) if !service.data_dir_exists => {
@@ -224,7 +224,8 @@ fn refuse_not_installed(host: &str, observations: &Observations) -> Option<Verdi
     let hint = match (absence, has_member) {
         (Absence::NotInstalled, false) => return None,
         (Absence::Reset, false) => {
-            let directory = service.config.lacks.first().and_then(|manifest| Some(manifest.rsplit_once('/')?.0));
+            let directory =
+                service.config.missing_files.first().and_then(|manifest| Some(manifest.rsplit_once('/')?.0));
             KUBEADM_HINT.replace("HOST", host).replace("FOLDER", directory.unwrap_or("/etc/kubernetes/manifests"))
         }
         _ => fill_member_hint(&absence.hint(), host, host).to_string(),
@@ -234,7 +235,7 @@ fn refuse_not_installed(host: &str, observations: &Observations) -> Option<Verdi
 
 /// Adds the kubeadm commands to a refusal. Only `exists` does this, because other conditions refuse the same host as well.
 fn add_kubeadm_hint(verdict: Verdict, host: &str, config: &ConfigState) -> Verdict {
-    match (verdict, config.lacks.first().and_then(|manifest| manifest.rsplit_once('/'))) {
+    match (verdict, config.missing_files.first().and_then(|manifest| manifest.rsplit_once('/'))) {
         (Err(Unmet::Failed { detail, .. }), Some((dir, _))) => {
             refuse(detail, KUBEADM_HINT.replace("HOST", host).replace("FOLDER", dir))
         }
@@ -244,7 +245,7 @@ fn add_kubeadm_hint(verdict: Verdict, host: &str, config: &ConfigState) -> Verdi
 
 /// Refuses a host without the unit. Nothing else is checked then, because etcd may be there under another name.
 pub(crate) fn refuse_missing_unit(context: &StepContext<'_>, host: &str, config: &ConfigState) -> Verdict {
-    if let Some(manifest) = config.lacks.first() {
+    if let Some(manifest) = config.missing_files.first() {
         let saw = format!("{host}: kubelet has no manifest of etcd ({manifest})");
         return refuse_without_hint(saw);
     }
@@ -274,7 +275,7 @@ impl ServiceIs {
         if self.checks_process_settings() && service.main_pid.is_none() {
             return Some("etcd is not running".to_owned());
         }
-        if service.process_unread.is_some() {
+        if service.process_read_error.is_some() {
             return None;
         }
         let set = |name: &&String| service.setting(name).is_some_and(|value| value != "false");
@@ -285,7 +286,7 @@ impl ServiceIs {
             Some(value) => format!("it runs with {name} {value}"),
             None => format!("it runs without {name}"),
         };
-        let outdated = |name: &&String| service.outdated(name) == Some(true);
+        let outdated = |name: &&String| service.is_outdated(name) == Some(true);
         if let Some(name) = self.runs_as_configured.iter().find(outdated) {
             return Some(format!("{}, and its unit configures it otherwise", found(name)));
         }
@@ -348,7 +349,7 @@ mod tests {
         for condition in &conditions {
             assert!(evaluate(condition, &service).is_ok(), "{condition:?}");
         }
-        service.process_unread = Some("it cannot be read: become: sudo".to_owned());
+        service.process_read_error = Some("it cannot be read: become: sudo".to_owned());
         for condition in &conditions {
             let verdict = evaluate(condition, &service);
             let Err(Unmet::Unknown(reason)) = &verdict else {

@@ -4,8 +4,8 @@ use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::quote::quote;
 use crate::base::size::format_bytes;
-use crate::cluster::model::needed;
-use crate::cluster::observed::{MemberState, Observed, Standing, Symptom};
+use crate::cluster::model::quorum_size;
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Symptom};
 use crate::host::service::{self, ServiceState};
 use crate::op::{Observations, Query};
 use crate::step::StepContext;
@@ -101,8 +101,8 @@ impl WaitProgress {
         let mut found: Vec<(bool, Obstacle, Option<u64>)> = Vec::new();
         for state in observed.members.iter().filter(is_voter) {
             // A host that may be off would delay every poll.
-            let is_on = state.standing == Standing::Unhealthy
-                || state.standing == Standing::Unreachable && state.symptom().is_some();
+            let is_on = state.standing == MemberHealth::Unhealthy
+                || state.standing == MemberHealth::Unreachable && state.symptom().is_some();
             let unit = state
                 .host
                 .as_deref()
@@ -118,7 +118,7 @@ impl WaitProgress {
             found.extend(obstacle.map(|obstacle| (is_needed(host), obstacle, unit.data_size)));
         }
         let blocked = found.iter().filter(|(_, obstacle, _)| obstacle.outlook >= Outlook::Stuck).count();
-        let lacks_quorum = voters - blocked < needed(voters);
+        let lacks_quorum = voters - blocked < quorum_size(voters);
         let relevant = found.into_iter().filter(|(is_needed, ..)| *is_needed || !observed.quorum_verified);
         let worst = relevant.max_by_key(|(is_needed, obstacle, _)| (obstacle.outlook, *is_needed));
         let Some((is_needed, obstacle, on_disk)) = worst else {
@@ -177,7 +177,7 @@ impl WaitContext<'_> {
         let state = if unit.is_active() { "crash-looping" } else { unit.active.as_str() };
         let (ending, cause) = self.explain_exit(host, unit);
         let by_hand = || match self.context.cluster.host(host) {
-            Some(host) => service::of_kind(unit.kind).how_to_start(host),
+            Some(host) => service::manager_for_kind(unit.kind).start_hint(host),
             None => etcdops("logs").arg(host).to_string(),
         };
         Obstacle {

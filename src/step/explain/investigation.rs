@@ -5,7 +5,7 @@ use super::{Explanation, Reason, explain, find_known_sign, from_sign, new_explan
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::host::service::ServiceState;
 use crate::host::service::signs::{HAS_LEADER, HOST, RAFT_STATE, READY, When, start};
 use crate::op::host::search_log::{RECENT_SECONDS, RecentLine, RecentLog};
@@ -45,11 +45,11 @@ impl<'a> MemberEvidence<'a> {
     /// as evidence.
     pub fn is_working_peer(&self, observed: &Observed) -> bool {
         if observed.quorum_verified {
-            return self.member.is_some() && self.state.is_some_and(|state| state.standing == Standing::Healthy);
+            return self.member.is_some() && self.state.is_some_and(|state| state.standing == MemberHealth::Healthy);
         }
         match self.service {
             Some(service) => service.is_active() && service.main_pid.is_some(),
-            None => self.state.is_some_and(|state| state.standing != Standing::Unreachable),
+            None => self.state.is_some_and(|state| state.standing != MemberHealth::Unreachable),
         }
     }
 }

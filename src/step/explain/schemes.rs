@@ -4,14 +4,15 @@ use url::Url;
 
 use super::{Explanation, Investigation, Reason, new_explanation};
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::host::service::signs::then_restart;
 
 /// A client endpoint mismatch takes precedence, because it hides the member's health.
 pub(super) fn explain_mismatch(case: &Investigation<'_>) -> Option<Explanation> {
     let service =
-        case.subject.service.filter(|service| service.main_pid.is_some() && service.process_unread.is_none())?;
-    let silent = case.subject.state.filter(|state| state.standing != Standing::Healthy && state.raft_term.is_none());
+        case.subject.service.filter(|service| service.main_pid.is_some() && service.process_read_error.is_none())?;
+    let silent =
+        case.subject.state.filter(|state| state.standing != MemberHealth::Healthy && state.raft_term.is_none());
     let client = silent
         .and_then(|state| find_scheme_mismatch(&[state.endpoint.as_str()], service.setting("listen-client-urls")?));
     // The inventory's peer URL may be outdated, so only a registered one counts.

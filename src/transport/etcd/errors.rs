@@ -9,8 +9,8 @@ use super::link::Link;
 use crate::cluster::observed::Symptom;
 use crate::op::etcd::COMPACTED;
 use crate::op::{CallError, EtcdOp, EtcdResponse, Fault};
-use crate::transport::causes;
 use crate::transport::dial::{Reception, SharedNotes, Stage, tls_required, with_notes};
+use crate::transport::error_chain;
 use crate::transport::target::DialError;
 
 /// One kind of error: the code (`None`: any), a part of etcd's message, the fault, and an explanation.
@@ -174,13 +174,13 @@ fn message_of(status: &Status) -> String {
 }
 
 fn dial_error(error: &(dyn std::error::Error + 'static)) -> Option<DialError> {
-    causes(error).find_map(|cause| cause.downcast_ref::<DialError>()).cloned()
+    error_chain(error).find_map(|cause| cause.downcast_ref::<DialError>()).cloned()
 }
 
 /// The texts of the error and all its causes.
 fn chain(error: &(dyn std::error::Error + 'static)) -> String {
     let mut texts: Vec<String> = Vec::new();
-    for cause in causes(error) {
+    for cause in error_chain(error) {
         let text = cause.to_string();
         if !texts.iter().any(|known| known.contains(&text)) {
             texts.push(text);
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_denied_read_proves_the_quorum() {
+    fn denied_read_verifies_quorum() {
         let denied = |code, text: &str| denied_after_quorum(&Error::GRpcStatus(Status::new(code, text)));
         assert!(denied(Code::PermissionDenied, "etcdserver: permission denied"));
         assert!(denied(Code::InvalidArgument, "etcdserver: user name is empty"));

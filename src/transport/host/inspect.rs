@@ -28,11 +28,11 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     config.exists = service.exists || service.masked.is_some();
     service.exec_start.clone_from(&config.arguments);
     process::read(&mut service, &config, frame);
-    service.at_next_start = settings::changes(&service.settings, &config.settings);
+    service.at_next_start = settings::diff_settings(&service.settings, &config.settings);
     service.unreadable = config.unreadable();
     service.config = Arc::new(config);
     dirs::read(host, &mut service, frame);
-    service.ground.needs = needs::read(&host.service.unit, &service, frame);
+    service.start_environment.needs = needs::read(&host.service.unit, &service, frame);
     boot::read(&mut service, frame);
     service.ports_open = open_ports(host, &service, frame);
     service.identity = identity::read(frame);
@@ -43,7 +43,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     });
     service.overrides = overrides.collect();
     (service.revert_timers, service.abandoned_revert_timers) = parse_revert_timers(frame);
-    service.starts_again = frame.is_yes("starts_again");
+    service.restart_timer_armed = frame.is_yes("starts_again");
     // k3s and rke2 start and stop their control plane themselves.
     if let Some(urls) = frame.non_empty_text("api_server_endpoints").filter(|_| service.kind != ServiceKind::K3s) {
         service.api_server_endpoints = urls.split(',').map(str::to_owned).collect();
@@ -62,7 +62,7 @@ pub(super) fn read_config(host: &Host, frame: &Frame) -> ConfigState {
     let service = read(host, frame);
     let masked = service.masked_unit_error();
     let mut config = Arc::unwrap_or_clone(service.config);
-    config.doubts.splice(0..0, masked.map(Doubt::of_all));
+    config.doubts.splice(0..0, masked.map(Doubt::about_all_settings));
     config
 }
 
@@ -74,7 +74,7 @@ pub(super) fn find_uninspected_paths(
     asked: &[String],
 ) -> Vec<String> {
     let inspected: BTreeSet<String> = frame.all_texts("dir").into_iter().chain(asked.iter().cloned()).collect();
-    let ground = &service.ground;
+    let ground = &service.start_environment;
     let next = [&ground.data, &ground.log].into_iter().flatten().map(|dir| &dir.path);
     let now = [&service.data_dir, &service.wal_dir].into_iter().flatten();
     let missed = now.chain(next).filter(|path| path.starts_with('/') && !inspected.contains(*path));

@@ -44,8 +44,8 @@ impl HostCall<'_> {
     /// The state of the service. The last inspection is reused if it started at most `max_age` before this call and nothing was changed
     /// since.
     pub(super) async fn inspected(&self, max_age: Duration) -> Result<ServiceState, CallError> {
-        let (asked, changes) = (Instant::now(), &self.state.changes);
-        let mut last = self.state.inspected.lock().await;
+        let (asked, changes) = (Instant::now(), &self.state.change_count);
+        let mut last = self.state.last_inspection.lock().await;
         let is_valid =
             |last: &&LastInspection| last.started + max_age >= asked && last.changes == changes.load(Ordering::Relaxed);
         if let Some(last) = last.as_ref().filter(is_valid) {
@@ -103,7 +103,8 @@ impl HostCall<'_> {
             let missed: Vec<String> = inspect::find_uninspected_paths(host, &service, &frame, &dirs);
             if missed.is_empty() {
                 let mut service = ServiceState { peer_links, leftovers, ..service };
-                service.ground.needs.rejected_flags = self.rejected_flags(inspect::new_flags(&service, &frame)).await?;
+                service.start_environment.needs.rejected_flags =
+                    self.rejected_flags(inspect::new_flags(&service, &frame)).await?;
                 return Ok(service);
             }
             dirs.extend(missed);

@@ -46,10 +46,10 @@ pub use received::read_all;
 pub use ssh::{Forward, SshAliases};
 
 /// The limit per host. This many calls fit on one connection with sshd's default `MaxSessions` of 10.
-const AT_ONCE: usize = 8;
+const MAX_CONCURRENT_CALLS: usize = 8;
 
 /// The timeout for a host's first response, before a long query begins.
-const FIRST_CONTACT: Duration = Duration::from_secs(20);
+const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The hosts of one cluster. Connects to each on first use.
 pub struct Hosts {
@@ -69,12 +69,12 @@ struct HostState {
     slots: Semaphore,
     response_count: AtomicU64,
     idle: idle::Idle,
-    inspected: Mutex<Option<inspection::LastInspection>>,
-    changes: AtomicU64,
+    last_inspection: Mutex<Option<inspection::LastInspection>>,
+    change_count: AtomicU64,
     /// The versions of etcd's binaries, and the files that they were read from.
     binary_versions: PlainMutex<binaries::BinaryVersions>,
     /// The results for data directories, valid while their files are unchanged.
-    judged: PlainMutex<data_dir::Judgements>,
+    data_dir_cache: PlainMutex<data_dir::Judgements>,
 }
 
 /// One call to one host.
@@ -82,18 +82,18 @@ struct HostCall<'a> {
     state: &'a HostState,
     cluster: &'a ClusterConfig,
     sudo_password: Option<&'a Secret<String>>,
-    what: String,
-    change: bool,
+    description: String,
+    is_change: bool,
     deadline: Instant,
     /// Time spent waiting for a slot. It extends the deadline, because other calls caused the wait.
-    queued: &'a AtomicU64,
+    queued_ms: &'a AtomicU64,
     watch: &'a dyn ProgressSink,
 }
 
 impl<'a> HostCall<'a> {
     /// Creates a read-only call to this or another host, with the same deadline.
     fn subquery(&self, state: &'a HostState, what: impl Into<String>) -> Self {
-        Self { state, what: what.into(), change: false, ..*self }
+        Self { state, description: what.into(), is_change: false, ..*self }
     }
 }
 
@@ -122,17 +122,17 @@ impl Hosts {
         timeout: Duration,
         watch: &dyn ProgressSink,
     ) -> Result<HostResponse, CallError> {
-        let what = op.description();
-        let state = self.state_of(host, &what)?;
+        let description = op.description();
+        let state = self.host_state(host, &description)?;
         let queued = AtomicU64::new(0);
         let request = HostCall {
             state: &state,
             cluster: &self.cluster,
             sudo_password: self.sudo_password.as_ref(),
-            what,
-            change: op.is_change(),
+            description,
+            is_change: op.is_change(),
             deadline: Instant::now() + timeout,
-            queued: &queued,
+            queued_ms: &queued,
             watch,
         };
         match op {
@@ -145,15 +145,15 @@ impl Hosts {
             HostOp::Clock(_) => request.clock().await,
             HostOp::Certificates(_) => request.certificates().await,
             HostOp::ReadPart(op::ReadPart { path, offset, length }) => {
-                let (bytes, size) = request.range(path, *offset, *length).await?;
+                let (bytes, size) = request.read_range(path, *offset, *length).await?;
                 Ok(HostResponse::Part(FilePart { bytes, size }))
             }
             HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
             HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => {
                 // An unreachable host must not delay the others for the full read timeout.
                 let first = HostCall {
-                    deadline: Instant::now() + timeout.min(FIRST_CONTACT),
-                    what: request.what.clone(),
+                    deadline: Instant::now() + timeout.min(FIRST_CONTACT_TIMEOUT),
+                    description: request.description.clone(),
                     ..request
                 };
                 let read = async {
@@ -166,22 +166,22 @@ impl Hosts {
                 Box::pin(read).await.map(|data_dir| HostResponse::DataDir(Box::new(data_dir)))
             }
             HostOp::RelayFile(op::RelayFile { from, file, path, sha256 }) => {
-                let owner = self.state_of(from, &request.what)?;
-                let there = request.subquery(&owner, format!("read {file}, to carry it over to {host}"));
+                let owner = self.host_state(from, &request.description)?;
+                let other_call = request.subquery(&owner, format!("read {file}, to carry it over to {host}"));
                 if request.is_not_started(tag).await? {
-                    carry::copy((&there, file), (&request, path), sha256).await?;
+                    carry::copy((&other_call, file), (&request, path), sha256).await?;
                 }
                 request.perform(op, tag).await
             }
             HostOp::SendData(send) => {
-                let other = self.state_of(&send.to, &request.what)?;
-                let there = HostCall { state: &other, what: request.what.clone(), ..request };
-                old_data::send(send, &request, &there).await
+                let other = self.host_state(&send.to, &request.description)?;
+                let other_call = HostCall { state: &other, description: request.description.clone(), ..request };
+                old_data::send(send, &request, &other_call).await
             }
-            HostOp::DeleteData(op::DeleteData { archive_host: kept_on, archive_path: kept, sha256, size, .. }) => {
-                let other = self.state_of(kept_on, &request.what)?;
-                let there = request.subquery(&other, format!("check {kept}"));
-                old_data::is_whole(&there, kept, sha256, *size).await?;
+            HostOp::DeleteData(op::DeleteData { archive_host, archive_path, sha256, size, .. }) => {
+                let other = self.host_state(archive_host, &request.description)?;
+                let other_call = request.subquery(&other, format!("check {archive_path}"));
+                old_data::verify_archive(&other_call, archive_path, sha256, *size).await?;
                 request.perform(op, tag).await
             }
             HostOp::RaiseRevision(raise) => request.raise_revision(raise).await,
@@ -193,7 +193,7 @@ impl Hosts {
     }
 
     /// Runs a query and returns its typed response.
-    pub async fn ask<Q: HostQuery>(
+    pub async fn query<Q: HostQuery>(
         &self,
         host: &str,
         query: Q,
@@ -211,7 +211,7 @@ impl Hosts {
         timeout: Duration,
         watch: &dyn ProgressSink,
     ) -> Result<(Vec<u8>, u64), CallError> {
-        let part = self.ask(host, op::ReadPart { path: path.to_owned(), offset, length }, timeout, watch).await?;
+        let part = self.query(host, op::ReadPart { path: path.to_owned(), offset, length }, timeout, watch).await?;
         Ok((part.bytes, part.size))
     }
 
@@ -219,7 +219,7 @@ impl Hosts {
     /// connection lasts.
     pub async fn forward(&self, host: &str, target: &str, port: u16, timeout: Duration) -> Result<Forward, CallError> {
         let what = format!("reach {target}:{port} through ssh");
-        let state = self.state_of(host, &what)?;
+        let state = self.host_state(host, &what)?;
         let Some(connection) = &state.ssh else {
             let reason = "this host is reached without ssh";
             return Err(ssh::not_sent_error(Fault::Unsupported, &what, host, reason));
@@ -242,7 +242,7 @@ impl Hosts {
 
     /// Connects to a host, if there is no connection. Later requests to the host report the result.
     pub async fn connect(&self, host: &str) {
-        if let Ok(state) = self.state_of(host, "reach it")
+        if let Ok(state) = self.host_state(host, "reach it")
             && let Some(connection) = &state.ssh
         {
             connection.connect().await;
@@ -251,7 +251,7 @@ impl Hosts {
 
     /// Waits for the login to a host behind a proxy. Returns whether the host is behind one.
     pub async fn await_proxied_login(&self, host: &str, timeout: Duration) -> bool {
-        let Ok(state) = self.state_of(host, "reach it") else { return false };
+        let Ok(state) = self.host_state(host, "reach it") else { return false };
         let Some(connection) = &state.ssh else { return false };
         connection.await_proxied_login(timeout).await
     }
@@ -264,7 +264,7 @@ impl Hosts {
         Some(ssh::EtcdPort { authority: target.host_and_port(), silent: self.silent_ports.clone() })
     }
 
-    fn state_of(&self, name: &str, what: &str) -> Result<Arc<HostState>, CallError> {
+    fn host_state(&self, name: &str, what: &str) -> Result<Arc<HostState>, CallError> {
         let mut states = lock(&self.states);
         if let Some(state) = states.get(name) {
             return Ok(state.clone());
@@ -287,13 +287,13 @@ impl Hosts {
         let state = Arc::new(HostState {
             host,
             ssh,
-            slots: Semaphore::new(AT_ONCE),
+            slots: Semaphore::new(MAX_CONCURRENT_CALLS),
             response_count: AtomicU64::default(),
             idle: idle::Idle::default(),
-            inspected: Mutex::default(),
-            changes: AtomicU64::default(),
+            last_inspection: Mutex::default(),
+            change_count: AtomicU64::default(),
             binary_versions: PlainMutex::default(),
-            judged: PlainMutex::default(),
+            data_dir_cache: PlainMutex::default(),
         });
         states.insert(name.to_owned(), state.clone());
         Ok(state)

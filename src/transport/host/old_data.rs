@@ -39,13 +39,13 @@ pub(super) async fn send(
 }
 
 /// Checks, right before the deletion, that the archive exists and is what was sent.
-pub(super) async fn is_whole(there: &HostCall<'_>, kept: &str, sha256: &str, size: u64) -> Result<(), CallError> {
+pub(super) async fn verify_archive(there: &HostCall<'_>, kept: &str, sha256: &str, size: u64) -> Result<(), CallError> {
     let query = op::Stat { path: kept.to_owned() };
     let frame = there.run(there.scripts().direct(&query.into(), &ScriptVariables::new())).await?;
-    let whole = frame.text("kind").as_deref() == Some("file")
+    let is_intact = frame.text("kind").as_deref() == Some("file")
         && frame.text("sha256").as_deref() == Some(sha256)
         && frame.number("size") == Some(size);
-    if whole {
+    if is_intact {
         return Ok(());
     }
     let reason = format!("{kept} is not what was sent any more: nothing was deleted");

@@ -13,7 +13,7 @@ impl HostCall<'_> {
     /// Writes the patch, and reads the database again to verify it. Does nothing if the revision is already raised.
     pub(super) async fn raise_revision(&self, raise: &op::RaiseRevision) -> Result<HostResponse, CallError> {
         let Some(patch) = self.missing_patch(raise).await? else { return Ok(HostResponse::Done) };
-        let (metas, _) = self.range(&raise.database(), 0, patch.page_size * 2).await?;
+        let (metas, _) = self.read_range(&raise.database(), 0, patch.page_size * 2).await?;
         let input = [patch.pages.as_slice(), &patch.meta].concat();
         let write = raise.patch_script(&self.state.host, &patch);
         let write = write.with("sha256", sha256_hex(&input)).with("metas", sha256_hex(&metas));

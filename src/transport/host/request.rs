@@ -34,26 +34,26 @@ impl HostCall<'_> {
     }
 
     pub(super) fn error(&self, fault: Fault, message: impl Into<String>) -> CallError {
-        CallError::new(fault, &self.what, &self.state.host.name, message)
+        CallError::new(fault, &self.description, &self.state.host.name, message)
     }
 
     /// An error of a request that was never sent to the host.
     pub(super) fn not_sent(&self, fault: Fault, reason: impl Into<String>) -> CallError {
-        ssh::not_sent_error(fault, &self.what, &self.state.host.name, reason)
+        ssh::not_sent_error(fault, &self.description, &self.state.host.name, reason)
     }
 
     pub(super) fn left(&self) -> Duration {
-        let deadline = self.deadline + Duration::from_millis(self.queued.load(Ordering::Relaxed));
+        let deadline = self.deadline + Duration::from_millis(self.queued_ms.load(Ordering::Relaxed));
         deadline.saturating_duration_since(Instant::now())
     }
 
     pub(super) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Result<HostResponse, CallError> {
         let values = self.values(op).await?;
         // Counted before and after the change, so that no inspection from during the change is reused.
-        let changes = u64::from(self.change && !is_bookkeeping(op));
-        self.state.changes.fetch_add(changes, Ordering::Relaxed);
+        let changes = u64::from(self.is_change && !is_bookkeeping(op));
+        self.state.change_count.fetch_add(changes, Ordering::Relaxed);
         let response = self.execute(op, tag, &values).await;
-        self.state.changes.fetch_add(changes, Ordering::Relaxed);
+        self.state.change_count.fetch_add(changes, Ordering::Relaxed);
         response
     }
 
@@ -69,7 +69,7 @@ impl HostCall<'_> {
             self.upload(local, path, sha256).await?;
         }
         match tag {
-            Some(tag) if self.change && !is_bookkeeping(op) => self.detached(op, tag, values).await,
+            Some(tag) if self.is_change && !is_bookkeeping(op) => self.detached(op, tag, values).await,
             _ => {
                 let frame = self.run(self.scripts().direct(op, values)).await?;
                 op.parse_response(&frame).map_err(|reason| self.error(Fault::InvalidResponse, reason))
@@ -216,7 +216,7 @@ impl HostCall<'_> {
                 response
             }
             Err(_) => Err(CallError {
-                maybe_done: self.change && sent.load(Ordering::Relaxed),
+                maybe_done: self.is_change && sent.load(Ordering::Relaxed),
                 ..self.error(Fault::Timeout, "timed out")
             }),
         }
@@ -235,7 +235,7 @@ impl HostCall<'_> {
             }
         };
         let waited = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.queued.fetch_add(waited, Ordering::Relaxed);
+        self.queued_ms.fetch_add(waited, Ordering::Relaxed);
         match slot {
             Ok(Ok(slot)) => Ok(slot),
             Ok(Err(error)) => Err(self.not_sent(Fault::Unsupported, error.to_string())),
@@ -264,12 +264,13 @@ impl HostCall<'_> {
             let was_idle = shell.is_some();
             let pipes = match (shell, &state.ssh) {
                 (Some(shell), _) => shell,
-                (None, Some(ssh)) => match Box::pin(ssh.open(&self.what, &exchange.command_line(), self.left())).await?
-                {
-                    Some(shell) => shell,
-                    None => continue,
-                },
-                (None, None) => local::open(name, &self.what, &exchange.command_line())?,
+                (None, Some(ssh)) => {
+                    match Box::pin(ssh.open(&self.description, &exchange.command_line(), self.left())).await? {
+                        Some(shell) => shell,
+                        None => continue,
+                    }
+                }
+                (None, None) => local::open(name, &self.description, &exchange.command_line())?,
             };
             let (response, shell) = exchange.run(pipes).await;
             state.idle.keep(shell);
@@ -295,12 +296,12 @@ impl HostCall<'_> {
                 self.not_sent(Fault::Connect, message).with_symptom(Symptom::SshRestricted)
             }
             ExchangeError::Disconnected => CallError {
-                maybe_done: self.change,
+                maybe_done: self.is_change,
                 ..self.error(Fault::ConnectionLost, "the connection ended in the middle")
             },
             ExchangeError::Malformed(reason) => self.error(Fault::InvalidResponse, reason),
             ExchangeError::Incomplete(reason) => {
-                CallError { maybe_done: self.change, ..self.error(Fault::Refused, reason) }
+                CallError { maybe_done: self.is_change, ..self.error(Fault::Refused, reason) }
             }
             ExchangeError::LocalFile(reason) => self.not_sent(Fault::Missing, reason),
         }

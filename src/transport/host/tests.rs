@@ -347,7 +347,7 @@ async fn at_most_8_calls_run_at_a_time_and_waiting_does_not_use_up_their_limit()
     let script = format!("cd {dir}; : >in.$$; set -- in.*; echo $#; sleep 4; rm in.$$");
     let slow = op::RunQuery { command: Command::Script(script), become_root: false }.into();
     let ask = || world.hosts.perform("h", &slow, None, Duration::from_secs(12), &NoProgress);
-    let responses = futures_util::future::join_all((0..=3 * super::AT_ONCE).map(|_| ask())).await;
+    let responses = futures_util::future::join_all((0..=3 * super::MAX_CONCURRENT_CALLS).map(|_| ask())).await;
     let at_once = responses.into_iter().map(|response| match response {
         Ok(HostResponse::CommandOutput(RunOutput { code: 0, stdout, .. })) => stdout.trim().parse().unwrap(),
         other => panic!("{other:?}"),

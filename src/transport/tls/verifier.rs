@@ -37,7 +37,7 @@ impl Verifier {
         if path::is_valid_for(certificate, &name.to_str()) || is_local() {
             return Ok(());
         }
-        let names = Certificate::read(certificate).map(|read| read.names).unwrap_or_default();
+        let names = Certificate::from_der(certificate).map(|read| read.names).unwrap_or_default();
         let presented = names.iter().map(|one| one.escape_debug().to_string()).collect();
         Err(CertificateError::NotValidForNameContext { expected: name.to_owned(), presented }.into())
     }
@@ -56,7 +56,7 @@ fn rejection(error: PathError) -> Error {
 /// The error for an expired certificate, with its date.
 fn expired(certificate: &CertificateDer<'_>, time: UnixTime) -> Option<Error> {
     let not_after =
-        UnixTime::since_unix_epoch(Certificate::read(certificate)?.not_after.as_duration().try_into().ok()?);
+        UnixTime::since_unix_epoch(Certificate::from_der(certificate)?.not_after.as_duration().try_into().ok()?);
     Some(CertificateError::ExpiredContext { time, not_after }.into())
 }
 

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use jiff::Timestamp;
 
 use super::ClusterRow;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::problem::Severity;
 use crate::procedures::health::unchecked;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
@@ -86,7 +86,7 @@ fn metrics(rows: &[ClusterRow], now: Timestamp) -> Vec<Metric> {
             Some(unchecked::failed_to_run(health).len())
         }),
         by_member("etcdops_member_healthy", "1 if the member is healthy.", |state| {
-            Some(u64::from(state.standing == Standing::Healthy))
+            Some(u64::from(state.standing == MemberHealth::Healthy))
         }),
         by_member("etcdops_member_db_size_bytes", "Size of the database.", |state| state.db_size),
         Metric {

@@ -99,8 +99,8 @@ fn quorum(now: &Model, open: &[PendingStep<'_>], paint: Paint) -> Option<String>
         return Some("the other side keeps serving".to_owned());
     }
     // `None`, for no quorum, sorts first.
-    let lowest = moments.iter().min_by_key(|model| model.tolerates());
-    let dip = lowest.filter(|lowest| lowest.tolerates() < now.tolerates().min(last.tolerates()));
+    let lowest = moments.iter().min_by_key(|model| model.fault_tolerance());
+    let dip = lowest.filter(|lowest| lowest.fault_tolerance() < now.fault_tolerance().min(last.fault_tolerance()));
     Some(match dip {
         Some(dip) => [shown(now, "now"), shown(dip, "at worst"), shown(last, "afterwards")].join(", "),
         None if voters(now) == voters(last) => shown(now, "now and afterwards"),

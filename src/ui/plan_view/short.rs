@@ -71,21 +71,21 @@ pub(super) fn voters(model: &Model) -> String {
 
 /// The color of a quorum, by the number of failures that it tolerates.
 pub(super) fn tone(model: &Model) -> Tone {
-    match model.tolerates() {
+    match model.fault_tolerance() {
         Some(0) => Tone::Warning,
         Some(_) => Tone::Plain,
-        None if model.is_out_of_sight() => Tone::Warning,
+        None if model.is_quorum_unreachable() => Tone::Warning,
         None => Tone::Bad,
     }
 }
 
 /// `●●○ 2 of 3, can lose 0`.
 pub(in crate::ui) fn strip(model: &Model, paint: Paint) -> String {
-    let spare = match model.tolerates() {
+    let spare = match model.fault_tolerance() {
         Some(count) => format!("can lose {count}"),
-        None if model.is_out_of_sight() => "reachable from here, has quorum".to_owned(),
+        None if model.is_quorum_unreachable() => "reachable from here, has quorum".to_owned(),
         None => "no quorum".to_owned(),
     };
-    let comma = if model.is_out_of_sight() { "" } else { "," };
+    let comma = if model.is_quorum_unreachable() { "" } else { "," };
     paint.tone(tone(model), format!("{}{comma} {spare}", voters(model)).trim_start())
 }

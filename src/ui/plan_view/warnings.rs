@@ -85,8 +85,8 @@ fn weaker_at_end(plan: &Plan) -> Option<String> {
     let begin = &plan.baseline.model;
     let voters = end.voter_count();
     let changed = voters != begin.voter_count();
-    let is_our_doing = changed || begin.tolerates().is_some_and(|count| count > 0);
-    if voters > 1 && end.tolerates() == Some(0) && is_our_doing {
+    let is_our_doing = changed || begin.fault_tolerance().is_some_and(|count| count > 0);
+    if voters > 1 && end.fault_tolerance() == Some(0) && is_our_doing {
         return Some("Afterwards, the cluster loses quorum if any voter fails.".to_owned());
     }
     (changed && voters > 0 && voters.is_multiple_of(2))

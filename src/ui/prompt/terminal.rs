@@ -24,7 +24,7 @@ pub(super) struct Terminal {
 impl Terminal {
     /// Questions are drawn on stderr: if that is not a terminal, they cannot be seen.
     pub(super) fn open(dumb: bool) -> Result<Self, NoTerminal> {
-        if !crate::ui::can_ask() {
+        if !crate::ui::can_prompt() {
             return Err(NoTerminal);
         }
         let file = File::open("/dev/tty").map_err(|_| NoTerminal)?;

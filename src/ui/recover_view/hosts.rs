@@ -9,7 +9,7 @@ use crate::ui::{Ui, text};
 
 /// The table, and the notes that the operator can act on. `-v` adds the raft state and the errors of unreachable hosts.
 pub(super) fn render(ui: &Ui, found: &Findings) -> Vec<String> {
-    let verbose = ui.manner.verbose > 0;
+    let verbose = ui.options.verbose > 0;
     let mut columns = vec![Column::Name("HOST"), Column::Name("DATA"), Column::Number("REVISION")];
     if verbose {
         let numbers = ["COMMITTED", "UNCOMMITTED", "TERM"].map(Column::Number);

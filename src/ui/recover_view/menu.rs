@@ -49,7 +49,7 @@ pub fn render(ui: &Ui, found: &Findings, choices: &Choices, listing: Listing) ->
         match &choice.refused {
             // The advice below says which hosts are missing.
             Some(Obstacle::Start(StartObstacle::TooFew { .. })) if is_advised => {}
-            Some(obstacle) => lines.extend(impossible(choice, obstacle, !has_option || ui.manner.verbose > 0, width)),
+            Some(obstacle) => lines.extend(impossible(choice, obstacle, !has_option || ui.options.verbose > 0, width)),
             None if listing == Listing::Menu => {
                 lines.extend(choice.detail.as_deref().map(wrap));
                 lines.extend(choice.failed.as_ref().map(|failed| wrap(&format!("{}: {failed}", choice.label))));
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn the_command_for_another_file_has_the_flags_of_the_cluster() {
         let flags = ClusterFlags { subcommands: vec!["recover".to_owned()], ..ClusterFlags::default() }.of_cluster("b");
-        let ui = Ui::about(OutputOptions::default(), flags);
+        let ui = Ui::for_cluster(OutputOptions::default(), flags);
         let shown = render(&ui, &Findings::default(), &Choices::default(), Listing::Commands);
         let words: Vec<&str> = shown.split_whitespace().collect();
         assert!(words.join(" ").contains("etcdops --cluster b recover --from-backup FILE"), "{shown}");

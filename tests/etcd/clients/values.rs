@@ -124,5 +124,5 @@ fn objects_are_readable_and_kubectl_applies_their_yaml() {
         .code(3)
         .stdout("")
         .stderr_contains(&["auger decode"]);
-    let _ = cli.run(["backups", "get", "svc/front", "-n", "shop"]).code(0).shows(&["k8s\0"]);
+    let _ = cli.run(["backups", "get", "svc/front", "-n", "shop"]).code(0).stdout_contains(&["k8s\0"]);
 }

@@ -64,7 +64,7 @@ async fn the_majority_says_who_is_wrong_and_not_the_alarm() {
     let observed = until(&cluster, "healthy", all_healthy).await;
     diverge(&mut etcds);
     until(&cluster, "all are back", all_healthy).await;
-    let _ = health(&etcds, &["--deep"]).code(10).shows(&[
+    let _ = health(&etcds, &["--deep"]).code(10).stdout_contains(&[
         "has inconsistent data",
         "127.0.0.1",
         "differs from the majority",
@@ -93,7 +93,9 @@ async fn accepting_the_state_finds_a_difference_that_is_not_known_yet() {
     until(&cluster, "healthy", all_healthy).await;
     diverge(&mut etcds);
     until(&cluster, "all are back", all_healthy).await;
-    let _ = health(&etcds, &["--accept-state", "--timeout", "30s"]).code(10).shows(&["differs from the majority"]);
+    let _ = health(&etcds, &["--accept-state", "--timeout", "30s"])
+        .code(10)
+        .stdout_contains(&["differs from the majority"]);
 }
 
 #[tokio::test]
@@ -122,7 +124,7 @@ async fn a_large_database_is_compared_after_a_restart_and_before_a_removal() {
 
     diverge(&mut etcds);
     until(&cluster, "all are back", all_healthy).await;
-    let _ = check().code(10).shows(&["data-differs"]);
+    let _ = check().code(10).stdout_contains(&["data-differs"]);
 
     // Other accounts have no record of the difference.
     let removal = |member: &str| {
@@ -130,7 +132,7 @@ async fn a_large_database_is_compared_after_a_restart_and_before_a_removal() {
         colleague.write("etcdops.yaml", &inventory);
         colleague.run(["remove-member", member, "--plan", "--accept", "peers"])
     };
-    let _ = removal("e3").code(0).shows(&["keys that only e3 has", "Back up e3"]);
+    let _ = removal("e3").code(0).stdout_contains(&["keys that only e3 has", "Back up e3"]);
     let _ = removal("e1").code(3).stderr_contains(&["majority"]);
 }
 
@@ -141,7 +143,9 @@ async fn an_alarm_that_names_no_member_refuses_all_writes_and_is_taken_back_as_h
     until(&cluster, "healthy", all_healthy).await;
     raise(&etcds, "0");
     assert!(!etcds.etcdctl(0, &["put", "a", "b"]).status.success());
-    let _ = health(&etcds, &["-o", "nagios"]).code(2).shows(&["ETCD CRITICAL - ", "refuses all writes: alarm CORRUPT"]);
+    let _ = health(&etcds, &["-o", "nagios"])
+        .code(2)
+        .stdout_contains(&["ETCD CRITICAL - ", "refuses all writes: alarm CORRUPT"]);
     let ran = health(&etcds, &["-o", "json"]).code(10);
     let document: Value = serde_json::from_str(&ran.stdout).unwrap();
     let hint = document["problems"][0]["hint"].as_str().unwrap();

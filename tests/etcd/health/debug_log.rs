@@ -12,6 +12,6 @@ fn the_status_is_a_sorted_table_and_only_json_records_a_run() {
     assert_eq!(levels(&[]), ["HOST LEVEL UNTIL", "etcd-1 info -", "etcd-2 info -", "etcd-3 info -"]);
     assert_eq!(levels(&["etcd-3", "etcd-1"])[1..], ["etcd-1 info -", "etcd-3 info -"]);
     assert_eq!(world.runs().len(), 0);
-    let _ = world.0.run(["debug-log", "status", "-o", "json"]).code(0).shows(&["call-ended", "log_level"]);
+    let _ = world.0.run(["debug-log", "status", "-o", "json"]).code(0).stdout_contains(&["call-ended", "log_level"]);
     assert_eq!(world.runs().len(), 1);
 }

@@ -29,8 +29,8 @@ async fn a_cluster_is_found_through_the_srv_records_of_its_domain() {
     cli.write("etcdops.yaml", &inventory);
 
     let shown = format!("https://localhost:{port}");
-    let _ = cli.run(["config", "show"]).code(0).shows(&[&shown, &format!("discovered: SRV records {ours}")]);
-    let _ = cli.run(["health", "--no-ssh"]).code(0).shows(&["lab is healthy: 1 of 1 member up", "e1"]);
+    let _ = cli.run(["config", "show"]).code(0).stdout_contains(&[&shown, &format!("discovered: SRV records {ours}")]);
+    let _ = cli.run(["health", "--no-ssh"]).code(0).stdout_contains(&["lab is healthy: 1 of 1 member up", "e1"]);
     let _ = cli
         .run(["health", "--discovery-srv-name", "c2"])
         .code(3)

@@ -1,6 +1,6 @@
 //! The document of `health -o json`, word for word: what could not be learned is null, neither left out nor zero.
 
-use etcdops::cluster::observed::{MemberState, Observed, Role, Standing};
+use etcdops::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use serde_json::Value;
 
 use super::{all_healthy, cluster_of, until};
@@ -88,7 +88,7 @@ async fn what_could_not_be_learned_is_null() {
     until(&cluster, "healthy", all_healthy).await;
     etcds.kill(2);
     // The one that was killed may have led, and is called the leader until the others have elected another one.
-    let leads = |state: &MemberState| state.role == Some(Role::Leader) && state.standing == Standing::Healthy;
+    let leads = |state: &MemberState| state.role == Some(Role::Leader) && state.standing == MemberHealth::Healthy;
     let two = |observed_state: &Observed| observed_state.quorum_verified && observed_state.members.iter().any(leads);
     let observed = until(&cluster, "two go on", two).await;
     let leading = observed.members.iter().find(|state| leads(state));

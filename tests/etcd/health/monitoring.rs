@@ -35,18 +35,19 @@ async fn an_ignored_problem_stays_visible_and_raises_no_alert() {
     };
     let health = |words: &[&str]| cli.run([&["health", "--no-ssh"], words].concat());
     inventory("");
-    let _ = health(&["-o", "nagios"]).code(1).shows(&["no verified backup"]);
+    let _ = health(&["-o", "nagios"]).code(1).stdout_contains(&["no verified backup"]);
     let alerting = r#"etcdops_problem{cluster="c",code="backup-missing",severity="warning",ignored="false"} 1"#;
-    let mut metrics = health(&["-o", "prometheus"]).shows(&[alerting]).stdout;
-    let _ = health(&["-o", "nagios", "--ignore", "backup-missing"]).code(0).shows(&["ignored: backup-missing"]);
+    let mut metrics = health(&["-o", "prometheus"]).stdout_contains(&[alerting]).stdout;
+    let _ =
+        health(&["-o", "nagios", "--ignore", "backup-missing"]).code(0).stdout_contains(&["ignored: backup-missing"]);
     let _ = health(&["--ignore", "backup-mising"]).code(2).stderr_contains(&["did you mean `backup-missing`"]);
 
     inventory(", health: {ignore: [backup-mising]}");
     let _ = health(&[]).code(2).stderr_contains(&["etcdops.yaml:2:", "did you mean `backup-missing`"]);
     inventory(", health: {ignore: [backup-missing]}");
-    let _ = health(&[]).code(0).shows(&["ignored: backup-missing"]);
-    let _ =
-        health(&["-o", "prometheus"]).shows(&[r#"ignored="true"} 1"#, r#"etcdops_cluster_problems{cluster="c"} 0"#]);
+    let _ = health(&[]).code(0).stdout_contains(&["ignored: backup-missing"]);
+    let _ = health(&["-o", "prometheus"])
+        .stdout_contains(&[r#"ignored="true"} 1"#, r#"etcdops_cluster_problems{cluster="c"} 0"#]);
     let document: Value = serde_json::from_str(&health(&["-o", "json"]).stdout).unwrap();
     assert_eq!(
         (document["problems"].as_array().unwrap().len(), &document["ignored"][0]["code"]),

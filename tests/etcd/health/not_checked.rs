@@ -52,10 +52,17 @@ async fn a_rejected_login_leaves_the_state_unknown() {
 
         // Without any credentials, etcd still proves its quorum.
         let (cli, url) = (Cli::new(), etcds.url(0));
-        let _ = cli.run(["health", "--endpoints", &url]).code(0).shows(&["is healthy", "not checked: ", "data loss"]);
+        let _ = cli.run(["health", "--endpoints", &url]).code(0).stdout_contains(&[
+            "is healthy",
+            "not checked: ",
+            "data loss",
+        ]);
         // Up to 3.4, the status needs no login.
         if version != "3.4.23" {
-            let _ = cli.run(["health", "--endpoints", &url, "-o", "nagios"]).code(1).shows(&["etcd denied access"]);
+            let _ = cli
+                .run(["health", "--endpoints", &url, "-o", "nagios"])
+                .code(1)
+                .stdout_contains(&["etcd denied access"]);
         }
     }
 }

@@ -34,7 +34,7 @@ fn every_upload_has_a_checksum_unless_that_is_disabled() {
 
     let recorder = record(&world, "");
     world.cli.set("AWS_REQUEST_CHECKSUM_CALCULATION", "when_required");
-    let _ = world.cli.run(["config", "check"]).shows(&["is readable and writable"]);
+    let _ = world.cli.run(["config", "check"]).stdout_contains(&["is readable and writable"]);
     let [upload] = with_method(&recorder, "put ").try_into().unwrap();
     assert!(!upload.contains("x-amz-checksum"), "{upload}");
 }
@@ -70,7 +70,7 @@ fn a_timer_gets_the_proxy_variables_that_contain_no_credentials() {
     world.cli.set("NO_PROXY", "127.0.0.1");
     world.cli.set("http_proxy", "http://ops:hunter2@127.0.0.1:3128");
     let plan = world.cli.run(["backup", "--install-timer", "6h", "--plan"]).code(0);
-    let plan = plan.shows(&["HTTPS_PROXY=http://127.0.0.1:3128", "NO_PROXY=127.0.0.1"]);
+    let plan = plan.stdout_contains(&["HTTPS_PROXY=http://127.0.0.1:3128", "NO_PROXY=127.0.0.1"]);
     let plan = plan.stderr_contains(&["the timer will not use $http_proxy", "EnvironmentFile"]);
     assert!(!format!("{plan:?}").contains("hunter2"), "{plan:?}");
 }

@@ -81,9 +81,9 @@ fn deleted_copies_are_named_in_the_plan_and_in_the_record() {
 
     let _ =
         world.cli.run(["backups", "sync", "--plan"]).code(0).stderr_contains(&["delete abandoned from", "interrupted"]);
-    let plan = world.cli.run(["backup", "--plan"]).code(0).shows(&["delete", &expired, "abandoned"]);
+    let plan = world.cli.run(["backup", "--plan"]).code(0).stdout_contains(&["delete", &expired, "abandoned"]);
     assert!(!plan.stdout.contains("running"), "{plan:?}");
-    let _ = world.cli.run(["backup", "--yes"]).code(0).shows(&["deleted", &expired, "abandoned"]);
+    let _ = world.cli.run(["backup", "--yes"]).code(0).stdout_contains(&["deleted", &expired, "abandoned"]);
     assert!(!root.join(&expired).exists() && !root.join("abandoned").exists());
     assert_eq!(entries(&root.join("running")), [MARKER, FILE]);
     let recorded = recorded_deletions(&world);
@@ -95,7 +95,7 @@ fn a_plan_that_could_not_list_the_bucket_deletes_nothing_there() {
     let mut world = World::new(", keep: {last: 1}");
     world.backup();
     world.storage.down();
-    let _ = world.cli.run(["backup", "--plan"]).code(0).shows(&["This run deletes no copies from"]);
+    let _ = world.cli.run(["backup", "--plan"]).code(0).stdout_contains(&["This run deletes no copies from"]);
     let _ = world.cli.run(["backup", "--plan-out", "plan.json"]).code(0);
     world.storage.up();
     let _ = world.cli.run(["apply", "plan.json", "--yes"]).code(0);
@@ -125,7 +125,7 @@ fn a_copy_without_a_marker_is_listed_restored_and_pruned() {
     let [name] = world.copies().try_into().unwrap();
     fs::remove_file(world.storage.copies("c").join(&name).join(MARKER)).unwrap();
     world.lose_backup_store();
-    let _ = world.cli.run(["backups", "list"]).code(0).shows(&["Only in s3://etcd-backups/etcd:", &name]);
+    let _ = world.cli.run(["backups", "list"]).code(0).stdout_contains(&["Only in s3://etcd-backups/etcd:", &name]);
     let _ = world.cli.run(["backups", "fetch"]).code(0);
     let _ = world.cli.run(["backups", "get", "secret", "--from", &name]).code(0).stdout(VALUE);
     world.backup();

@@ -102,15 +102,15 @@ fn the_majority_is_kept(version: &str, catch_up: &str) {
     let play = &cluster.play;
     // As followers, both are candidates for the snapshot.
     cluster.make_leader("etcd-3");
-    let _ = play.run(&["backup", "--yes"]).code(0).shows(&["CORRUPT alarm"]);
+    let _ = play.run(&["backup", "--yes"]).code(0).stdout_contains(&["CORRUPT alarm"]);
     assert_eq!(cluster.json(&["backups", "show"])["agreement"], "majority");
     let _ = play.run(&["backups", "get", "k"]).code(0).stdout(GOOD).stderr("");
     let trusted = cluster.newest();
 
-    let _ = play.run(&["backup", "--offline", "etcd-1", "--yes"]).code(0).shows(&["is suspect"]);
+    let _ = play.run(&["backup", "--offline", "etcd-1", "--yes"]).code(0).stdout_contains(&["is suspect"]);
     let _ =
         play.run(&["backups", "get", "k"]).code(0).stdout(EVIL).stderr_contains(&["had diverged from the majority"]);
-    let _ = play.run(&["backups", "list"]).code(0).shows(&["SUSPECT"]);
+    let _ = play.run(&["backups", "list"]).code(0).stdout_contains(&["SUSPECT"]);
     let _ = play
         .run(&["restore-keys", "k", "--from", &trusted, "--yes"])
         .code(3)
@@ -150,7 +150,7 @@ fn without_a_majority_the_operator_chooses_a_backup_that_is_marked_as_suspect() 
             .code(3)
             .stderr_contains(&["it is unknown which data is correct"]);
     }
-    let _ = play.run(&["backup", "--yes"]).code(0).shows(&["is suspect"]);
+    let _ = play.run(&["backup", "--yes"]).code(0).stdout_contains(&["is suspect"]);
     assert_eq!(cluster.json(&["backups", "show"])["agreement"], "unknown");
 
     let _ = play.run(&["backup", "--offline", "etcd-2", "--yes"]).code(0);

@@ -170,7 +170,7 @@ fn a_difference_is_remembered_and_protects_the_majority_on_3_3() {
         .code(3)
         .stderr_contains(&["holds the majority's data"]);
     cluster.good(&["backup", "--yes"]);
-    let _ = cluster.play.run(&["backups", "get", "old5"]).code(0).shows(&["AAAA-good"]);
+    let _ = cluster.play.run(&["backups", "get", "old5"]).code(0).stdout_contains(&["AAAA-good"]);
 
     cluster.stop(&["etcd-1"]);
     assert!(cluster.problem("data-differs")["text"].as_str().unwrap().contains("etcd-1 could not be compared"));

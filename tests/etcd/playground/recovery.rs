@@ -70,7 +70,7 @@ fn where_all_data_is_lost_nothing_is_started_empty_and_the_backup_brings_it_back
         "etcd-1 has no data",
     ]);
     assert!((1..=3).all(|number| !attempts(play.pid(number))), "nothing was started");
-    let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0).shows(&["Restored", "is healthy"]);
+    let _ = play.run(&["recover", "--from-backup", "--yes"]).code(0).stdout_contains(&["Restored", "is healthy"]);
     // They were stopped before etcd was, and came back before the last look at all members.
     let around = ["clients/hold", "clients/old/stop", "clients/agreed", "clients/give-back", "frozen/members/verify"];
     assert_in_order(&play.steps(), &around);
@@ -134,7 +134,7 @@ fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
         let around = ["clients/hold", "clients/old/stop", "alone/prove", "clients/give-back", "grow[etcd-2]/fetch"];
         assert_in_order(&play.steps(), &around);
         assert_eq!(fs::read_to_string(saw).unwrap().lines().count(), 1, "it is alone");
-        let _ = play.run(&["health"]).code(0).shows(&["3 of 3 members up"]);
+        let _ = play.run(&["health"]).code(0).stdout_contains(&["3 of 3 members up"]);
         for url in urls {
             let own = ["get", "key", "--prefix", "--keys-only", "--consistency=s"];
             let keys = etcdctl(&dir, url, &own);

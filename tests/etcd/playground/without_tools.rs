@@ -20,11 +20,13 @@ fn a_backup_is_restored_and_rehearsed_with_nothing_but_etcd() {
     play.kill(1);
     fs::remove_dir_all(play.host(1).join("data")).unwrap();
 
-    let _ = play.run(&["recover", "--from-backup", "--plan", "-v"]).code(0).shows(&["etcdops builds its data"]);
-    let _ = play.run(&["recover", "--from-backup", "--bump-revision", "--yes"]).code(0).shows(&["is healthy"]);
+    let _ =
+        play.run(&["recover", "--from-backup", "--plan", "-v"]).code(0).stdout_contains(&["etcdops builds its data"]);
+    let _ =
+        play.run(&["recover", "--from-backup", "--bump-revision", "--yes"]).code(0).stdout_contains(&["is healthy"]);
     let found = etcdctl(&tools, &endpoint, &["get", "kept", "-w", "fields"]);
     assert!(found.contains("\"Revision\" : 100000000") && found.contains("\"Value\" : \"before\""), "{found}");
     assert_eq!(etcdctl(&tools, &endpoint, &["member", "list"]).lines().count(), 3);
-    let _ = play.run(&["health"]).code(0).shows(&["3 of 3 members up"]);
+    let _ = play.run(&["health"]).code(0).stdout_contains(&["3 of 3 members up"]);
     let _ = play.run(&["rehearse", "--etcd", alone]).code(0);
 }

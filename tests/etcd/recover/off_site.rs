@@ -21,7 +21,7 @@ fn the_cluster_comes_back_from_a_copy_when_the_library_is_lost() {
         .code(0)
         .stderr_contains(&["Without --plan it is fetched first"]);
     assert!(!play.0.work().join("library").exists());
-    let _ = play.run(&["recover"]).code(3).shows(&["recover --from-backup"]);
+    let _ = play.run(&["recover"]).code(3).stdout_contains(&["recover --from-backup"]);
     let _ = play
         .run(&["recover", "--from-backup", "--yes"])
         .code(0)

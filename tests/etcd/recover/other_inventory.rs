@@ -69,5 +69,5 @@ fn a_newer_backup_is_found_in_a_bucket_under_another_name_and_in_the_default_sto
     let _ = restore().code(3).stderr_contains(&[&private, "backups add"]);
     let path = format!("../state/etcdops/backups/playground/{private}/snapshot.db");
     let _ = play.run(&["backups", "add", &path, "--name", &private]).code(0);
-    let _ = restore().code(0).shows(&[&private]);
+    let _ = restore().code(0).stdout_contains(&[&private]);
 }

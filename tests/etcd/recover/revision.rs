@@ -62,7 +62,7 @@ impl Cluster {
         let _ = play.run(&undo(change)).code(0);
         assert!(self.state() == before);
         let _ = play.run(&["health", "--accept-state"]).code(0);
-        let _ = play.run(&["defrag", "--compact", "--plan"]).code(0).shows(&["discards the key history"]);
+        let _ = play.run(&["defrag", "--compact", "--plan"]).code(0).stdout_contains(&["discards the key history"]);
     }
 
     /// The lease of one key was revoked after the revision, and the history is saved without quorum.
@@ -81,7 +81,7 @@ impl Cluster {
             .run(&["history", "--prefix", "/app/"])
             .code(0)
             .stderr_contains(&["quorum"])
-            .shows(&["deleted 10 keys"]);
+            .stdout_contains(&["deleted 10 keys"]);
         let _ = play.run(&["backups", "prune", "--yes"]).code(0);
         assert_eq!(play.backups()[1..], stored);
 

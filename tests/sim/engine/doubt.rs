@@ -20,7 +20,7 @@ pub(super) fn trial(world: &World, steps: &str) -> Plan {
         parameters: &BTreeMap::new(),
         run: &run,
         dead: &[],
-        remembered: &Remembered::default(),
+        remembered: &LastKnownState::default(),
         accept: &[],
     };
     *world.drive(prepare_plan(&request, world)).unwrap().unwrap()

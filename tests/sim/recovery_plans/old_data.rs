@@ -1,7 +1,7 @@
 //! Old data that leaves disks without room for it next to the new.
 
 use etcdops::cluster::member::Id;
-use etcdops::cluster::observed::Remembered;
+use etcdops::cluster::observed::LastKnownState;
 use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 use etcdops::engine::run::state::State;
 use serde_json::json;
@@ -69,7 +69,7 @@ fn old_data_of_another_cluster_than_the_last_returns_only_if_that_is_named() {
     let asked = |parameters| Asked {
         runbook: "recover-put-back",
         parameters,
-        remembered: Remembered { cluster_id: Some(Id(0xf00d)), ..Remembered::default() },
+        remembered: LastKnownState { cluster_id: Some(Id(0xf00d)), ..LastKnownState::default() },
         ..Asked::default()
     };
     let refusal = asked(json!({})).refused(&world, &cluster, "cluster f00d may have newer data");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::world::{BINARY_DIR, World};
-use etcdops::cluster::observed::{Authentication, Remembered};
+use etcdops::cluster::observed::{Authentication, LastKnownState};
 use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 use etcdops::engine::run::state::State;
 use serde_json::json;
@@ -67,7 +67,7 @@ fn a_restore_says_when_it_turns_authentication_off() {
     world.pass(Duration::from_secs(60));
     world.take_backup("newer");
     let warns = |authentication| {
-        let remembered = Remembered { authentication, ..Remembered::default() };
+        let remembered = LastKnownState { authentication, ..LastKnownState::default() };
         let plan =
             Asked { parameters: json!({"backup": "own"}), remembered, ..Asked::default() }.planned(&world, &cluster);
         let warns = loss(&plan).contains("Authentication is disabled in the backup");

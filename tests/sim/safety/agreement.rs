@@ -6,7 +6,7 @@ use std::path::Path;
 use etcdops::base::duration::Span;
 use etcdops::base::id::RunId;
 use etcdops::cluster::host::ClusterConfig;
-use etcdops::cluster::observed::Remembered;
+use etcdops::cluster::observed::LastKnownState;
 use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::prepare::prepare_plan;
@@ -43,19 +43,19 @@ impl Case<'_> {
         world.drive(planner::find(self.cluster, &world, Span::seconds(10))).unwrap()
     }
 
-    fn remembered(&self) -> Remembered {
+    fn remembered(&self) -> LastKnownState {
         self.record.as_ref().map(LastKnown::to_remembered).unwrap_or_default()
     }
 
-    fn menu(&self, found: &Findings) -> Vec<Choice> {
+    fn menu(&self, findings: &Findings) -> Vec<Choice> {
         let mut store = BackupList::default();
         self.world.change_backups(|all| store.backups = all.clone());
-        let known = found.evidence.observed.or_remembered(&self.remembered());
+        let known = findings.evidence.observed.or_last_known(&self.remembered());
         let mut backups = BackupFound::of(&store, self.cluster, &known, run().reference_time());
         let world = self.world.fork();
-        world.drive(found.read_backups((self.cluster, self.record.as_ref()), &store, &mut backups, &world)).unwrap();
+        world.drive(findings.read_backups((self.cluster, self.record.as_ref()), &store, &mut backups, &world)).unwrap();
         let (cluster, record) = (self.cluster, self.record.as_ref());
-        Planner { cluster, found, backups: &backups, record, goal: &Goal::default() }.list_choices().all
+        Planner { cluster, findings, backups: &backups, record, goal: &Goal::default() }.list_choices().all
     }
 
     /// Plans an option with the flags that the menu shows for it.

@@ -14,7 +14,7 @@ use crate::world::World;
 use etcdops::base::id::RunId;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::cluster::model::ModelMember;
-use etcdops::cluster::observed::Remembered;
+use etcdops::cluster::observed::LastKnownState;
 use etcdops::engine::event::{CallEnd, Event, EventKind, Operator, Renderer, RunOutcome};
 use etcdops::engine::plan::request::{Refusal, Request};
 use etcdops::engine::plan::types::{Plan, PlannedCall};
@@ -279,7 +279,7 @@ impl Job<'_> {
             parameters: self.parameters,
             run,
             dead: self.dead,
-            remembered: &Remembered::default(),
+            remembered: &LastKnownState::default(),
             accept: &[],
         };
         let prepared = world.drive(prepare_plan(&request, world)).expect("nobody kills the planning");

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::world::World;
 use etcdops::base::id::RunId;
 use etcdops::cluster::host::ClusterConfig;
-use etcdops::cluster::observed::Remembered;
+use etcdops::cluster::observed::LastKnownState;
 use etcdops::cluster::version::Version;
 use etcdops::engine::event::{CallEnd, EventKind};
 use etcdops::engine::plan::request::{Refusal, Request};
@@ -120,7 +120,7 @@ fn accepting(
         parameters: &parameters,
         run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
         dead: &[],
-        remembered: &Remembered::default(),
+        remembered: &LastKnownState::default(),
         accept: &[guard.to_owned()],
     };
     world.drive(prepare_plan(&request, world)).unwrap()

@@ -48,11 +48,11 @@ fn a_stop_for_a_while_ends_by_itself_unless_a_later_one_is_to_last() {
     let (world, _) = World::of(V3535, 3).build();
     let for_a_while = op::Stop { disable: false, start_again: Some(Span::seconds(60)) };
     on(&world, "etcd-3", for_a_while.clone().into()).unwrap();
-    assert!(service(&world, "etcd-3").starts_again);
+    assert!(service(&world, "etcd-3").restart_timer_armed);
     on(&world, "etcd-3", STOP).unwrap();
     pass(&world, 120);
     let service_state = service(&world, "etcd-3");
-    assert!(!service_state.is_active() && !service_state.starts_again);
+    assert!(!service_state.is_active() && !service_state.restart_timer_armed);
     on(&world, "etcd-3", for_a_while.into()).unwrap();
     pass(&world, 120);
     assert!(service(&world, "etcd-3").is_active());

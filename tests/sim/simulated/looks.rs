@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 
-use etcdops::cluster::observed::Standing;
+use etcdops::cluster::observed::MemberHealth;
 use etcdops::observe::{self, Depth};
 use etcdops::op::{Observation, ProgressSink, Query};
 use etcdops::transport::FutureReply;
@@ -95,7 +95,7 @@ fn a_brief_look_waits_a_second_for_who_says_nothing_and_hardly_at_all_for_who_sa
         let model = observed.model();
         assert_eq!((model.voter_count(), model.healthy_voters()), (3, 2));
         let member = observed.on_host("etcd-3").unwrap();
-        assert_eq!(member.standing, Standing::Unreachable, "{member:#?}");
+        assert_eq!(member.standing, MemberHealth::Unreachable, "{member:#?}");
     }
 }
 
@@ -140,7 +140,7 @@ fn without_any_answer_in_time_all_are_asked_once_more() {
         let query = observe::observe(&cluster, &slow, Span::seconds(10), depth);
         let observed = world.drive(query).unwrap();
         assert!(observed.member_list_known && observed.quorum_verified, "{depth:?}: {observed:#?}");
-        let well = observed.members.iter().filter(|state| state.standing == Standing::Healthy);
+        let well = observed.members.iter().filter(|state| state.standing == MemberHealth::Healthy);
         assert_eq!(well.count(), 3, "{depth:?}: {observed:#?}");
     }
 }

@@ -96,8 +96,8 @@ fn a_renewed_ca_is_preferred_to_its_expired_predecessor() {
     let expired = params.self_signed(renewed.key()).unwrap();
     let leaf = issue("leaf", Some(&renewed), |_| {});
     let roots = [expired.der().clone(), renewed.der().clone()];
-    assert_eq!(verify_server(leaf.der(), &roots, &roots, now()), Ok(Certificate::read(renewed.der())));
-    assert_eq!(verify_server(leaf.der(), &roots, &roots[..1], now()), Ok(Certificate::read(expired.der())));
+    assert_eq!(verify_server(leaf.der(), &roots, &roots, now()), Ok(Certificate::from_der(renewed.der())));
+    assert_eq!(verify_server(leaf.der(), &roots, &roots[..1], now()), Ok(Certificate::from_der(expired.der())));
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn the_expiry_is_the_earliest_on_the_path_that_lasts_longest() {
     ] {
         let [presented, trusted] = [presented, trusted].map(|list| list.into_iter().cloned().collect::<Vec<_>>());
         let found = crate::cluster::certificate::find_limiting_ca(&presented, &trusted);
-        assert_eq!(found, expected.and_then(|ca| Certificate::read(ca)));
+        assert_eq!(found, expected.and_then(|ca| Certificate::from_der(ca)));
     }
 }
 
@@ -223,7 +223,7 @@ proptest! {
             Some(Variation::Expired | Variation::NotValidYet) if depth == 0 => true,
             Some(other) => other.is_accepted(variations.len() - depth - 1),
         });
-        let expected = is_valid.then(|| Certificate::read(&roots[1]));
+        let expected = is_valid.then(|| Certificate::from_der(&roots[1]));
         prop_assert_eq!(verify_server(&leaf, &sent, &roots, now()).ok(), expected);
         prop_assert!(verify_server(&leaf, &sent, &roots[..1], now()).is_err());
     }

@@ -34,7 +34,7 @@ impl Restart {
     fn after(failure: Option<&str>, service: Option<&ServiceState>) -> Option<Self> {
         match service {
             Some(service) if service.is_active() && service.main_pid.is_some() => None,
-            Some(service) if !service.starts_again => Some(Self::Skip(failure.map(str::to_owned))),
+            Some(service) if !service.restart_timer_armed => Some(Self::Skip(failure.map(str::to_owned))),
             _ => Some(Self::Retry),
         }
     }
@@ -118,10 +118,10 @@ mod tests {
 
     #[test]
     fn a_start_is_repeated_only_if_it_never_reached_the_host() {
-        let service = |active: &str, main_pid, starts_again| ServiceState {
+        let service = |active: &str, main_pid, restart_timer_armed| ServiceState {
             active: active.to_owned(),
             main_pid,
-            starts_again,
+            restart_timer_armed,
             ..ServiceState::default()
         };
         let after = |service: Option<&ServiceState>| Restart::after(Some("crashed"), service);

@@ -200,7 +200,7 @@ impl Builder<'_> {
         };
         let accept = (loses_quorum && may_be_accepted).then(|| QUORUM.to_owned());
         self.is_model_invalid = true;
-        let one_is_down = self.observed.model().tolerates().is_none_or(|count| count == 0);
+        let one_is_down = self.observed.model().fault_tolerance().is_none_or(|count| count == 0);
         let hint =
             (!reason.contains("etcdops ") && (one_is_down || accept.is_none())).then(|| "etcdops health".to_owned());
         let mut refusal = Refusal { hint, accept, ..Refusal::at(&planned.path, reason) };
@@ -237,7 +237,7 @@ impl Builder<'_> {
         let no_list = self.model.members.is_empty();
         let without_host = self.model.voters().filter(|member| member.up && member.host.is_none());
         let without_host: Vec<String> = without_host.map(scope::member_label).collect();
-        let has_unreachable_quorum = self.model.is_out_of_sight();
+        let has_unreachable_quorum = self.model.is_quorum_unreachable();
         if !no_list && !has_unreachable_quorum && (without_host.is_empty() || !self.model.has_quorum()) {
             return;
         }
@@ -300,7 +300,7 @@ impl Builder<'_> {
             return Ok(());
         }
         let moved = self.leader_moved_from.as_deref();
-        if moved.and_then(|name| self.model.find_at(name).ok()?) == Some(member) {
+        if moved.and_then(|name| self.model.find_preferring_host(name).ok()?) == Some(member) {
             return Ok(());
         }
         Err(format!("a step that stops {host} needs `leader.move: {{away_from: {host}}}` right before it"))

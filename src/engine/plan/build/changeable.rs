@@ -53,7 +53,7 @@ impl Builder<'_> {
                 format!("restore all members from the data on {host}: etcdops recover --from-copy {}", quote(host));
             return Some((format!("cannot start etcd with {FORCE_NEW_CLUSTER}: {reason}"), Some(hint)));
         }
-        Some((refused, service.config.how_to_apply(host)))
+        Some((refused, service.config.apply_hint(host)))
     }
 }
 

@@ -33,8 +33,8 @@ impl Builder<'_> {
             let Some(Ok(service)) = self.service(host) else {
                 continue;
             };
-            let kind = service::of_kind(service.kind);
-            let lacks = kind.lacks(&call.action.name, service).map(|reason| (reason, None));
+            let kind = service::manager_for_kind(service.kind);
+            let lacks = kind.unsupported_reason(&call.action.name, service).map(|reason| (reason, None));
             let blocked = service.config.blocked.as_ref();
             let blocked = blocked.map(|blocked| (blocked.message.clone(), Some(&blocked.remedy)));
             let Some((reason, remedy)) = blocked.or(lacks) else {

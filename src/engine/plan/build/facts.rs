@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use crate::base::quote::quote;
-use crate::cluster::observed::{MemberState, Standing, Symptom};
+use crate::cluster::observed::{MemberHealth, MemberState, Symptom};
 use crate::engine::registry;
 use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, SingleKeyMap, Unreachable};
@@ -90,7 +90,7 @@ impl Builder<'_> {
     /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds, or it refuses the connection.
     pub(super) fn is_alive(&self, host: &str) -> bool {
         let is_up = |state: &MemberState| {
-            state.standing != Standing::Unreachable || state.symptom() == Some(Symptom::ConnectionRefused)
+            state.standing != MemberHealth::Unreachable || state.symptom() == Some(Symptom::ConnectionRefused)
         };
         matches!(self.service(host), Some(Err(error)) if error.is_removable_obstacle())
             || self.observed.on_host(host).is_some_and(is_up)

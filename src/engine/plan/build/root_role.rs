@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::Builder;
 use crate::base::hint::{Hint, etcdops};
-use crate::cluster::observed::{MemberState, Standing, Symptom};
+use crate::cluster::observed::{MemberHealth, MemberState, Symptom};
 use crate::engine::plan::guarded::not_checked_text;
 use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::{CheckedCondition, PlannedCall, PlannedStep};
@@ -80,11 +80,12 @@ impl<'a> Builder<'a> {
         // A password login is a Raft proposal. The common name of a certificate works without quorum.
         let can_respond = |state: &&MemberState| {
             let is_voter = state.member.as_ref().map_or(!observed.member_list_known, |member| !member.learner);
-            let needs_no_quorum = !has_password && state.standing == Standing::Unhealthy;
-            is_voter && (state.standing == Standing::Healthy || state.denies_access() || needs_no_quorum)
+            let needs_no_quorum = !has_password && state.standing == MemberHealth::Unhealthy;
+            is_voter && (state.standing == MemberHealth::Healthy || state.denies_access() || needs_no_quorum)
         };
         let members = observed.members.iter().filter(can_respond);
-        let Some(member) = members.min_by_key(|state| (state.standing != Standing::Healthy, state.raft_term.is_none()))
+        let Some(member) =
+            members.min_by_key(|state| (state.standing != MemberHealth::Healthy, state.raft_term.is_none()))
         else {
             return unknown(if has_password { "a login needs quorum" } else { "no member responds" });
         };

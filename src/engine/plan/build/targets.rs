@@ -19,7 +19,7 @@ impl Builder<'_> {
     /// Returns the refusals for hosts of other clusters. `inventory` must not include the URLs that planning adds.
     pub(super) fn check_targets(&mut self, inventory: &ClusterConfig) -> Vec<Refusal> {
         let touched = self.touched_hosts();
-        let known = self.observed.or_remembered(self.request.remembered);
+        let known = self.observed.or_last_known(self.request.remembered);
         let footprint = Footprint { cluster: inventory, known: &known };
         let (mut refusals, mut unreadable) = (Vec::new(), Vec::new());
         for host in &inventory.hosts {

@@ -1,7 +1,7 @@
 use super::{ExpressionCache, NO_BACKUPS, ValueSources};
 use crate::cluster::host::{Become, ClusterConfig, Host, Shell};
 use crate::cluster::model::{Model, ModelMember};
-use crate::cluster::observed::{Observed, Remembered};
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::engine::runbook::scope::ROOTS;
 use crate::engine::runbook::scope::tests::find_type_mismatches;
 
@@ -23,7 +23,7 @@ fn member_hosts_exclude_spares_when_no_member_responds() {
             backups: Ok(&NO_BACKUPS),
             run: &crate::base::id::RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1),
             dead: &[],
-            remembered: &Remembered::default(),
+            remembered: &LastKnownState::default(),
         };
         let hosts = ExpressionCache::new(sources, Model::default()).member_hosts();
         hosts.iter().map(|host| host["name"].as_str().unwrap().to_owned()).collect()
@@ -60,7 +60,7 @@ fn every_value_has_the_fields_and_types_of_the_table() {
         backups: Ok(&NO_BACKUPS),
         run: &run,
         dead: &[],
-        remembered: &Remembered::default(),
+        remembered: &LastKnownState::default(),
     };
     let cache = ExpressionCache::new(sources, model);
     let value = |name: &str| cache.root_value(name).unwrap();

@@ -50,7 +50,7 @@ fn find_leader_move<'p>(plan: &'p Plan, state: &State, (stop, stopped): StepCall
     let earlier = plan.steps.iter().take_while(|earlier| earlier.path != stop.path);
     let moves = earlier.flat_map(PlannedStep::with_calls).filter(|(_, call)| call.action.name == "leader.move");
     let last = moves.last()?;
-    let from = plan.baseline.model.find_at(last.1.action.with["away_from"].as_str()?).ok()??;
+    let from = plan.baseline.model.find_preferring_host(last.1.action.with["away_from"].as_str()?).ok()??;
     (from.host == stopped.host && state.is_call_done(&last.0.path, last.1)).then_some(last)
 }
 

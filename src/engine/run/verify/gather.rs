@@ -18,7 +18,7 @@ use crate::op::{
     self, Call, CallError, CallTarget, DataDirState, EtcdOp, EtcdResponse, NoProgress, Observations, Reply,
 };
 use crate::step::api_server::ApiServer;
-use crate::transport::ask_host;
+use crate::transport::query_host;
 
 const READYZ: op::InspectControlPlane = op::InspectControlPlane { readyz: true };
 /// Kept short, because the cluster is down during the read. The revision is reported even if not every page was
@@ -81,7 +81,7 @@ impl Driver<'_, '_> {
     /// The intact data directories on the hosts of this step. `None`: there are none, or they cannot be read.
     pub(super) async fn read_on_disk_state(&self, step: &PlannedStep) -> Option<OnDiskState> {
         let hosts = step.service_hosts().filter(|host| self.locked.hosts.iter().any(|locked| locked == host));
-        let read = join_all(hosts.map(|host| ask_host(host, op::ReadDataDir, self.transport, READ_TIMEOUT))).await;
+        let read = join_all(hosts.map(|host| query_host(host, op::ReadDataDir, self.transport, READ_TIMEOUT))).await;
         let data_dirs: Vec<DataDirState> = read.into_iter().flatten().filter(DataDirState::is_intact).collect();
         let cluster_id =
             data_dirs.first()?.cluster.filter(|id| data_dirs.iter().all(|data_dir| data_dir.cluster == Some(*id)));

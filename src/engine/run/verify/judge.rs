@@ -4,9 +4,9 @@ use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::base::size::format_bytes;
 use crate::cluster::member::Id;
-use crate::cluster::metrics::whole;
+use crate::cluster::metrics::to_integer;
 use crate::cluster::model::{Model, ModelMember};
-use crate::cluster::observed::{MemberState, Observed, Standing, Symptom};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Symptom};
 use crate::engine::plan::promises::{
     Checkpoint, ContentDigest, ExpectedData, InitialState, Promise, Promises, UnmetPromise,
 };
@@ -122,7 +122,7 @@ impl<'p> ExpectedState<'p> {
         let mut lasting = self.plan.steps.iter().filter(|step| !step.releases_hold());
         let may_serve = self.plan.baseline.model.has_quorum()
             || lasting.any(|step| step.calls.iter().any(PlannedCall::starts_member));
-        self.model.has_quorum() && may_serve || self.model.is_out_of_sight() && self.model.stopped.is_empty()
+        self.model.has_quorum() && may_serve || self.model.is_quorum_unreachable() && self.model.stopped.is_empty()
     }
 
     /// Whether a later step has this action.
@@ -141,7 +141,7 @@ impl<'p> ExpectedState<'p> {
             (Promise::Data, ExpectedData::Bootstrapped) => "the same data on every member",
             (Promise::Availability, _) if self.plan.steps.iter().all(PlannedStep::keeps_quorum) => NO_DOWNTIME,
             (Promise::Availability, _) => "an end of the downtime",
-            (Promise::Quorum, _) => &self.model.strip(),
+            (Promise::Quorum, _) => &self.model.quorum_summary(),
             (Promise::Clients, _) => "ready API servers",
         };
         UnmetPromise { promise: issue.promise, promised: promised.to_owned(), found: issue.found.clone() }
@@ -237,7 +237,7 @@ impl<'p> ExpectedState<'p> {
             return Some(broken(SETTLE_GRACE, format!("{name} is not a member.")));
         };
         let is_started = self.started.contains(&name);
-        if state.standing != Standing::Healthy {
+        if state.standing != MemberHealth::Healthy {
             let may_be_loading = is_started && state.symptom() != Some(Symptom::ConnectionRefused);
             let cause = state.cause.as_ref().map(|cause| format!(" ({})", cause.message)).unwrap_or_default();
             return Some(broken(
@@ -468,7 +468,7 @@ pub(super) fn find_members_over_quota(evidence: &Evidence) -> impl Iterator<Item
     evidence.observed.members.iter().filter(|state| state.member.is_some()).filter_map(|state| {
         let metric =
             evidence.metrics.get(&state.endpoint).and_then(|metrics| metrics.value("etcd_server_quota_backend_bytes"));
-        let (size, quota) = (state.db_size?, metric.map(whole).or(state.db_quota)?);
+        let (size, quota) = (state.db_size?, metric.map(to_integer).or(state.db_quota)?);
         (quota > 0 && size >= quota).then(|| (host_or_endpoint(state), size, quota))
     })
 }

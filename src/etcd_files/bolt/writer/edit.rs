@@ -74,7 +74,8 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let (mut path, mut id, mut buffer) = (Vec::new(), bucket.root, Vec::new());
         for _ in 0..MAX_DEPTH {
             let is_inline = bucket.root == 0;
-            let page = if is_inline { Page::inline(bucket.page, &bucket.inline)? } else { self.page(id, &mut buffer)? };
+            let page =
+                if is_inline { Page::inline(bucket.page, &bucket.inline)? } else { self.read_page(id, &mut buffer)? };
             if page.kind == PageKind::Leaf {
                 for leaf in page.leaves() {
                     let leaf = leaf?;

@@ -63,9 +63,10 @@ fn updated(key: &str, read: i64, value: &str) -> RaftRequest {
 #[test]
 fn what_only_the_log_of_a_restored_member_has_is_applied_at_its_revision() {
     // Revisions 2 to 4.
-    let whole = database(&values(3), 2);
+    let intact = database(&values(3), 2);
     let requests = [written("pod", "1"), updated("pod", 5, "2"), updated("pod", 5, "refused")];
-    let (found, revision, salvaged) = salvaged_with_logs(&make_replica(Some(&whole), &log(Began::Restored, &requests)));
+    let (found, revision, salvaged) =
+        salvaged_with_logs(&make_replica(Some(&intact), &log(Began::Restored, &requests)));
     assert_eq!((&found["pod"], revision), (&("2".to_owned(), 6), 6));
     assert_eq!(found.len(), 4);
     assert!(salvaged.is_complete(), "{salvaged:?}");
@@ -73,10 +74,11 @@ fn what_only_the_log_of_a_restored_member_has_is_applied_at_its_revision() {
 
 #[test]
 fn a_deletion_at_the_end_of_the_log_keeps_the_revision() {
-    let whole = database(&values(3), 2);
+    let intact = database(&values(3), 2);
     let delete = Delete { key: "key-00002".into(), end: Vec::new() };
     let requests = [RaftRequest { delete: Some(delete), ..RaftRequest::default() }];
-    let (found, revision, salvaged) = salvaged_with_logs(&make_replica(Some(&whole), &log(Began::Restored, &requests)));
+    let (found, revision, salvaged) =
+        salvaged_with_logs(&make_replica(Some(&intact), &log(Began::Restored, &requests)));
     assert_eq!((found.len(), revision), (2, 5));
     assert!(salvaged.is_complete(), "{salvaged:?}");
 }
@@ -85,11 +87,11 @@ fn a_deletion_at_the_end_of_the_log_keeps_the_revision() {
 #[test]
 fn what_a_restored_member_had_before_its_log_is_reported_if_it_is_lost() {
     let known = values(700);
-    let whole = database(&known, 4);
+    let intact = database(&known, 4);
     let requests: Vec<RaftRequest> = known.iter().skip(698).map(|(key, value)| written(key, value)).collect();
     let log = log(Began::Restored, &requests);
-    for page in [20, whole.len() / PAGE / 2] {
-        let mut broken = whole.clone();
+    for page in [20, intact.len() / PAGE / 2] {
+        let mut broken = intact.clone();
         broken[page * PAGE..(page + 2) * PAGE].fill(0);
         let (found, _, salvaged) = salvaged_with_logs(&make_replica(Some(&broken), &log));
         assert!(found.len() < known.len() && salvaged.missing > 0, "{salvaged:?}");
@@ -113,17 +115,17 @@ fn the_log_of_a_member_that_began_empty_replaces_a_lost_database() {
 /// A tool wrote keys into the database of a stopped member.
 #[test]
 fn a_log_that_does_not_lead_to_the_database_is_not_complete() {
-    let whole = database(&values(3), 3);
+    let intact = database(&values(3), 3);
     let requests = [written("key-00004", "value 4 "), updated("key-00004", 4, "2")];
-    let (found, ..) = salvaged_with_logs(&make_replica(Some(&whole), &log(Began::Empty, &requests)));
+    let (found, ..) = salvaged_with_logs(&make_replica(Some(&intact), &log(Began::Empty, &requests)));
     assert_eq!(found["key-00004"], ("2".to_owned(), 5));
 }
 
 #[test]
-fn a_log_without_its_first_segments_completes_a_whole_database_that_it_continues() {
-    let whole = database(&values(3), 90);
+fn partial_wal_extends_an_intact_database() {
+    let intact = database(&values(3), 90);
     let requests = [written("pod", "1"), updated("pod", 5, "2")];
-    let salvaged = |first| salvaged_with_logs(&make_replica(Some(&whole), &log(Began::Before(first), &requests)));
+    let salvaged = |first| salvaged_with_logs(&make_replica(Some(&intact), &log(Began::Before(first), &requests)));
     let (found, revision, complete) = salvaged(91);
     assert_eq!((&found["pod"], revision), (&("2".to_owned(), 6), 6));
     assert!(complete.is_complete(), "{complete:?}");
@@ -135,11 +137,11 @@ fn a_log_without_its_first_segments_completes_a_whole_database_that_it_continues
 
 #[test]
 fn a_damaged_end_of_the_log_is_reported() {
-    let whole = database(&values(3), 2);
+    let intact = database(&values(3), 2);
     let mut log = log(Began::Restored, &[written("a", "1"), written("b", "1")]);
     let at = log.windows(3).rposition(|part| part == b"b\x12\x01").unwrap();
     log[at] = b'c';
-    let (found, _, salvaged) = salvaged_with_logs(&make_replica(Some(&whole), &log));
+    let (found, _, salvaged) = salvaged_with_logs(&make_replica(Some(&intact), &log));
     assert!(found.contains_key("a") && !found.contains_key("b") && !found.contains_key("c"));
     assert!(salvaged.has_open_end(), "{salvaged:?}");
 }

@@ -14,12 +14,12 @@ fn guarded(key: &str, read: i64, value: &str) -> RaftRequest {
     }
 }
 
-fn replayed<'k>(whole: bool, applied: u64, known: KeyLookup<'k>, requests: &[RaftRequest]) -> Replay<'k> {
-    replayed_on(whole, Base { applied, revision: None, known }, requests)
+fn replayed<'k>(has_full_history: bool, applied: u64, known: KeyLookup<'k>, requests: &[RaftRequest]) -> Replay<'k> {
+    replayed_on(has_full_history, Base { applied, revision: None, known }, requests)
 }
 
-fn replayed_on<'k>(whole: bool, base: Base<'k>, requests: &[RaftRequest]) -> Replay<'k> {
-    let mut replay = Replay::new(whole, base);
+fn replayed_on<'k>(has_full_history: bool, base: Base<'k>, requests: &[RaftRequest]) -> Replay<'k> {
+    let mut replay = Replay::new(has_full_history, base);
     for (index, request) in (1..).zip(requests) {
         replay.apply(index, &request.encode_to_vec());
     }

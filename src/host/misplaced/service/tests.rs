@@ -2,7 +2,7 @@ use super::super::tests::{etcd, member, usual};
 use super::*;
 use crate::cluster::host::{ClusterConfig, Service};
 use crate::cluster::inventory::ClusterEntry;
-use crate::cluster::observed::{MemberState, Observed, Remembered};
+use crate::cluster::observed::{LastKnownState, MemberState, Observed};
 use crate::host::service::identity::Candidate;
 
 fn unit(name: &str) -> ServiceName {
@@ -58,11 +58,11 @@ fn finding(hosts: &[(Service, ServiceState)]) -> Option<Misplaced> {
     let row = |(_, number)| MemberState {
         member: Some(member(number, &usual(number))),
         host: Some(name(number)),
-        standing: Standing::Healthy,
+        standing: MemberHealth::Healthy,
         ..MemberState::unreachable("")
     };
     let observed = Observed { members: hosts.iter().zip(1_u64..).map(row).collect(), ..Observed::default() };
-    let before = Remembered::default();
+    let before = LastKnownState::default();
     let units = |host: &str| cluster.hosts.iter().position(|known| known.name == host).map(|at| &hosts[at].1);
     Homes::new(&cluster, &observed, &before).misplaced(&cluster.hosts[0], &units)
 }

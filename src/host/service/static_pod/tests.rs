@@ -85,7 +85,7 @@ fn a_second_manifest_is_reported_with_the_command_that_moves_it_away() {
 #[test]
 fn the_commands_to_type_move_the_manifest() {
     let typed = |intent: Intent<'_>| {
-        let lines = StaticPod.typed(&Host::named("cp-1"), "/var/lib/etcdops/c.fenced", intent, None);
+        let lines = StaticPod.manual_commands(&Host::named("cp-1"), "/var/lib/etcdops/c.fenced", intent, None);
         lines.unwrap().join("; ")
     };
     let start = Intent::Start { enable: false, unfence: true };

@@ -8,7 +8,7 @@ use super::{Container, Launcher, Mount, without_end_slash};
 use crate::base::quote::{join, quote};
 use crate::cluster::version::Version;
 use crate::host::settings::reader::{Variables, finish};
-use crate::host::settings::{Blocked, ConfigKind, ConfigState, ConfigText, Doubt, SettingFrom, literal};
+use crate::host::settings::{Blocked, ConfigKind, ConfigState, ConfigText, Doubt, SettingFrom, literal_argument};
 use crate::host::systemd::Argument;
 
 /// A container that only its engine manages.
@@ -121,10 +121,10 @@ pub fn read(
     } else {
         argv.insert(0, program);
     }
-    let arguments: Vec<Argument> = argv.iter().copied().map(literal).collect();
+    let arguments: Vec<Argument> = argv.iter().copied().map(literal_argument).collect();
     let other = argv.first().filter(|program| !program.ends_with("etcd"));
     let doubt = other.map(|other| {
-        Doubt::of_all(format!("the container starts {other}, and what that starts etcd with is not known"))
+        Doubt::about_all_settings(format!("the container starts {other}, and what that starts etcd with is not known"))
     });
     let user = text(found, "/Config/User").split(':').next().filter(|user| user.parse().is_ok_and(|uid: u32| uid != 0));
     let version = version.or_else(|| container.version());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Container;
 use crate::base::quote::quote;
-use crate::host::settings::{ConfigState, Place, SettingFrom, variable_of};
+use crate::host::settings::{ConfigState, FileLocation, SettingFrom, env_var_name};
 use crate::host::systemd::{command_of, split_words};
 
 /// A script around `docker run` or `podman run`.
@@ -23,7 +23,7 @@ pub struct Wrapper {
     pub passes_environment: bool,
     pub has_restart_policy: bool,
     /// The settings whose values the script decides, by the names of their variables.
-    pub fixed: BTreeMap<String, Option<Place>>,
+    pub fixed: BTreeMap<String, Option<FileLocation>>,
 }
 
 /// Where a setting must be written to reach etcd.
@@ -44,7 +44,7 @@ impl Wrapper {
 
     /// Fails if the script itself sets the setting.
     pub(in crate::host::settings) fn refuse_fixed(&self, key: &str) -> Result<(), String> {
-        match self.fixed.get(&variable_of(key)) {
+        match self.fixed.get(&env_var_name(key)) {
             Some(Some(place)) => Err(format!("{place} sets {key}, and etcdops does not edit scripts")),
             Some(None) => Err(format!("{} sets {key}, and etcdops does not edit scripts", self.name())),
             None => Ok(()),
@@ -70,7 +70,7 @@ impl Wrapper {
         if from(key).is_some() {
             return Ok(in_env_file(key).unwrap_or(Channel::Unit));
         }
-        let is_passed = self.passes_environment || container.passed.contains(&variable_of(key));
+        let is_passed = self.passes_environment || container.passed.contains(&env_var_name(key));
         let channel = in_env_file("initial-cluster")
             .or_else(|| in_env_file("name"))
             .or(self.takes_flags.then_some(Channel::Flag))
@@ -93,7 +93,7 @@ impl Wrapper {
                 Some(SettingFrom::Flag | SettingFrom::ArgsVariable { .. }) => {
                     flags = format!("{flags} {}", quote(&format!("--{key}={value}")));
                 }
-                _ => options.push(format!("--env={}={value}", variable_of(key))),
+                _ => options.push(format!("--env={}={value}", env_var_name(key))),
             }
         }
         // After a power failure, the engine must not start the container with temporary settings.

@@ -130,7 +130,7 @@ fn the_command_of_a_manifest_has_the_settings() {
     assert_eq!(config.value("name"), Some("cp-1"));
     assert_eq!(config.value("initial-cluster"), Some("cp-1=https://10.0.0.11:2380"));
     assert_eq!(config.value("feature-gates"), Some("InitialCorruptCheck=true"));
-    let place = config.place_of("election-timeout").unwrap();
+    let place = config.locate_setting("election-timeout").unwrap();
     assert_eq!(place.to_string(), "/etc/kubernetes/manifests/etcd.yaml line 20");
     assert_eq!(version(KUBEADM), Some(Version::new(3, 6, 5)));
     assert!(runs_etcd(KUBEADM) && !runs_etcd(API_SERVER) && !runs_etcd("not a manifest"));

@@ -59,7 +59,7 @@ pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
             "auth-token" => format!("{} with the key {path}, which {reason}", name_in_source(config, key)),
             _ => format!("{}={path}, which {reason}", name_in_source(config, key)),
         };
-        found.push(StartFault::fatal(config.place_of(key), message, remedy).of(Check::Certificates));
+        found.push(StartFault::fatal(config.locate_setting(key), message, remedy).of(Check::Certificates));
     }
     found
 }
@@ -79,13 +79,15 @@ fn fault(start: &Start<'_>, key: &str, path: &str) -> Option<(String, String)> {
     let file = files.get(path).filter(|_| names_file(key))?;
     let Some(prefix) = key.strip_suffix("key-file") else {
         let remedy = format!("put a PEM certificate into {path}");
-        return Certificate::first(&file.certificates).is_none().then(|| ("holds no certificate".to_owned(), remedy));
+        return Certificate::first_from_pem(&file.certificates)
+            .is_none()
+            .then(|| ("holds no certificate".to_owned(), remedy));
     };
     if !file.has_key {
         return Some(("holds no unencrypted private key".to_owned(), format!("put the PEM private key into {path}")));
     }
     let certificate = start.config.value(&format!("{prefix}cert-file"))?;
-    Certificate::first(&files.get(certificate)?.certificates)?;
+    Certificate::first_from_pem(&files.get(certificate)?.certificates)?;
     let matches = file.key_of.as_ref()?.iter().any(|other| other == certificate);
     (!matches)
         .then(|| (format!("is not the key of {certificate}"), "install a matching certificate and key".to_owned()))

@@ -73,7 +73,7 @@ pub(super) fn faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
             };
             let message = format!("{}={url}, and {reason}: etcd does not start", name_in_source(config, key));
             let remedy = "name an address of the host there, or 0.0.0.0 for all";
-            found.push(StartFault::fatal(config.place_of(key), message, remedy));
+            found.push(StartFault::fatal(config.locate_setting(key), message, remedy));
         }
     }
     if let Some(shared) = SharedPort::find(|key| config.value(key)) {
@@ -82,7 +82,7 @@ pub(super) fn faults(config: &ConfigState, ground: &Ground) -> Vec<StartFault> {
         let key = shared.settings.into_iter().find(is_set).unwrap_or(shared.settings[0]);
         let urls = config.value(key).unwrap_or_default();
         let message = format!("{}={urls}, but {shared}: etcd does not start", name_in_source(config, key));
-        found.push(StartFault::fatal(config.place_of(key), message, "give each of them a port of its own"));
+        found.push(StartFault::fatal(config.locate_setting(key), message, "give each of them a port of its own"));
     }
     found
 }

@@ -90,7 +90,7 @@ fn cuts_off(start: &Start<'_>, (key, default): (&str, &str), urls: &[String]) ->
 fn find_fault(start: &Start<'_>, (key, default): (&str, &str), consequence: &str, planned: &str) -> StartFault {
     let config = start.config;
     let name = name_in_source(config, key);
-    let lost_file = config.files.iter().find(|file| file.kind == ConfigKind::EnvFile && !file.there);
+    let lost_file = config.files.iter().find(|file| file.kind == ConfigKind::EnvFile && !file.exists);
     let before = start.running_settings().and_then(|running| running.get(key));
     let restore =
         before.map_or_else(|| "restore the previous URLs".to_owned(), |set| format!("set {name}={} again", set.value));
@@ -102,7 +102,7 @@ fn find_fault(start: &Start<'_>, (key, default): (&str, &str), consequence: &str
         ),
         (None, None) => (format!("{key} is not set, so etcd would listen on {default}, but {consequence}"), restore),
     };
-    StartFault::fatal(config.place_of(key), message, remedy)
+    StartFault::fatal(config.locate_setting(key), message, remedy)
 }
 
 fn overlaps(socket: &SocketAddr, listener: &Address) -> bool {
@@ -129,5 +129,5 @@ fn taken_port(start: &Start<'_>, (key, default): (&str, &str)) -> Option<StartFa
     let port = addresses(urls).iter().find(is_taken)?.port;
     let message = format!("{}={urls}, but another process listens on port {port}", name_in_source(config, key));
     let remedy = format!("choose another port, or stop the process that `ss -ltnp sport = :{port}` shows");
-    Some(StartFault::fatal(config.place_of(key), message, remedy))
+    Some(StartFault::fatal(config.locate_setting(key), message, remedy))
 }

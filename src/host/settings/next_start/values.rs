@@ -30,17 +30,17 @@ pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
     let fault = |(key, reason): Invalid<'_>| {
         let message =
             format!("{}={}, but {reason}", name_in_source(config, key), config.value(key).unwrap_or_default());
-        StartFault::fatal(config.place_of(key), message, "correct the setting")
+        StartFault::fatal(config.locate_setting(key), message, "correct the setting")
     };
     let mut found: Vec<StartFault> = next.into_iter().filter(is_new).map(fault).collect();
     found.extend(start.ground.needs.rejected_flags.iter().map(|(flag, message)| {
         let text = format!("{flag}, which etcd rejects ({message})");
-        StartFault::fatal(config.place_of(flag.trim_start_matches('-')), text, "remove or correct the flag")
+        StartFault::fatal(config.locate_setting(flag.trim_start_matches('-')), text, "remove or correct the flag")
     }));
     for pair in config.arguments.windows(2).filter(|pair| matches!(pair[1].as_str(), "true" | "false")) {
         if let Some(key) = pair[0].strip_prefix("--").filter(|key| catalog::kind_of(key) == Kind::Bool) {
             let message = format!("`--{key} {}`, but a boolean flag takes its value after `=`", pair[1]);
-            found.push(StartFault::fatal(config.place_of(key), message, format!("write --{key}={}", pair[1])));
+            found.push(StartFault::fatal(config.locate_setting(key), message, format!("write --{key}={}", pair[1])));
         }
     }
     found

@@ -3,7 +3,7 @@
 use super::{UnitReading, Variables, values_of};
 use crate::host::settings::container::{self, Container};
 use crate::host::settings::understood::COMPUTED;
-use crate::host::settings::{Blocked, ConfigKind, Doubt, SettingFrom, literal};
+use crate::host::settings::{Blocked, ConfigKind, Doubt, SettingFrom, literal_argument};
 use crate::host::systemd::{self, Argument};
 
 impl UnitReading<'_> {
@@ -13,7 +13,7 @@ impl UnitReading<'_> {
         let Some(line) = container::read(&argv, self.sources.volume) else {
             if argv.first().is_some_and(|program| container::is_engine(program)) {
                 let reason = format!("`{}` starts a container whose settings are elsewhere", argv.join(" "));
-                self.config.doubts.push(Doubt::of_all(reason));
+                self.config.doubts.push(Doubt::about_all_settings(reason));
             }
             return arguments;
         };
@@ -42,10 +42,10 @@ impl UnitReading<'_> {
         self.environment.extend(own);
         let is_flag = rest.first().is_none_or(|first| first.text.starts_with('-'));
         if is_flag {
-            rest.insert(0, literal("etcd"));
+            rest.insert(0, literal_argument("etcd"));
         } else if !rest[0].text.ends_with("etcd") {
             let reason = format!("the container starts {}, and what that starts etcd with is not known", rest[0].text);
-            self.config.doubts.push(Doubt::of_all(reason));
+            self.config.doubts.push(Doubt::about_all_settings(reason));
         }
         self.config.container = Some(container);
         rest

@@ -6,12 +6,12 @@ use super::{UnitReading, Variables, flags};
 use crate::host::settings::container::{self, ContainerLine, Launcher, Wrapper};
 use crate::host::settings::shell::engine::{self, RunCommand, RunWord, ScriptContext, StartScript};
 use crate::host::settings::understood::COMPUTED;
-use crate::host::settings::{ConfigKind, Doubt, Place, SettingFrom, literal, variable_of};
+use crate::host::settings::{ConfigKind, Doubt, FileLocation, SettingFrom, env_var_name, literal_argument};
 use crate::host::systemd::Argument;
 use crate::host::systemd::env_file::About;
 
 /// The variables whose values the script decides, each with its place.
-type Fixed = BTreeMap<String, Option<Place>>;
+type Fixed = BTreeMap<String, Option<FileLocation>>;
 
 impl UnitReading<'_> {
     /// Returns etcd's arguments in the container. `None`: the unit starts no such script.
@@ -28,16 +28,17 @@ impl UnitReading<'_> {
         let line = container::read(&words, self.sources.volume)?;
         self.config.doubts.extend(run.doubts.iter().cloned());
         self.config.doubts.extend(
-            not_understood(&run, &line).map(|reason| Doubt { place: run.place.clone(), ..Doubt::of_all(reason) }),
+            not_understood(&run, &line)
+                .map(|reason| Doubt { place: run.place.clone(), ..Doubt::about_all_settings(reason) }),
         );
 
         let (mut own, mut fixed) = self.passed_variables(&run, &line);
-        let program = RunWord { argument: literal("etcd"), of_unit: false, start: None };
+        let program = RunWord { argument: literal_argument("etcd"), of_unit: false, start: None };
         let after_image = &run.words[line.rest..];
         let lacks_program = after_image.first().is_none_or(|word| word.argument.text.starts_with('-'));
         let command: Vec<&RunWord> = lacks_program.then_some(&program).into_iter().chain(after_image).collect();
         for flag in flags(&command, |word| word.argument.text.as_str()) {
-            let name = variable_of(flag.key);
+            let name = env_var_name(flag.key);
             // etcd rejects a variable beside its flag, which is why a script removes it.
             if run.maybe_unset.contains(&name) {
                 own.remove(&name);
@@ -67,7 +68,7 @@ impl UnitReading<'_> {
             path: script.path,
             text: script.text,
         };
-        self.config.through = wrapper.path.clone().or_else(|| Some(arguments.first()?.text.clone()));
+        self.config.launcher = wrapper.path.clone().or_else(|| Some(arguments.first()?.text.clone()));
         self.config.files.extend(wrapper.path.as_ref().map(|path| file(path, ConfigKind::Script)));
         let restarts = line.container.restarts && !line.can_be_kept_stopped();
         let launcher = Launcher::Script(Box::new(wrapper));
@@ -94,8 +95,12 @@ impl UnitReading<'_> {
                 own.insert(name.to_owned(), (value.to_owned(), SettingFrom::EnvFile(path.clone())));
                 fixed.remove(name);
             }
-            if !file.there && is_plain_path(path) && !run.written.contains(path) && !self.config.lacks.contains(path) {
-                self.config.lacks.push(path.clone());
+            if !file.exists
+                && is_plain_path(path)
+                && !run.written.contains(path)
+                && !self.config.missing_files.contains(path)
+            {
+                self.config.missing_files.push(path.clone());
             }
             if self.config.files.iter().all(|known| known.path != *path) {
                 self.config.files.push(file);
@@ -111,7 +116,7 @@ impl UnitReading<'_> {
         (own, fixed)
     }
 
-    fn note_computed(&mut self, variable: &str, value: &str, place: Option<&Place>) {
+    fn note_computed(&mut self, variable: &str, value: &str, place: Option<&FileLocation>) {
         if value.contains(COMPUTED) {
             let reason = format!("the script computes the value of {variable}");
             self.config.doubts.push(Doubt {

@@ -32,7 +32,7 @@ fn edited(path: &str, text: &str, to: &str) -> Result<String, String> {
 /// The settings of an environment file after the edits. Both sides are `flag=value`, separated by spaces.
 fn adapted(settings: &str, to: &str) -> String {
     let pairs = settings.split(' ').filter_map(|setting| setting.split_once('='));
-    let text: String = pairs.map(|(flag, value)| format!("{}={value}\n", variable_of(flag))).collect();
+    let text: String = pairs.map(|(flag, value)| format!("{}={value}\n", env_var_name(flag))).collect();
     let config = read(ENV_FILE, &edited(ENV_FILE, &text, to).unwrap());
     let settings: Vec<String> =
         config.settings.iter().map(|(key, setting)| format!("{key}={}", setting.value)).collect();

@@ -8,7 +8,7 @@ use super::{SHELLS, assignment};
 use crate::host::settings::container::{file_name, is_engine};
 use crate::host::settings::reader::Variables;
 use crate::host::settings::understood::COMPUTED;
-use crate::host::settings::{ConfigKind, ConfigText, Doubt, Place, literal};
+use crate::host::settings::{ConfigKind, ConfigText, Doubt, FileLocation, literal_argument};
 use crate::host::systemd::Argument;
 
 /// The script that a unit starts.
@@ -33,7 +33,7 @@ pub(in crate::host::settings) struct RunWord {
 pub(in crate::host::settings) struct RunCommand {
     /// From the engine's name on.
     pub words: Vec<RunWord>,
-    pub place: Option<Place>,
+    pub place: Option<FileLocation>,
     /// The offset after its last word.
     pub end: usize,
     /// Its last word is `"$@"`.
@@ -41,7 +41,7 @@ pub(in crate::host::settings) struct RunCommand {
     /// The exported variables that come from the unit.
     pub inherited: Variables,
     /// The exported variables that the script sets, each with its place.
-    pub assigned: BTreeMap<String, (String, Option<Place>)>,
+    pub assigned: BTreeMap<String, (String, Option<FileLocation>)>,
     /// Variables that the script removes under a condition.
     pub maybe_unset: Vec<String>,
     /// The files that the script redirects output to.
@@ -112,7 +112,7 @@ pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &Script
     let may_lose_arguments = script.text.contains("()") && !commands.iter().any(passes_on);
     let (mut found, mut written): (Option<RunCommand>, _) = (None, Vec::new());
     for command in &commands {
-        reading.scope.place = script.path.as_ref().map(|path| Place::new(path, Some(command.line)));
+        reading.scope.place = script.path.as_ref().map(|path| FileLocation::new(path, Some(command.line)));
         written.extend(reading.redirected(command, &script.text));
         if !command.words.iter().any(|word| word == "run") {
             reading.command(command, &script.text, true);
@@ -148,7 +148,7 @@ fn is_redirection(written: &str) -> bool {
 
 impl Reading<'_> {
     fn doubt(&self, reason: impl Into<String>) -> Doubt {
-        Doubt { place: self.scope.place.clone(), ..Doubt::of_all(reason) }
+        Doubt { place: self.scope.place.clone(), ..Doubt::about_all_settings(reason) }
     }
 
     fn redirected(&mut self, command: &ShellCommand, text: &str) -> Option<String> {
@@ -221,7 +221,7 @@ impl Reading<'_> {
             return;
         };
         for command in text::commands(&text) {
-            self.scope.place = Some(Place::new(&path, Some(command.line)));
+            self.scope.place = Some(FileLocation::new(&path, Some(command.line)));
             self.command(&command, &text, false);
         }
     }
@@ -269,7 +269,7 @@ impl Reading<'_> {
     }
 
     fn expand_into(&mut self, words: &mut Vec<RunWord>, written: &str, start: usize, script: &StartScript<'_>) {
-        let own = |text: String, start| RunWord { argument: literal(text), of_unit: false, start };
+        let own = |text: String, start| RunWord { argument: literal_argument(text), of_unit: false, start };
         let previous = words.last().map_or("", |word| word.argument.text.as_str());
         let variable = only_variable(written);
         if matches!(variable, Some("@" | "*")) && self.scope.arguments.is_some() {

@@ -5,7 +5,7 @@ use std::iter::Peekable;
 use std::str::Chars;
 
 use crate::host::settings::understood::COMPUTED;
-use crate::host::settings::{Place, SettingFrom};
+use crate::host::settings::{FileLocation, SettingFrom};
 
 /// Variables that systemd or the shell sets, with values that etcdops does not know.
 const AMBIENT: [&str; 8] = ["HOME", "PWD", "USER", "LOGNAME", "UID", "RANDOM", "INVOCATION_ID", "BASH_SOURCE"];
@@ -14,7 +14,7 @@ const AMBIENT: [&str; 8] = ["HOME", "PWD", "USER", "LOGNAME", "UID", "RANDOM", "
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     Unit(SettingFrom),
-    Script(Option<Place>),
+    Script(Option<FileLocation>),
 }
 
 #[derive(Clone, Debug)]
@@ -33,7 +33,7 @@ pub(super) struct Scope<'a> {
     /// `set -a` is in force.
     pub(super) exports_all: bool,
     /// The line that is being read.
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<FileLocation>,
 }
 
 /// The words that one written word expands to.

@@ -10,7 +10,7 @@ use super::shared::is_shared;
 use crate::host::settings::container::Channel;
 use crate::host::settings::overriding::set_in_config;
 use crate::host::settings::{
-    ConfigKind, ConfigState, SettingFrom, container, escape_for_command, unclear, variable_of,
+    ConfigKind, ConfigState, SettingFrom, container, env_var_name, escape_for_command, unsupported_syntax_error,
 };
 use crate::host::systemd::{command_of, env_file, flags, unit_file};
 
@@ -43,7 +43,7 @@ impl<'a> SettingsDraft<'a> {
     /// Changes the file that the unit names as `path`.
     fn change(&mut self, path: &str, message: &str, edit: impl FnOnce(&str) -> Option<String>) -> Result<(), String> {
         let (target, before) = match self.config.files.iter().find(|file| file.path == path) {
-            Some(known) if known.there && known.text.is_none() => return Err(format!("{path} is not a text file")),
+            Some(known) if known.exists && known.text.is_none() => return Err(format!("{path} is not a text file")),
             Some(known) if is_shared(self.unit, known) => {
                 return Err(format!("other units than {} may read {path}", self.unit));
             }
@@ -57,7 +57,7 @@ impl<'a> SettingsDraft<'a> {
             after: before,
             message: String::new(),
         });
-        let after = edit(&file.after).ok_or_else(|| unclear(path))?;
+        let after = edit(&file.after).ok_or_else(|| unsupported_syntax_error(path))?;
         if after != file.after {
             file.after = after;
             if file.message.is_empty() {
@@ -161,7 +161,7 @@ impl<'a> SettingsDraft<'a> {
             .transpose()?
         {
             Some(Channel::EnvFile(path)) => {
-                return self.change(path, key, |text| container::set_variable(text, &variable_of(key), value));
+                return self.change(path, key, |text| container::set_variable(text, &env_var_name(key), value));
             }
             Some(Channel::Flag) => {
                 self.refuse_second_source(key)?;
@@ -177,7 +177,7 @@ impl<'a> SettingsDraft<'a> {
         if let Some(container) = container.filter(|container| container.decides(key, from.as_ref())) {
             return match from {
                 Some(SettingFrom::EnvFile(path)) => {
-                    self.change(&path, key, |text| container::set_variable(text, &variable_of(key), value))
+                    self.change(&path, key, |text| container::set_variable(text, &env_var_name(key), value))
                 }
                 _ => {
                     self.edit_command(key, |command| Some(vec![container.set(command, key, value, from.is_some())?]))
@@ -204,7 +204,7 @@ impl<'a> SettingsDraft<'a> {
 
     /// Fails if a flag and a variable set the same setting: etcd 3.4 and later does not start then.
     fn refuse_second_source(&self, key: &str) -> Result<(), String> {
-        let name = variable_of(key);
+        let name = env_var_name(key);
         if self.config.variables.get(&name).is_some_and(|value| !value.is_empty()) {
             return Err(format!("both --{key} and {name} are set, with which etcd does not start"));
         }
@@ -212,7 +212,7 @@ impl<'a> SettingsDraft<'a> {
     }
 
     fn set_in_env_file(&mut self, path: &str, key: &str, value: &str) -> Result<(), String> {
-        let name = variable_of(key);
+        let name = env_var_name(key);
         let path = self.unshared(path, &name, key)?;
         self.change(&path, key, |text| {
             if env_file::value(text, &name).is_some() {
@@ -246,7 +246,7 @@ impl<'a> SettingsDraft<'a> {
                 unit_file::replace_in_variable(text, variable, place, &shown)
             });
         }
-        let unclear = || unclear(format!("{variable} in {path}"));
+        let unclear = || unsupported_syntax_error(format!("{variable} in {path}"));
         let (_, word) = unit_file::variable(&text, variable).ok_or_else(unclear)?;
         let mut now = unit_file::assigned(&word, variable).ok_or_else(unclear)?.to_owned();
         let (place, shown) = edited(&now, &specified).ok_or_else(unclear)?;
@@ -263,7 +263,7 @@ impl<'a> SettingsDraft<'a> {
 
     /// Changes a variable of the unit in the administrator's file, or overrides it if a package's file sets it.
     fn set_in_unit(&mut self, key: &str, value: &str) -> Result<(), String> {
-        let name = variable_of(key);
+        let name = env_var_name(key);
         let (path, _) = self.unit_file_of(&name)?;
         let specified = value.replace('%', "%%");
         if self.is_editable(&path) {
@@ -277,7 +277,7 @@ impl<'a> SettingsDraft<'a> {
         let files = &self.config.files;
         match files.iter().rfind(|file| file.kind == ConfigKind::EnvFile) {
             Some(file) => self.set_in_env_file(&file.path, key, value),
-            None => self.set_in_own_drop_in(key, &variable_of(key), &value.replace('%', "%%")),
+            None => self.set_in_own_drop_in(key, &env_var_name(key), &value.replace('%', "%%")),
         }
     }
 
@@ -294,7 +294,7 @@ impl<'a> SettingsDraft<'a> {
     fn set_new(&mut self, key: &str, value: &str) -> Result<(), String> {
         let siblings = SIBLINGS.iter().filter_map(|sibling| {
             let setting = self.config.settings.get(*sibling)?;
-            Some((variable_of(sibling), setting.from.clone()))
+            Some((env_var_name(sibling), setting.from.clone()))
         });
         let mut in_unit = None;
         for (sibling, from) in siblings {
@@ -304,7 +304,7 @@ impl<'a> SettingsDraft<'a> {
                     return self.set_in_args(&variable, file.as_deref(), key, value);
                 }
                 // Without a shell in between, a sibling's flag is on this command line.
-                SettingFrom::Flag if self.config.through.is_none() => {
+                SettingFrom::Flag if self.config.launcher.is_none() => {
                     return self.edit_command(key, |command| {
                         let end = command.len();
                         Some(vec![(end..end, flags::add(command, key, &escape_for_command(value))?)])
@@ -317,7 +317,7 @@ impl<'a> SettingsDraft<'a> {
         if let Some(sibling) = in_unit {
             let (path, _) = self.unit_file_of(&sibling)?;
             if self.is_editable(&path) {
-                let line = environment_line(&variable_of(key), &value.replace('%', "%%"));
+                let line = environment_line(&env_var_name(key), &value.replace('%', "%%"));
                 return self.change(&path, key, |text| {
                     let (entry, _) = unit_file::variable(text, &sibling)?;
                     Some(unit_file::add(text, Some(&entry), &line))
@@ -339,7 +339,7 @@ impl<'a> SettingsDraft<'a> {
         let (path, entry) = found.ok_or("the unit has no ExecStart=")?;
         let (command, _) = command_of(&entry.value);
         let marks = entry.value.len() - command.len();
-        let unclear = || unclear(format!("ExecStart= in {path}"));
+        let unclear = || unsupported_syntax_error(format!("ExecStart= in {path}"));
         let places = edit(command).ok_or_else(unclear)?;
         // Units that quadlet generates are overridden like a package's.
         if path.starts_with("/run/") && !path.starts_with("/run/systemd/generator") {

@@ -77,7 +77,7 @@ fn configured(files: &mut Files) -> Vec<String> {
     }
     let both = after.settings.iter().find(|(key, setting)| {
         matches!(setting.from, SettingFrom::Flag | SettingFrom::ArgsVariable { .. })
-            && after.variables.contains_key(&variable_of(key))
+            && after.variables.contains_key(&env_var_name(key))
     });
     assert_eq!(both, None, "a flag and a variable for one setting");
     assert_eq!(super::edits(unit_name(files), &after, &wanted).unwrap(), Vec::new());

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::clock::rfc3339;
 use crate::cluster::member::Id;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::{BackupList, Lineage, Manifest};
 use crate::op::Observations;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
@@ -38,7 +38,7 @@ pub struct BackupIs {
     /// The last known state of the cluster: `cluster.known`. With it, backups from before a restore or rebuild count as this cluster's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<serde_json::Value>")]
-    pub known: Option<Remembered>,
+    pub known: Option<LastKnownState>,
 }
 
 pub const KIND: ConditionKind = ConditionKind::new::<BackupIs>("backup").overridable();
@@ -207,15 +207,15 @@ mod tests {
             };
             let seen_all =
                 [observations[0].clone(), Observation::BackupStore(BackupStoreResponse::BackupList(earlier))];
-            let Err(Unmet::Failed { detail: saw, hint }) = verified.evaluate_with(context, &seen_all) else {
+            let Err(Unmet::Failed { detail, hint }) = verified.evaluate_with(context, &seen_all) else {
                 panic!("damaged");
             };
-            assert_eq!(saw, "backup b is damaged: page 3");
+            assert_eq!(detail, "backup b is damaged: page 3");
             assert!(format!("{hint:?}").contains("etcdops recover --from-backup a"), "{hint:?}");
-            let Err(Unmet::Failed { detail: saw, .. }) = ours.evaluate_with(context, &observations) else {
+            let Err(Unmet::Failed { detail, .. }) = ours.evaluate_with(context, &observations) else {
                 panic!("another cluster's");
             };
-            assert!(saw.contains("is of cluster 1a"), "{saw}");
+            assert!(detail.contains("is of cluster 1a"), "{detail}");
         });
     }
 
@@ -236,10 +236,10 @@ mod tests {
         let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept))))];
         with_context(|context| {
             assert!(whose.can_override(context, &Observations::default()));
-            let Err(Unmet::Failed { detail: saw, .. }) = whose.evaluate_with(context, &observations) else {
+            let Err(Unmet::Failed { detail, .. }) = whose.evaluate_with(context, &observations) else {
                 panic!("a stranger's");
             };
-            assert!(saw.contains("does not name its cluster"), "{saw}");
+            assert!(detail.contains("does not name its cluster"), "{detail}");
         });
     }
 }

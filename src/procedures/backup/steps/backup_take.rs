@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::size::format_bytes;
-use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::cluster::version::Version;
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::Change;
@@ -169,7 +169,7 @@ impl Action for BackupTake {
             return Some("check the backup store: etcdops backups list".to_owned());
         }
         let members = &observations.cluster().ok()?.members;
-        let mut there = members.iter().filter(|state| state.standing != Standing::Unreachable);
+        let mut there = members.iter().filter(|state| state.standing != MemberHealth::Unreachable);
         let host = there.find_map(|state| state.host.as_deref()).unwrap_or("HOST");
         let offline = format!("copy the data directory of one member: etcdops backup --offline {host}");
         if members.iter().any(MemberState::denies_access) {
@@ -231,9 +231,9 @@ mod tests {
     #[test]
     fn without_a_healthy_member_the_cold_copy_is_named() {
         let mut lonely = member(2, "etcd-2", false);
-        lonely.standing = Standing::Unhealthy;
+        lonely.standing = MemberHealth::Unhealthy;
         let mut gone = member(1, "etcd-1", false);
-        gone.standing = Standing::Unreachable;
+        gone.standing = MemberHealth::Unreachable;
         let hint = |members| {
             BackupTake::default()
                 .unknown_state_hint(&mock_observations(vec![Query::Cluster], &cluster_observations(members)))

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use super::place;
+use super::describe_store;
 use super::sharing::HOW_TO_SHARE;
 use crate::base::directory::{self, Directory};
 use crate::base::files::read_limited;
@@ -41,7 +41,7 @@ pub fn list(dir: &Path) -> Result<BackupList, CallError> {
     let failed = |error: &io::Error| {
         let is_denied = error.kind() == io::ErrorKind::PermissionDenied;
         let reason = if is_denied { format!("permission denied; {HOW_TO_SHARE}") } else { error.to_string() };
-        CallError::new(Fault::Refused, "list the backups", place(dir), reason)
+        CallError::new(Fault::Refused, "list the backups", describe_store(dir), reason)
     };
     let names = match Directory::open(dir).and_then(|directory| directory.names()) {
         Ok(names) => names,
@@ -82,7 +82,7 @@ pub(super) fn stored_manifest(dir: &Path, name: &str) -> Result<Option<Manifest>
 }
 
 fn unreadable(dir: &Path, name: &str, reason: String) -> CallError {
-    CallError::new(Fault::InvalidResponse, format!("read the manifest of backup {name}"), place(dir), reason)
+    CallError::new(Fault::InvalidResponse, format!("read the manifest of backup {name}"), describe_store(dir), reason)
 }
 
 /// A backup that etcdops has made, outside of the backup store; `path`: its directory, or the file in it.

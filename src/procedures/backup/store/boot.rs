@@ -14,7 +14,7 @@ use std::path::Path;
 use client::{Hashed, ServedContent};
 use tools::Tools;
 
-use super::{BackupStore, disk_error, link_or_copy, on_disk, unreadable, workspace};
+use super::{BackupStore, disk_error, file_error, link_or_copy, unreadable, workspace};
 use crate::base::clock;
 use crate::base::draft::{self, DirDraft};
 use crate::base::id::RunId;
@@ -72,7 +72,7 @@ impl BackupStore {
         let parent = workspace(&self.dir);
         draft::remove_stale_drafts(&parent);
         let draft = DirDraft::begin(&parent, &format!("boot-{}", RunId::new(clock::now())))
-            .map_err(|error| BootFailure::Failed(on_disk(WHAT, &error)))?;
+            .map_err(|error| BootFailure::Failed(file_error(WHAT, &error)))?;
         let mut file = plain.path().to_owned();
         if parent != self.dir && file.starts_with(&self.dir) {
             file = tokio::task::block_in_place(|| link_or_copy(kept, &draft.dir().join("backup")))

@@ -244,8 +244,8 @@ impl ObjectBucket {
     }
 
     fn path(&self, below: &[&str]) -> Result<Path, CallError> {
-        let whole = [&[self.dir.as_str()], below].concat().join("/");
-        Path::parse(&whole).map_err(|error| self.failed("name a copy", &error.into()))
+        let full_path = [&[self.dir.as_str()], below].concat().join("/");
+        Path::parse(&full_path).map_err(|error| self.failed("name a copy", &error.into()))
     }
 
     fn failed(&self, what: &str, error: &object_store::Error) -> CallError {

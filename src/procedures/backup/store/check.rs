@@ -5,7 +5,7 @@ use std::path::Path;
 use super::backup_list::MANIFEST;
 use super::boot::BootFailure;
 use super::take::{digest, read, to_json};
-use super::{BackupStore, Plain, backup_list, in_use, is_path, on_disk};
+use super::{BackupStore, Plain, backup_list, file_error, in_use, is_path};
 use crate::base::clock;
 use crate::base::files::replace;
 use crate::base::id::RunId;
@@ -174,7 +174,7 @@ impl BackupStore {
 
     pub(super) fn kept(&self, name: &str, what: &str) -> Result<StoredBackup, CallError> {
         let found = backup_list::find(&self.dir, name)?;
-        found.ok_or_else(|| CallError::new(Fault::Missing, what, self.place(), "there is no such backup"))
+        found.ok_or_else(|| CallError::new(Fault::Missing, what, self.label(), "there is no such backup"))
     }
 }
 
@@ -217,7 +217,7 @@ fn update_manifest(
     change(&mut manifest);
     if manifest != before {
         let path = store.join(name).join(MANIFEST);
-        replace(&path, &to_json(&manifest)).map_err(|error| on_disk("write the manifest", &error))?;
+        replace(&path, &to_json(&manifest)).map_err(|error| file_error("write the manifest", &error))?;
     }
     Ok(Some(manifest))
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 use super::intake::{check_digest, copy_into};
-use super::{BackupStore, backup_list, in_use, on_disk, publish, refused, unnamed_file};
+use super::{BackupStore, backup_list, file_error, in_use, publish_backup, refused, unnamed_file};
 use crate::base::directory;
 use crate::base::draft::{self, DirDraft};
 use crate::base::id::RunId;
@@ -21,9 +21,9 @@ impl BackupStore {
         }
         if backup_list::find(&self.dir, name)?.is_some() {
             let reason = format!("there is a backup {name} already");
-            return Err(CallError::new(Fault::Refused, what, self.place(), reason));
+            return Err(CallError::new(Fault::Refused, what, self.label(), reason));
         }
-        self.draft(name, what)
+        self.begin_draft(name, what)
     }
 
     /// Copies the backup to a directory with its name under `to`, which is visible only when it is complete.
@@ -34,7 +34,7 @@ impl BackupStore {
         if goal.exists() {
             return Err(refused(&what, format!("{} already exists", goal.display())));
         }
-        let draft = DirDraft::begin(Path::new(to), name).map_err(|error| on_disk(&what, &error))?;
+        let draft = DirDraft::begin(Path::new(to), name).map_err(|error| file_error(&what, &error))?;
         self.duplicate(kept, draft, &what, watch).map(drop)
     }
 
@@ -62,7 +62,7 @@ impl BackupStore {
         } else {
             self.store((&file, dir, &[]), &mut manifest, what, watch)?;
         }
-        publish(draft, manifest, what)
+        publish_backup(draft, manifest, what)
     }
 
     /// Hides each backup with one rename before its files are deleted. Nothing is deleted if any of the names is not a backup of etcdops.
@@ -77,7 +77,7 @@ impl BackupStore {
 
     fn remove_unless(&self, names: &[String], pinned_by: impl Fn(&str) -> Option<RunId>) -> Result<(), CallError> {
         let failed = |name: &str, error: &io::Error| {
-            CallError::new(Fault::Refused, format!("remove backup {name}"), self.place(), error.to_string())
+            CallError::new(Fault::Refused, format!("remove backup {name}"), self.label(), error.to_string())
         };
         let mut backups = Vec::new();
         for name in names.iter().filter(|name| backup_list::is_dir(name)) {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::{BackupStore, refused};
 use crate::base::directory;
-use crate::etcd_files::restore::{Restoration, build};
+use crate::etcd_files::restore::{RestoreSpec, build_data_dir_archive};
 use crate::etcd_files::source::FileSource;
 use crate::op::host::restore::Build;
 use crate::op::{CallError, Restore};
@@ -31,12 +31,12 @@ pub fn with_archive(restore: &Restore, file: &Path) -> Result<Restore, String> {
     // The host patches this very file, so a database inside an archive must not be accepted.
     let source =
         directory::open(file).and_then(FileSource::new).map_err(|error| format!("{}: {error}", file.display()))?;
-    let restoration = Restoration {
+    let restoration = RestoreSpec {
         members: &parse_initial_cluster(&restore.initial_cluster)?,
         name: &restore.name,
         token: &restore.token,
         bump: restore.bump,
     };
-    let built = Build { archive: build(&source, &restoration)?, backup: wanted.backup.clone() };
+    let built = Build { archive: build_data_dir_archive(&source, &restoration)?, backup: wanted.backup.clone() };
     Ok(Restore { build: Some(Box::new(built)), ..restore.clone() })
 }

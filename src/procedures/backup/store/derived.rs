@@ -2,7 +2,7 @@
 
 use std::fs::File;
 
-use super::{BackupStore, SNAPSHOT, publish};
+use super::{BackupStore, SNAPSHOT, publish_backup};
 use crate::base::draft::DirDraft;
 use crate::etcd_files::{BackupSource, Extracted, Inspected, Manifest, StoredBackup};
 use crate::op::{CallError, ProgressSink};
@@ -39,6 +39,6 @@ impl BackupStore {
             ..self.new_manifest(made.name, from.how, None, (SNAPSHOT, made.found))
         };
         self.store((made.file, draft.dir(), &keys), &mut manifest, what, watch)?;
-        publish(draft, manifest, what)
+        publish_backup(draft, manifest, what)
     }
 }

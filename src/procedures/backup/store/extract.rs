@@ -35,19 +35,19 @@ impl BackupStore {
         watch.line("reads the archive");
         let plain = self.plain(&kept)?;
         let archive = plain.path();
-        let (whole, entries) = read(archive, &kept.manifest)?;
-        if let Some(reason) = difference(&kept.manifest, &whole) {
+        let (inspected, entries) = read(archive, &kept.manifest)?;
+        if let Some(reason) = difference(&kept.manifest, &inspected) {
             return Err(refused(format!("it is damaged: {reason}")));
         }
         let entry = match entries.iter().find(|entry| entry.path == DATABASE) {
             None => return Err(refused(v2_restore_hint(&kept, "it holds only what `etcdctl backup` made"))),
-            Some(_) if only_v2(&whole) => {
+            Some(_) if only_v2(&inspected) => {
                 return Err(refused(v2_restore_hint(&kept, "it holds data of the v2 API alone")));
             }
             Some(entry) => entry,
         };
         let path = draft.dir().join(SNAPSHOT);
-        let copied = with_log(archive, &whole, draft.dir()).and_then(|complete| match complete {
+        let copied = with_log(archive, &inspected, draft.dir()).and_then(|complete| match complete {
             Some(file) => Ok((file, None)),
             None => {
                 let (file, digest) = copy_into(part(archive, entry)?, entry.size, draft.dir(), watch)?;
@@ -60,10 +60,10 @@ impl BackupStore {
         let read = file.try_clone().map_err(|error| unreadable(&path, error))?;
         let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&path, damage))?;
         check_written(has_log || found.sha256 == written, &what, &path)?;
-        if !has_log && found.content.hash != whole.content.hash {
+        if !has_log && found.content.hash != inspected.content.hash {
             return Err(refused("it changed while its database was copied".to_owned()));
         }
-        let Unapplied { committed, uncertain } = whole.unapplied;
+        let Unapplied { committed, uncertain } = inspected.unapplied;
         let (applied_entries, missing_entries, uncertain_entries) =
             if has_log { (committed + uncertain, 0, 0) } else { (0, committed, uncertain) };
         let from = kept.manifest.name.clone();
@@ -74,12 +74,12 @@ impl BackupStore {
 }
 
 /// A new database with the entries that only the log has. `None`: there are none, or their results are not certain.
-fn with_log(archive: &Path, whole: &Inspected, dir: &Path) -> io::Result<Option<File>> {
+fn with_log(archive: &Path, inspected: &Inspected, dir: &Path) -> io::Result<Option<File>> {
     // An alarm may have made etcd refuse them.
-    if whole.unapplied == Unapplied::default() || !whole.content.alarms.is_empty() {
+    if inspected.unapplied == Unapplied::default() || !inspected.content.alarms.is_empty() {
         return Ok(None);
     }
-    let made = salvage(&[DamagedReplica::of_file("", directory::open(archive)?)?], unnamed_file::create(dir)?)?;
+    let made = salvage(&[DamagedReplica::from_file("", directory::open(archive)?)?], unnamed_file::create(dir)?)?;
     Ok(made.salvaged.is_complete().then_some(made.file))
 }
 
@@ -90,10 +90,10 @@ fn read(archive: &Path, manifest: &Manifest) -> Result<(Inspected, Vec<ArchiveFi
         Some(_) => WantedDigests::Blake3,
         None => WantedDigests::Both,
     };
-    let whole = inspect_archive(open()?, wanted).map_err(|damage| unreadable(archive, damage))?;
+    let inspected = inspect_archive(open()?, wanted).map_err(|damage| unreadable(archive, damage))?;
     let source = FileSource::new(open()?).map_err(|error| unreadable(archive, error))?;
     let entries = entries(&source).map_err(|damage| unreadable(archive, damage))?;
-    Ok((whole, entries))
+    Ok((inspected, entries))
 }
 
 /// The content of a file in the archive.
@@ -104,8 +104,8 @@ pub(super) fn part(archive: &Path, entry: &ArchiveFile) -> io::Result<Take<File>
 }
 
 /// The database has nothing that a recovery could bring back.
-fn only_v2(whole: &Inspected) -> bool {
-    whole.v2_data && whole.content.keys == 0
+fn only_v2(inspected: &Inspected) -> bool {
+    inspected.v2_data && inspected.content.keys == 0
 }
 
 fn v2_restore_hint(kept: &StoredBackup, what: &str) -> String {

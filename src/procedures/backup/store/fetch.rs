@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::take::{check_written, digest, read};
-use super::{ARCHIVE, BackupStore, disk_error, publish, unreadable};
+use super::{ARCHIVE, BackupStore, disk_error, publish_backup, unreadable};
 use crate::base::clock;
 use crate::base::directory;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
@@ -22,7 +22,7 @@ pub(super) const PART_TIMEOUT: Duration = Duration::from_secs(120);
 impl BackupStore {
     pub(super) async fn fetch(&self, fetch: &Fetch, hosts: &Hosts, watch: &dyn ProgressSink) -> Result<(), CallError> {
         let what = format!("fetch {} from {}", fetch.path, fetch.host);
-        let draft = self.draft(&fetch.name, &what)?;
+        let draft = self.begin_draft(&fetch.name, &what)?;
         let (path, hidden) = self.new_file(draft.dir(), ARCHIVE, &what)?;
         let (sha256, blake3) = download(fetch, &path, hosts, watch).await?;
         if sha256 != fetch.sha256 {
@@ -55,7 +55,7 @@ impl BackupStore {
         if let Some(file) = &hidden {
             tokio::task::block_in_place(|| self.store((file, draft.dir(), &[]), &mut manifest, &what, watch))?;
         }
-        publish(draft, manifest, &what).map(drop)
+        publish_backup(draft, manifest, &what).map(drop)
     }
 }
 

@@ -11,7 +11,7 @@ use super::fetch::with_identity;
 use super::take::check_written;
 use super::unpack::Unpacker;
 use super::{
-    ARCHIVE, BackupStore, SNAPSHOT, STRIDE, backup_list, disk_error, pack, publish, refused, stored_sha256,
+    ARCHIVE, BackupStore, CHUNK_SIZE, SNAPSHOT, backup_list, disk_error, pack, publish_backup, refused, stored_sha256,
     unnamed_file,
 };
 use crate::base::clock;
@@ -53,7 +53,7 @@ impl BackupStore {
             return Err(refused(&what, self.taken(&add.name, twin)));
         }
         let name = free(&self.dir, &add.name);
-        let draft = self.draft(&name, &what)?;
+        let draft = self.begin_draft(&name, &what)?;
         if content.is_theirs {
             content = copy_to(&content, draft.dir(), watch)
                 .map_err(|error| disk_error(&what, Path::new(&add.from), &error))?;
@@ -63,7 +63,7 @@ impl BackupStore {
         check_written(as_written, &what, Path::new(&add.from))?;
         let mut manifest = self.added_manifest(&name, found, content.taken);
         self.store((&content.file, draft.dir(), &content.keys), &mut manifest, &what, watch)?;
-        publish(draft, manifest, &what)
+        publish_backup(draft, manifest, &what)
     }
 
     /// Adds a backup that etcdops itself has made, with all that is known of it.
@@ -83,7 +83,7 @@ impl BackupStore {
         if !backup_list::is_name(&add.name) || name != add.name && !add.reuse {
             return Err(refused(what, self.taken(&add.name, twin)));
         }
-        let draft = self.draft(&name, what)?;
+        let draft = self.begin_draft(&name, what)?;
         own.manifest.name = name;
         self.duplicate(own, draft, what, watch)
     }
@@ -189,8 +189,8 @@ fn free(dir: &Path, name: &str) -> String {
 
 /// The undamaged backup with the same content as this one.
 fn same_content<'s>(backup_list: &'s BackupList, own: &Manifest) -> Option<&'s StoredBackup> {
-    let mut whole = backup_list.backups.iter().filter(|kept| kept.manifest.damage.is_none());
-    whole.find(|kept| kept.manifest.sha256 == own.sha256)
+    let mut intact = backup_list.backups.iter().filter(|kept| kept.manifest.damage.is_none());
+    intact.find(|kept| kept.manifest.sha256 == own.sha256)
 }
 
 /// The backup with the same bytes.
@@ -231,7 +231,7 @@ pub(super) fn copy_into(
     watch: &dyn ProgressSink,
 ) -> io::Result<(File, String)> {
     let mut goal = Sha256Writer::new(unnamed_file::create(to)?);
-    let mut buffer = vec![0; STRIDE];
+    let mut buffer = vec![0; CHUNK_SIZE];
     let mut done = 0;
     loop {
         let count = source.read(&mut buffer)?;

@@ -69,7 +69,7 @@ use crate::transport::host::Hosts;
 const SNAPSHOT: &str = "snapshot.db";
 const ARCHIVE: &str = "data.tar";
 /// The number of bytes copied at a time.
-const STRIDE: usize = 1 << 20;
+const CHUNK_SIZE: usize = 1 << 20;
 
 /// The backup store of one cluster.
 #[derive(Clone, Debug)]
@@ -91,7 +91,7 @@ pub struct BackupStore {
 
 impl BackupStore {
     /// Returns `None` if the inventory configures no store. Nothing is created until the first backup.
-    pub fn of(cluster: &ClusterConfig) -> Option<Self> {
+    pub fn for_cluster(cluster: &ClusterConfig) -> Option<Self> {
         Some(Self {
             dir: register(cluster)?,
             cluster: cluster.name.clone(),
@@ -114,17 +114,17 @@ impl BackupStore {
         timeout: Duration,
         watch: &dyn ProgressSink,
     ) -> Result<BackupStoreResponse, CallError> {
-        let response = self.carry_out(op, etcd, hosts, timeout, watch).await;
+        let response = self.dispatch(op, etcd, hosts, timeout, watch).await;
         if op.is_change() {
             self.share_own_entries();
         }
-        if let Ok(BackupStoreResponse::Found(Some(kept))) = &response {
-            in_use::hold(&self.dir.join(&kept.manifest.name));
+        if let Ok(BackupStoreResponse::Found(Some(backup))) = &response {
+            in_use::hold(&self.dir.join(&backup.manifest.name));
         }
         response
     }
 
-    async fn carry_out(
+    async fn dispatch(
         &self,
         op: &BackupStoreOp,
         etcd: &Etcd,
@@ -132,15 +132,15 @@ impl BackupStore {
         timeout: Duration,
         watch: &dyn ProgressSink,
     ) -> Result<BackupStoreResponse, CallError> {
-        let found = |kept| BackupStoreResponse::Found(Some(Box::new(kept)));
+        let found = |backup| BackupStoreResponse::Found(Some(Box::new(backup)));
         let done = |()| BackupStoreResponse::Done;
         match op {
             BackupStoreOp::List => {
                 draft::remove_stale_drafts(&self.dir);
                 let mut found = self.list_protected()?;
-                for kept in found.backups.iter_mut().filter(|_| self.keep != Keep::default()) {
-                    if kept.protection.is_none() && in_use::by_others(&self.dir.join(&kept.manifest.name)) {
-                        kept.protection = Some(Protection::InUse);
+                for backup in found.backups.iter_mut().filter(|_| self.keep != Keep::default()) {
+                    if backup.protection.is_none() && in_use::by_others(&self.dir.join(&backup.manifest.name)) {
+                        backup.protection = Some(Protection::InUse);
                     }
                 }
                 Ok(BackupStoreResponse::BackupList(found))
@@ -150,18 +150,20 @@ impl BackupStore {
                     BackupStoreOp::Check { .. } => self.find_checked(name).await?,
                     _ => backup_list::find(&self.dir, name)?,
                 };
-                if let Some(kept) = &mut found {
-                    kept.undecryptable = self.can_decrypt(kept).err().map(|error| error.message);
+                if let Some(backup) = &mut found {
+                    backup.undecryptable = self.can_decrypt(backup).err().map(|error| error.message);
                 }
                 Ok(BackupStoreResponse::Found(found.map(Box::new)))
             }
-            BackupStoreOp::RecentWrites(kept) => self.recent_writes(kept).await.map(BackupStoreResponse::RecentWrites),
-            BackupStoreOp::LeasedKeys(kept) => {
-                self.leased_keys(kept).await.map(Box::new).map(BackupStoreResponse::Leased)
+            BackupStoreOp::RecentWrites(backup) => {
+                self.recent_writes(backup).await.map(BackupStoreResponse::RecentWrites)
+            }
+            BackupStoreOp::LeasedKeys(backup) => {
+                self.leased_keys(backup).await.map(Box::new).map(BackupStoreResponse::Leased)
             }
             BackupStoreOp::FreeSpace => free_space(&self.dir)
                 .map(BackupStoreResponse::FreeSpace)
-                .map_err(|error| on_disk(&op.description(), &error)),
+                .map_err(|error| file_error(&op.description(), &error)),
             BackupStoreOp::Tool { name } => {
                 tool::find(name, self.tools.as_deref()).await.map(BackupStoreResponse::Tool)
             }
@@ -194,20 +196,20 @@ impl BackupStore {
             )),
             BackupStoreOp::Fetch(fetch) => match hosts {
                 Some(hosts) => self.fetch(fetch, hosts, watch).await.map(done),
-                None => Err(hosts_missing(&op.description(), &fetch.host)),
+                None => Err(no_host_transport_error(&op.description(), &fetch.host)),
             },
         }
     }
 
-    fn place(&self) -> String {
-        place(&self.dir)
+    fn label(&self) -> String {
+        describe_store(&self.dir)
     }
 
     /// Creates the hidden directory to which a new backup is written.
-    fn draft(&self, name: &str, what: &str) -> Result<DirDraft, CallError> {
+    fn begin_draft(&self, name: &str, what: &str) -> Result<DirDraft, CallError> {
         draft::remove_stale_drafts(&self.dir);
         let group = self.create(what)?;
-        DirDraft::begin(&self.dir, name).map(|draft| draft.shared_with(group)).map_err(|error| on_disk(what, &error))
+        DirDraft::begin(&self.dir, name).map(|draft| draft.shared_with(group)).map_err(|error| file_error(what, &error))
     }
 
     /// The manifest of a new backup whose file has just been read.
@@ -244,14 +246,14 @@ impl BackupStore {
 }
 
 /// Writes the manifest and renames the draft to its final name.
-fn publish(draft: DirDraft, mut manifest: Manifest, what: &str) -> Result<StoredBackup, CallError> {
+fn publish_backup(draft: DirDraft, mut manifest: Manifest, what: &str) -> Result<StoredBackup, CallError> {
     if !manifest.is_regular() {
         HISTORY_SCHEMA.clone_into(&mut manifest.schema);
         manifest.made_by = Some(env!("CARGO_PKG_VERSION").to_owned());
     }
     write_private(&draft.dir().join(backup_list::MANIFEST), &take::to_json(&manifest))
-        .map_err(|error| on_disk("write the manifest", &error))?;
-    let dir = draft.finish().map_err(|error| on_disk(what, &error))?;
+        .map_err(|error| file_error("write the manifest", &error))?;
+    let dir = draft.finish().map_err(|error| file_error(what, &error))?;
     let path = dir.join(&manifest.file).display().to_string();
     Ok(StoredBackup::new(manifest, path))
 }
@@ -263,11 +265,11 @@ fn stored_sha256(manifest: &Manifest) -> &str {
 }
 
 /// Names the store in error messages.
-fn place(dir: &Path) -> String {
+fn describe_store(dir: &Path) -> String {
     format!("the backup store {}", dir.display())
 }
 
-fn on_disk(what: &str, error: &FileError) -> CallError {
+fn file_error(what: &str, error: &FileError) -> CallError {
     let fault = if error.is_disk_full() { Fault::DiskFull } else { Fault::Refused };
     CallError::new(fault, what, THIS_MACHINE, error.to_string())
 }
@@ -281,7 +283,7 @@ pub(in crate::procedures) fn refused(what: &str, reason: impl std::fmt::Display)
     CallError::new(Fault::Refused, what, THIS_MACHINE, reason.to_string())
 }
 
-fn hosts_missing(what: &str, host: &str) -> CallError {
+fn no_host_transport_error(what: &str, host: &str) -> CallError {
     CallError::new(Fault::Unsupported, what, host, "hosts cannot be reached from here")
 }
 

@@ -9,7 +9,7 @@ use rustix::fs::OFlags;
 
 use super::bucket::{Listing, ObjectBucket};
 use super::take::digest;
-use super::{BackupStore, disk_error, on_disk, publish, stored_sha256, unreadable};
+use super::{BackupStore, disk_error, file_error, publish_backup, stored_sha256, unreadable};
 use crate::base::directory::{self, Entry};
 use crate::base::draft::DirDraft;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited, write_private};
@@ -65,7 +65,7 @@ impl BackupStore {
         sent.places.retain(|to, _| self.off_site.iter().any(|place| place.to == *to));
         SENT_SCHEMA.clone_into(&mut sent.schema);
         let text = serde_json::to_vec_pretty(&sent).unwrap_or_default();
-        write_private(&self.dir.join(RECORD), &text).map_err(|error| on_disk("record the copies", &error))?;
+        write_private(&self.dir.join(RECORD), &text).map_err(|error| file_error("record the copies", &error))?;
         self.share_own_entries();
         Ok(())
     }
@@ -181,7 +181,7 @@ impl BackupStore {
             return Err(CallError::new(Fault::Refused, what, &kept.path, reason));
         }
         let name = format!("{}.copy", manifest.name);
-        let draft = DirDraft::begin(&self.dir, &name).map_err(|error| on_disk(&what, &error))?;
+        let draft = DirDraft::begin(&self.dir, &name).map_err(|error| file_error(&what, &error))?;
         let source = directory::open(path).map_err(|error| unreadable(path, error))?;
         tokio::task::block_in_place(|| self.store((&source, draft.dir(), &[]), &mut manifest, &what, watch))?;
         if manifest.encrypted.is_none() {
@@ -230,7 +230,7 @@ impl BackupStore {
         let Some(copy) = bucket.find(name).await? else {
             return Ok(None);
         };
-        let draft = self.draft(name, &what)?;
+        let draft = self.begin_draft(name, &what)?;
         let path = draft.dir().join(&copy.manifest.file);
         let file = directory::create_new(&path);
         let file = file.map_err(|error| disk_error(&what, &path, &error))?;
@@ -242,7 +242,7 @@ impl BackupStore {
             return Err(CallError::new(Fault::Refused, what, copy.path, reason));
         }
         self.remove_corrupt(name)?;
-        publish(draft, manifest, &what).map(Some)
+        publish_backup(draft, manifest, &what).map(Some)
     }
 
     /// Checks that the place can be read and written; returns the source of its credentials.

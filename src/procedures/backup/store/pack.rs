@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 
 use jiff::Timestamp;
 
-use super::STRIDE;
+use super::CHUNK_SIZE;
 use crate::base::hash::Sha256Writer;
 use crate::etcd_files::archive::{BLOCK, head};
 use crate::etcd_files::data_dir::V2_DIR;
@@ -31,9 +31,9 @@ pub(super) fn data_dir(from: &Path) -> Option<PathBuf> {
     if is_member(&from.join("member")) {
         return Some(from.to_owned());
     }
-    let whole = std::path::absolute(from).ok()?;
-    let named = whole.file_name().is_some_and(|name| name == "member");
-    (named && is_member(&whole)).then(|| whole.parent().map(Path::to_owned)).flatten()
+    let absolute = std::path::absolute(from).ok()?;
+    let named = absolute.file_name().is_some_and(|name| name == "member");
+    (named && is_member(&absolute)).then(|| absolute.parent().map(Path::to_owned)).flatten()
 }
 
 /// Writes the archive. Returns its SHA-256, and when its content was last changed.
@@ -110,10 +110,10 @@ impl<W: Write> Packer<W> {
     ) -> io::Result<()> {
         let head = header(&format!("{}{name}", self.prefix), Some(size), modified)?;
         self.goal.write_all(&head)?;
-        let mut buffer = vec![0; STRIDE];
+        let mut buffer = vec![0; CHUNK_SIZE];
         let mut left = size;
         while left > 0 {
-            let stride = usize::try_from(left).unwrap_or(STRIDE).min(STRIDE);
+            let stride = usize::try_from(left).unwrap_or(CHUNK_SIZE).min(CHUNK_SIZE);
             source.read_exact(&mut buffer[..stride])?;
             self.goal.write_all(&buffer[..stride])?;
             left -= stride as u64;

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::bucket::ObjectBucket;
-use super::{BackupStore, backup_list, disk_error, in_use, is_path, on_disk};
+use super::{BackupStore, backup_list, disk_error, file_error, in_use, is_path};
 use crate::base::directory;
 use crate::base::files::{read_limited, write_with_mode};
 use crate::base::id::RunId;
@@ -91,7 +91,7 @@ impl BackupStore {
         self.create(WHAT)?;
         // The directory restricts access. Every account that can prune must be able to read the pin.
         let written = write_with_mode(&self.dir.join(Pin::file_name(&pin.run)), &pin.to_json(), 0o644);
-        written.map_err(|error| on_disk(WHAT, &error))
+        written.map_err(|error| file_error(WHAT, &error))
     }
 
     pub fn remove_pin(&self, run: &RunId) -> Result<(), CallError> {

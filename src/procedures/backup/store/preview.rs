@@ -65,24 +65,24 @@ impl Transport for PreviewTransport<'_> {
         }
     }
 
-    fn expect(&self, hosts: &[&str]) {
-        self.world.expect(hosts);
+    fn preconnect(&self, hosts: &[&str]) {
+        self.world.preconnect(hosts);
     }
 
     fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         self.world.await_login(to, timeout)
     }
 
-    fn reaches_hosts(&self) -> bool {
-        self.world.reaches_hosts()
+    fn can_reach_hosts(&self) -> bool {
+        self.world.can_reach_hosts()
     }
 
     fn silent_for(&self, url: &str) -> Duration {
         self.world.silent_for(url)
     }
 
-    fn records(&self) -> Option<&std::path::Path> {
-        self.world.records()
+    fn records_dir(&self) -> Option<&std::path::Path> {
+        self.world.records_dir()
     }
 
     fn now(&self) -> jiff::Timestamp {

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use super::fetch::{PART, PART_TIMEOUT};
 use super::{
-    BackupStore, SNAPSHOT, backup_list, disk_error, hosts_missing, publish, refused, unnamed_file, unreadable,
+    BackupStore, SNAPSHOT, backup_list, disk_error, no_host_transport_error, publish_backup, refused, unnamed_file,
+    unreadable,
 };
 use crate::base::directory;
 use crate::cluster::member::Id;
@@ -62,12 +63,13 @@ impl BackupStore {
             ..self.new_manifest(&wanted.name, How::Cold, wanted.run.as_ref(), (SNAPSHOT, found))
         };
         tokio::task::block_in_place(|| self.store((&made.file, draft.dir(), &[]), &mut manifest, what, watch))?;
-        publish(draft, manifest, what)
+        publish_backup(draft, manifest, what)
     }
 
     pub(super) fn open_damaged(&self, kept: &StoredBackup) -> Result<DamagedReplica, CallError> {
         let plain = self.plain(kept)?;
-        let opened = directory::open(plain.path()).and_then(|file| DamagedReplica::of_file(&kept.manifest.name, file));
+        let opened =
+            directory::open(plain.path()).and_then(|file| DamagedReplica::from_file(&kept.manifest.name, file));
         opened.map_err(|error| unreadable(Path::new(&kept.path), error))
     }
 
@@ -93,7 +95,7 @@ impl BackupStore {
                     let copier = HostCopier { dir, host, hosts, watch };
                     copier.copy(from).await?
                 }
-                (Some(host), None) => return Err(hosts_missing(what, host)),
+                (Some(host), None) => return Err(no_host_transport_error(what, host)),
             });
         }
         Ok(wrecks)
@@ -163,7 +165,7 @@ impl HostCopier<'_> {
     async fn names(&self, dir: &str) -> Result<Vec<String>, CallError> {
         let argv = ["ls", "-1", "--", dir].map(str::to_owned);
         let op = op::RunQuery { command: Command::Argv(argv.to_vec()), become_root: true };
-        let output = self.hosts.ask(self.host, op, PART_TIMEOUT, self.watch).await?;
+        let output = self.hosts.query(self.host, op, PART_TIMEOUT, self.watch).await?;
         Ok(segments(output.stdout.lines().map(str::to_owned)))
     }
 

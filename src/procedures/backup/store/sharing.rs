@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::Access;
 
 use super::backup_list;
-use super::{BackupStore, CHECK_FILE_SERVER, STORE_TIMEOUT, off_site, on_disk, refused, undo_records};
+use super::{BackupStore, CHECK_FILE_SERVER, STORE_TIMEOUT, file_error, off_site, refused, undo_records};
 use crate::base::directory::{self, Directory};
 use crate::base::files::{create_private_dir, nearest_existing_dir, read_limited, scratch_dir, write_private};
 use crate::base::group::Group;
@@ -97,7 +97,7 @@ impl BackupStore {
     pub(super) fn create(&self, what: &str) -> Result<Option<Group>, CallError> {
         let group = self.group().map_err(|denied| refused(what, denied.reason))?;
         let created = group.map_or_else(|| create_private_dir(&self.dir), |group| group.create_dir(&self.dir));
-        created.map(|()| group).map_err(|error| on_disk(what, &error))
+        created.map(|()| group).map_err(|error| file_error(what, &error))
     }
 
     /// Opens all that this account has in the store to the group, including backups from before the store was shared.
@@ -134,7 +134,7 @@ impl BackupStore {
         const WHAT: &str = "record the accepted state";
         let (group, path) = (self.create(WHAT)?, self.dir.join(ACCEPTED));
         let share = |()| group.map_or(Ok(()), |group| group.share(&path, 0));
-        write_private(&path, text).and_then(share).map_err(|error| on_disk(WHAT, &error))
+        write_private(&path, text).and_then(share).map_err(|error| file_error(WHAT, &error))
     }
 }
 

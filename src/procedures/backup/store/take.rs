@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{BackupStore, SNAPSHOT, disk_error, publish, unreadable};
+use super::{BackupStore, SNAPSHOT, disk_error, publish_backup, unreadable};
 use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::{
@@ -28,7 +28,7 @@ impl BackupStore {
         watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let (status, at_least) = current(take, how, etcd, timeout, watch).await?;
-        let draft = self.draft(&take.name, WHAT)?;
+        let draft = self.begin_draft(&take.name, WHAT)?;
         let (path, hidden) = self.new_file(draft.dir(), SNAPSHOT, WHAT)?;
         let op = EtcdOp::Snapshot { path: path.display().to_string() };
         let (sha256, blake3) = match etcd.perform(&take.endpoint, &op, timeout, watch).await? {
@@ -67,7 +67,7 @@ impl BackupStore {
         if let Some(file) = &hidden {
             tokio::task::block_in_place(|| self.store((file, draft.dir(), &[]), &mut manifest, WHAT, watch))?;
         }
-        publish(draft, manifest, WHAT).map(drop)
+        publish_backup(draft, manifest, WHAT).map(drop)
     }
 }
 

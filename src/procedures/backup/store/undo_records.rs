@@ -6,7 +6,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{BackupStore, SNAPSHOT, backup_list, disk_error, publish, refused, unnamed_file};
+use super::{BackupStore, SNAPSHOT, backup_list, disk_error, publish_backup, refused, unnamed_file};
 use crate::base::clock;
 use crate::base::draft::DirDraft;
 use crate::base::id::RunId;
@@ -89,6 +89,6 @@ impl UndoDraft {
         };
         let mut manifest = self.records.new_manifest(self.run.as_str(), How::Added, Some(&self.run), (SNAPSHOT, found));
         self.records.store((file, self.draft.dir(), &[]), &mut manifest, SAVE, watch)?;
-        publish(self.draft, manifest, SAVE).map(drop)
+        publish_backup(self.draft, manifest, SAVE).map(drop)
     }
 }

@@ -11,7 +11,7 @@ use zip::ZipArchive;
 
 use super::encrypted::HOW;
 use super::pack::Packer;
-use super::{STRIDE, unnamed_file};
+use super::{CHUNK_SIZE, unnamed_file};
 use crate::base::encryption::{DecryptionError, PrivateKeys, decrypt};
 use crate::base::size::format_bytes;
 use crate::etcd_files::archive;
@@ -91,7 +91,7 @@ impl<'a> Unpacker<'a> {
     fn opened(&self, packing: Packing, file: &File) -> Result<Option<Unpacked>, String> {
         let mut packed = file.try_clone().map_err(|error| error.to_string())?;
         packed.seek(SeekFrom::Start(0)).map_err(|error| error.to_string())?;
-        let packed = BufReader::with_capacity(STRIDE, packed);
+        let packed = BufReader::with_capacity(CHUNK_SIZE, packed);
         match packing {
             Packing::Gzip => {
                 let mut decoder = flate2::bufread::MultiGzDecoder::new(packed);
@@ -183,8 +183,8 @@ impl<'a> Unpacker<'a> {
 
     /// Writes the content to a new file, up to the limit.
     fn write_out(&self, content: &mut dyn Read, modified: Option<Timestamp>) -> Result<Unpacked, String> {
-        let mut goal = BufWriter::with_capacity(STRIDE, self.fresh()?);
-        let mut buffer = vec![0; STRIDE];
+        let mut goal = BufWriter::with_capacity(CHUNK_SIZE, self.fresh()?);
+        let mut buffer = vec![0; CHUNK_SIZE];
         let (mut done, mut head, mut useful) = (0, Vec::new(), u64::MAX);
         while done <= useful {
             let count = content.read(&mut buffer).map_err(|error| match error.kind() {
@@ -200,9 +200,9 @@ impl<'a> Unpacker<'a> {
             }
             goal.write_all(&buffer[..count]).map_err(|error| error.to_string())?;
             self.watch.bytes(done, None);
-            if head.len() < STRIDE {
+            if head.len() < CHUNK_SIZE {
                 head.extend_from_slice(&buffer[..count]);
-                useful = if head.len() < STRIDE { useful } else { useful_size(&head) };
+                useful = if head.len() < CHUNK_SIZE { useful } else { useful_size(&head) };
             }
         }
         if done > useful && useful > 0 {

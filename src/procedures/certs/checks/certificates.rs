@@ -128,10 +128,10 @@ mod tests {
             ),
             ("2025-06-01T00:00:00Z", Some("does not exist"), "does not exist"),
         ] {
-            let Err(Unmet::Failed { detail: saw, hint }) = judged(now, fault) else {
+            let Err(Unmet::Failed { detail, hint }) = judged(now, fault) else {
                 panic!("{now}: it passed");
             };
-            assert_eq!(saw, format!("etcd-1: /etc/etcd/peer.pem, its peer-cert-file, {expected}"));
+            assert_eq!(detail, format!("etcd-1: /etc/etcd/peer.pem, its peer-cert-file, {expected}"));
             assert!(hint.unwrap().contains("clock"));
         }
     }

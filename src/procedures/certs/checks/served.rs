@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::model::needed;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::model::quorum_size;
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::host::service::ServiceState;
 use crate::op::Observations;
 use crate::step::condition::progress::{WaitContext, WaitProgress};
@@ -50,11 +50,11 @@ fn too_few(observed: &Observed, units: &HostUnits<'_>) -> Option<String> {
     let voters: Vec<_> = units.iter().filter(|(host, unit)| is_voter(host, *unit)).collect();
     let running = voters.iter().filter(|(_, unit)| runs(*unit)).count();
     let down: Vec<&str> = voters.iter().filter(|(_, unit)| !runs(*unit)).map(|(host, _)| *host).collect();
-    (running < needed(voters.len())).then(|| {
+    (running < quorum_size(voters.len())).then(|| {
         format!(
             "{running} of {} members run and wait for a quorum, which needs {}; start etcd on: {}",
             voters.len(),
-            needed(voters.len()),
+            quorum_size(voters.len()),
             down.join(", ")
         )
     })
@@ -70,11 +70,11 @@ impl Condition for Served {
         &self,
         context: &StepContext<'_>,
         latest: &Observations,
-        watched: &Observations,
+        periodic: &Observations,
     ) -> Option<WaitProgress> {
         let ours = units(context, latest).into_iter().filter(|(host, _)| self.by.iter().any(|by| by == host));
         let mut units = ours.filter_map(|(host, unit)| Some((host, unit?)));
-        let watch = WaitContext { context, latest, periodic: watched };
+        let watch = WaitContext { context, latest, periodic };
         match units.find(|(_, unit)| !unit.is_active() || unit.is_restarting()) {
             Some((host, unit)) => Some(WaitProgress::for_member(watch, host, [None, None], Some(unit))),
             None => Some(WaitProgress::for_cluster(watch, latest.cluster().ok()?, &|host| {
@@ -103,8 +103,10 @@ impl Condition for Served {
         let still_runs =
             |state: &&MemberState| units.iter().any(|(host, unit)| state.host.as_deref() == Some(host) && runs(*unit));
         let unhealthy = observed.members.iter().filter(ours).filter(still_runs);
-        let unhealthy: Vec<String> =
-            unhealthy.filter(|state| state.standing != Standing::Healthy).map(observation::describe_member).collect();
+        let unhealthy: Vec<String> = unhealthy
+            .filter(|state| state.standing != MemberHealth::Healthy)
+            .map(observation::describe_member)
+            .collect();
         match (observed.quorum_verified, unhealthy.is_empty()) {
             (true, true) => Ok("they serve".to_owned()),
             (true, false) => refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health"),
@@ -130,8 +132,8 @@ impl Served {
             if !unit.is_active() || unit.is_restarting() {
                 return Some(format!("etcd on {host} has exited{}", describe_exit(unit, host)));
             }
-            let proves_nothing = unit.sub != "running" || may_be_removed(host);
-            let is_new = proves_nothing && unit.age.is_some_and(|age| age < SETTLED);
+            let is_inconclusive = unit.sub != "running" || may_be_removed(host);
+            let is_new = is_inconclusive && unit.age.is_some_and(|age| age < SETTLED);
             is_new.then(|| format!("etcd on {host} has only just started"))
         });
         found.next()
@@ -151,7 +153,7 @@ mod tests {
     fn judged(running: [bool; 4], quorum: bool, healthy: [bool; 4]) -> String {
         let members = healthy.iter().enumerate().map(|(place, healthy)| MemberState {
             host: Some(format!("etcd-{}", place + 1)),
-            standing: if *healthy { Standing::Healthy } else { Standing::Unreachable },
+            standing: if *healthy { MemberHealth::Healthy } else { MemberHealth::Unreachable },
             ..MemberState::unreachable("http://h:1")
         });
         let observed = Observed { quorum_verified: quorum, members: members.collect(), ..Observed::default() };
@@ -170,7 +172,7 @@ mod tests {
         with_context(|context| {
             message = match (Served { by }).evaluate_with(context, &observations) {
                 Ok(saw) => format!("holds: {saw}"),
-                Err(Unmet::Failed { detail: saw, .. }) => format!("not: {saw}"),
+                Err(Unmet::Failed { detail, .. }) => format!("not: {detail}"),
                 Err(Unmet::Unknown(reason)) => format!("unknown: {reason}"),
             }
         });

@@ -1,7 +1,7 @@
 //! Makes certificates for an etcd that has none.
 
 use super::sub_tag;
-use crate::cluster::certificate::{CertificateAuthority, Terms, all};
+use crate::cluster::certificate::{CertificateAuthority, Terms, decode_pem};
 use crate::op::{self, CallError, Tag};
 use crate::transport::host_access::HostAccess;
 
@@ -10,7 +10,7 @@ impl HostAccess<'_> {
     pub(super) async fn make(&self, making: &op::MakeCertificates, tag: Option<&Tag>) -> Result<(), CallError> {
         let refused = |reason: String| self.refused("make certificates for etcd", reason);
         let key = self.key(&making.ca_key).await?;
-        let ca = CertificateAuthority::of(&key, &all(&making.ca))
+        let ca = CertificateAuthority::of(&key, &decode_pem(&making.ca))
             .map_err(|reason| refused(format!("{}: {reason}", making.ca_key)))?;
         let terms =
             Terms { names: &making.names, now: self.ask(op::Certificates).await?.now, valid_for: making.valid_for };

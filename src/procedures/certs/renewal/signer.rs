@@ -2,7 +2,9 @@
 
 use rustls::pki_types::CertificateDer;
 
-use crate::cluster::certificate::{CertificateAuthority, Terms, all, chain, is_issued_by, is_self_signed, pem};
+use crate::cluster::certificate::{
+    CertificateAuthority, Terms, build_chain, decode_pem, encode_pem, is_issued_by, is_self_signed,
+};
 
 /// A CA with its private key.
 pub(super) struct Signer {
@@ -21,14 +23,15 @@ pub(super) fn issuers<'a>(
 ) -> Vec<CertificateDer<'static>> {
     // The key of the old CA must not be mistaken for the key of its replacement.
     if let Some(wanted) = wanted {
-        return all(wanted);
+        return decode_pem(wanted);
     }
-    let trusted: Vec<_> = trusted.flat_map(all).collect();
-    let offered: Vec<_> = chains.flat_map(|text| all(text).into_iter().skip(1)).collect();
+    let trusted: Vec<_> = trusted.flat_map(decode_pem).collect();
+    let offered: Vec<_> = chains.flat_map(|text| decode_pem(text).into_iter().skip(1)).collect();
     let known = [trusted.as_slice(), offered.as_slice()].concat();
     let mut found = trusted.clone();
     for intermediate in offered {
-        if !found.contains(&intermediate) && chain(&intermediate, &known).iter().any(|one| trusted.contains(one)) {
+        if !found.contains(&intermediate) && build_chain(&intermediate, &known).iter().any(|one| trusted.contains(one))
+        {
             found.push(intermediate);
         }
     }
@@ -38,7 +41,7 @@ pub(super) fn issuers<'a>(
 impl Signer {
     pub(super) fn new(key: &[u8], key_location: &str, among: &[CertificateDer<'static>]) -> Result<Self, String> {
         let ca = CertificateAuthority::of(key, among)?;
-        let mut intermediates = chain(&ca.certificate, among);
+        let mut intermediates = build_chain(&ca.certificate, among);
         intermediates.retain(|certificate| !is_self_signed(certificate));
         Ok(Self { ca, key_location: key_location.to_owned(), intermediates })
     }
@@ -46,10 +49,10 @@ impl Signer {
     /// The text of a certificate file with its first certificate renewed. The rest is kept if the issuer stays the same.
     pub(super) fn renew_file(&self, text: &str, terms: Terms<'_>) -> Result<String, String> {
         const END: &str = "-----END CERTIFICATE-----";
-        let old = all(text).into_iter().next().ok_or("the old certificate is damaged")?;
-        let new = pem(&[self.ca.renew(&old, terms)?]);
+        let old = decode_pem(text).into_iter().next().ok_or("the old certificate is damaged")?;
+        let new = encode_pem(&[self.ca.renew(&old, terms)?]);
         if !is_issued_by(text, &self.ca.certificate) {
-            return Ok(new + &pem(&self.intermediates));
+            return Ok(new + &encode_pem(&self.intermediates));
         }
         let begin = text.find("-----BEGIN CERTIFICATE-----").unwrap_or(0);
         let end = text[begin..].find(END).map_or(text.len(), |end| begin + end + END.len());
@@ -93,7 +96,7 @@ mod tests {
         let (old, new) = (ca("old", None), ca("new", None));
         let issuer = |of: &Ca, wanted: Option<&str>| {
             let found = signer(of, wanted, &(old.pem() + &new.pem()), "");
-            found.map(|signer| Certificate::read(&signer.ca.certificate).unwrap().subject)
+            found.map(|signer| Certificate::from_der(&signer.ca.certificate).unwrap().subject)
         };
         assert_eq!(issuer(&old, None), Ok("old".to_owned()));
         assert_eq!(issuer(&new, Some(&new.pem())), Ok("new".to_owned()));
@@ -111,12 +114,12 @@ mod tests {
         // The second file had another issuer, so it gets the whole chain.
         for old in [file.clone(), leaf(&root)] {
             let renewed = found.renew_file(&old, terms).unwrap();
-            assert_ne!(all(&renewed)[0], all(&old)[0]);
-            assert_eq!(all(&renewed)[1..], all(&file)[1..]);
+            assert_ne!(decode_pem(&renewed)[0], decode_pem(&old)[0]);
+            assert_eq!(decode_pem(&renewed)[1..], decode_pem(&file)[1..]);
             assert!(chains_to(&renewed, root.der(), &[]));
         }
         let by_root = signer(&root, None, &root.pem(), &file).unwrap().renew_file(&file, terms).unwrap();
-        assert_eq!(all(&by_root).len(), 1);
+        assert_eq!(decode_pem(&by_root).len(), 1);
         assert!(signer(&lower, None, &ca("other", None).pem(), &file).is_err(), "etcd would refuse the result");
     }
 }

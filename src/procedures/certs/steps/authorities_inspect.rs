@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::certificates_inspect::is_trusted;
 use crate::base::humanize::and_list;
-use crate::cluster::certificate::{Certificate, all, chains_to, pem};
+use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::op::host::{CaKey, CertificateState};
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
@@ -77,7 +77,7 @@ impl AuthoritiesInspect {
             if self.clients.iter().any(|client| chains_to(client, ca, cas)) {
                 users.push("a client");
             }
-            Some(format!("{} issued the certificates of {}", Certificate::read(ca)?.subject, users.join(", ")))
+            Some(format!("{} issued the certificates of {}", Certificate::from_der(ca)?.subject, users.join(", ")))
         });
         let mut each: Vec<String> = each.collect();
         each.sort();
@@ -98,14 +98,14 @@ impl AuthoritiesInspect {
         bundle: &CertificateState,
         files: &[&Vec<CertificateState>],
     ) -> Option<String> {
-        let (trusted, needed) = (all(&bundle.pem), self.content(bundle, &self.in_use(files, false)));
+        let (trusted, needed) = (decode_pem(&bundle.pem), self.content(bundle, &self.in_use(files, false)));
         let is_issued = |file: &CertificateState, among: &[CertificateDer<'static>]| {
             among.iter().any(|ca| chains_to(&file.pem, ca, &trusted))
         };
         let clients = files.first()?.iter().filter(|file| file.is_client_certificate());
         let held: Vec<&CertificateState> =
             clients.filter(|file| is_issued(file, &trusted) && !is_issued(file, &needed)).collect();
-        let issuer = Certificate::first(&held.first().filter(|_| !needed.is_empty())?.pem)?.issuer;
+        let issuer = Certificate::first_from_pem(&held.first().filter(|_| !needed.is_empty())?.pem)?.issuer;
         let paths: Vec<&str> = held.iter().map(|file| file.path.as_str()).collect();
         Some(format!(
             "cannot retire the CA \"{issuer}\": it issued {} on {}. Delete the files that are unused, or reissue them: \
@@ -117,12 +117,12 @@ impl AuthoritiesInspect {
 
     /// The new content of a CA bundle.
     fn content(&self, file: &CertificateState, used: &[&str]) -> Vec<CertificateDer<'static>> {
-        let mut trusted = all(&file.pem);
+        let mut trusted = decode_pem(&file.pem);
         if self.drop_unused {
             let bundle = trusted.clone();
             trusted.retain(|ca| used.iter().any(|one| chains_to(one, ca, &bundle)));
         }
-        for new in self.add.iter().flat_map(|text| all(text)) {
+        for new in self.add.iter().flat_map(|text| decode_pem(text)) {
             if !trusted.contains(&new) {
                 trusted.push(new);
             }
@@ -146,12 +146,12 @@ fn stale_key(context: &StepContext<'_>, observations: &Observations, changes: &[
     }
     let found =
         observations.query_host(context.host_name(), op::FindCa(CaKey { key: None, certificate: None })).ok()?;
-    let is_kept = |bundle: &Bundle| all(&found.pem).iter().any(|ca| all(&bundle.content).contains(ca));
+    let is_kept = |bundle: &Bundle| decode_pem(&found.pem).iter().any(|ca| decode_pem(&bundle.content).contains(ca));
     (!changes.iter().any(is_kept)).then(|| found.key.clone())
 }
 
 fn subjects<'c>(certificates: impl Iterator<Item = &'c CertificateDer<'static>>) -> impl Iterator<Item = String> {
-    certificates.filter_map(|one| Some(Certificate::read(one)?.subject))
+    certificates.filter_map(|one| Some(Certificate::from_der(one)?.subject))
 }
 
 impl Action for AuthoritiesInspect {
@@ -187,7 +187,7 @@ impl Action for AuthoritiesInspect {
             if let Some(fault) = &file.fault {
                 return unknown(format!("{}, its {}, {fault}", file.path, file.setting));
             }
-            let (before, after) = (all(&file.pem), self.content(file, &used));
+            let (before, after) = (decode_pem(&file.pem), self.content(file, &used));
             if after.is_empty() && self.spare {
                 continue;
             }
@@ -201,7 +201,7 @@ impl Action for AuthoritiesInspect {
             }
             kept.extend(after.iter().filter(|one| !kept.contains(one)).cloned().collect::<Vec<_>>());
             if before != after && !changes.iter().any(|known| known.path == file.path) {
-                changes.push(Bundle { path: file.path.clone(), content: pem(&after) });
+                changes.push(Bundle { path: file.path.clone(), content: encode_pem(&after) });
             }
         }
         for names in [&mut trusts, &mut dropped] {

@@ -45,7 +45,8 @@ impl AuthoritiesTrust {
 impl Action for AuthoritiesTrust {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let each = self.files.iter().map(|bundle| {
-            let names: Vec<String> = Certificate::all(&bundle.content).into_iter().map(|one| one.subject).collect();
+            let names: Vec<String> =
+                Certificate::all_from_pem(&bundle.content).into_iter().map(|one| one.subject).collect();
             format!("{} holds {}", bundle.path, names.join(" and "))
         });
         format!("trusted CAs: {}", each.collect::<Vec<_>>().join("; "))

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
-use crate::cluster::certificate::{Certificate, all, is_issued_by};
+use crate::cluster::certificate::{Certificate, decode_pem, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::host::service::ServiceState;
 use crate::op::host::{CaKey, CaState, CertificateState, CertificatesState, Renewed};
@@ -73,7 +73,7 @@ impl CertificatesInspect {
             if let Some(fault) = &file.fault {
                 return Err(format!("{host}: {}, its {}, {fault}", file.path, file.setting));
             }
-            let Some(certificate) = Certificate::first(&file.pem) else {
+            let Some(certificate) = Certificate::first_from_pem(&file.pem) else {
                 return Err(format!("{host}: {}, its {}, cannot be read", file.path, file.setting));
             };
             if !self.is_due(file, found.now) {
@@ -81,7 +81,7 @@ impl CertificatesInspect {
                 continue;
             }
             let foreign = ca.is_some_and(|ca| {
-                let ca = all(&ca.pem);
+                let ca = decode_pem(&ca.pem);
                 self.ca.is_none() && !ca.iter().any(|ca| is_issued_by(&file.pem, ca))
             });
             if foreign {
@@ -117,7 +117,7 @@ impl CertificatesInspect {
     /// A message if the CA expires more than a day before the new certificates would.
     fn cut_short(&self, ca: &CaState, now: Timestamp) -> Option<String> {
         let length = SignedDuration::try_from(self.valid_for?.0).ok()? - SignedDuration::from_hours(24);
-        let ca = Certificate::first(&ca.pem)?;
+        let ca = Certificate::first_from_pem(&ca.pem)?;
         let until = rfc3339(ca.not_after);
         (now.saturating_add(length).ok()? > ca.not_after)
             .then(|| format!("The new certificates expire early, together with their CA {} at {until}.", ca.subject))
@@ -128,7 +128,10 @@ impl CertificatesInspect {
         let is_due = |file: &&CertificateState| due.iter().any(|one| one.path == file.path);
         let old = found.files.iter().filter(is_due).map(|file| file.not_after).max()?;
         let wanted = found.now.saturating_add(SignedDuration::try_from(self.valid_for?.0).ok()?).ok()?;
-        Some(Expiry { old, new: Certificate::first(&issuer.pem).map_or(wanted, |ca| ca.not_after.min(wanted)) })
+        Some(Expiry {
+            old,
+            new: Certificate::first_from_pem(&issuer.pem).map_or(wanted, |ca| ca.not_after.min(wanted)),
+        })
     }
 
     /// The CA that will issue the certificates; `None`: none is needed.

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
-use crate::cluster::certificate::{Certificate, all, is_issued_by};
+use crate::cluster::certificate::{Certificate, decode_pem, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::op::{self, Call, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};
@@ -47,13 +47,13 @@ impl Action for CertificatesMake {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let found = observations.query_host(context.host_name(), op::Certificates)?;
-        let cas = all(&self.ca);
+        let cas = decode_pem(&self.ca);
         let file = found
             .files
             .iter()
             .find(|file| file.path == op::MakeCertificates::CERTIFICATE && !file.is_client_certificate());
         let file = file.filter(|file| cas.iter().any(|ca| is_issued_by(&file.pem, ca)));
-        let own = file.and_then(|file| Certificate::first(&file.pem));
+        let own = file.and_then(|file| Certificate::first_from_pem(&file.pem));
         let fits =
             |own: &Certificate| own.not_after > found.now && names(context).iter().all(|name| own.names.contains(name));
         match own.filter(fits) {

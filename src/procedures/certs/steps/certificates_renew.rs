@@ -65,7 +65,7 @@ impl Action for CertificatesRenew {
         let mut until = None;
         for renewed in &self.files {
             let file = found.files.iter().find(|file| file.path == renewed.path);
-            let Some(now) = file.and_then(|file| Certificate::first(&file.pem)) else {
+            let Some(now) = file.and_then(|file| Certificate::first_from_pem(&file.pem)) else {
                 return conflict(format!("{} holds no certificate", renewed.path));
             };
             if now.fingerprint == renewed.fingerprint {
@@ -81,11 +81,11 @@ impl Action for CertificatesRenew {
     }
 
     fn next_call(&self, context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
-        let by = match &self.command {
+        let issuer = match &self.command {
             Some(command) => Issuer::Command(command.clone()),
             None => Issuer::Ca(CaKey { key: self.ca_key.clone(), certificate: self.ca.clone() }),
         };
-        let renewal = op::RenewCertificates { files: self.files.clone(), issuer: by, valid_for: self.valid_for };
+        let renewal = op::RenewCertificates { files: self.files.clone(), issuer, valid_for: self.valid_for };
         let op = renewal;
         Some(observation::slow_host_call(context, op, TIMEOUT))
     }

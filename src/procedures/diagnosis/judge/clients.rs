@@ -6,7 +6,7 @@ use super::{Case, Cause, Finding};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::{format_count, format_thousands};
 use crate::base::size::format_bytes;
-use crate::cluster::metrics::{START_TIME, whole};
+use crate::cluster::metrics::{START_TIME, to_integer};
 use crate::op::host::sample::Traffic;
 use crate::procedures::diagnosis::events::Kind;
 use crate::procedures::diagnosis::figures::{CLIENT_IN, CLIENT_OUT, COMMIT, Latency};
@@ -74,10 +74,10 @@ pub(super) fn heavy(case: &Case<'_>, index: usize) -> Option<Finding> {
         Some(prefix) => format!(" under {prefix}"),
     };
     let does = match load {
-        Load::Reads => format!("reads {}/s{under}", format_bytes(whole(rate))),
-        Load::Writes => format!("writes {}/s{under}", format_bytes(whole(rate))),
+        Load::Reads => format!("reads {}/s{under}", format_bytes(to_integer(rate))),
+        Load::Writes => format!("writes {}/s{under}", format_bytes(to_integer(rate))),
         Load::Logins => format!("logs in {rate:.0} times a second"),
-        Load::Calls => format!("sends {} requests a second", format_thousands(whole(rate))),
+        Load::Calls => format!("sends {} requests a second", format_thousands(to_integer(rate))),
     };
     let mut finding =
         Finding::new(Cause::HeavyClient, index, format!("{} is overloaded because {client} {does}.", member.name));
@@ -146,7 +146,7 @@ pub(super) fn slow_watchers(case: &Case<'_>, index: usize) -> Option<Finding> {
     let summary = format!(
         "Watch events are late on {} because {} watchers do not keep up.",
         member.name,
-        format_thousands(whole(most))
+        format_thousands(to_integer(most))
     );
     let all = member.range("etcd_debugging_mvcc_watcher_total");
     let finding = Finding::new(Cause::SlowWatchers, index, summary)
@@ -154,7 +154,7 @@ pub(super) fn slow_watchers(case: &Case<'_>, index: usize) -> Option<Finding> {
             format!(
                 "{} has {} watchers. etcd does not report their clients.",
                 member.name,
-                format_thousands(whole(all))
+                format_thousands(to_integer(all))
             )
         }))
         .shown_by(most_connections(member));

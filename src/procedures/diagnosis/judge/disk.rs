@@ -4,7 +4,7 @@ use super::{Case, Cause, Finding, percent};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::base::size::format_bytes;
-use crate::cluster::metrics::{Timings, WAL_FSYNC, milliseconds, whole};
+use crate::cluster::metrics::{Timings, WAL_FSYNC, milliseconds, to_integer};
 use crate::procedures::diagnosis::figures::{COMMIT, Latency, has_responded};
 use crate::procedures::diagnosis::samples::{MemberSamples, Outcome, Probe};
 
@@ -156,7 +156,7 @@ fn slow(case: &Case<'_>, index: usize, evidence: String) -> Finding {
 fn other_writers(member: &MemberSamples) -> Vec<String> {
     let Some(host) = &member.on_host else { return Vec::new() };
     let described = host.writers.iter().map(|writer| {
-        let (name, rate) = (&member.name, format_bytes(whole(writer.bytes / host.seconds)));
+        let (name, rate) = (&member.name, format_bytes(to_integer(writer.bytes / host.seconds)));
         format!("Another process writes to the disk of {name}: {} (pid {}, {rate}/s).", writer.name, writer.pid)
     });
     described.collect()

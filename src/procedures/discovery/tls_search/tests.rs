@@ -136,9 +136,9 @@ async fn the_server_may_have_another_ca_than_the_clients() {
     let files =
         [("/tls/ca.crt", clients.as_str()), ("/tls/server.crt", server.as_str()), (OTHER_CAS[2], store.as_str())];
     let trust = found(&service(&MEMBER), &files).await.0.unwrap();
-    assert_eq!((pem(&trust.file.certificates), trust.is_server), (of_server.pem(), false));
+    assert_eq!((encode_pem(&trust.file.certificates), trust.is_server), (of_server.pem(), false));
     let trust = found(&service(&MEMBER), &files[..2]).await.0.unwrap();
-    assert_eq!((trust.file.certificates, trust.is_server), (all(&server), true));
+    assert_eq!((trust.file.certificates, trust.is_server), (decode_pem(&server), true));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Says for every check where it passed and where it could not run. The failures are in the report already.
 
-use crate::cluster::observed::{CauseKind, MemberState, Standing};
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState};
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::host::service::ServiceState;
 use crate::observe::Evidence;
@@ -19,29 +19,31 @@ pub(super) fn complete(
     gaps: &[(&str, &Gap)],
 ) {
     for &check in Check::ALL {
-        let whole = |outcome| vec![CheckResult::of_cluster(check, outcome)];
+        let cluster_result = |outcome| vec![CheckResult::of_cluster(check, outcome)];
         let members = |outcome: &dyn Fn(&MemberState) -> Outcome| on_members(check, evidence, outcome);
         let results = match check {
             Check::Quorum if health.verdict == ClusterVerdict::NoQuorum => Vec::new(),
-            Check::Quorum => whole(passed_if(evidence.observed.quorum_verified, || no_read(evidence))),
+            Check::Quorum => cluster_result(passed_if(evidence.observed.quorum_verified, || no_read(evidence))),
             Check::Members | Check::Consistency | Check::Versions => members(&|_| Outcome::Passed),
             Check::DatabaseSize => members(&|state| database_size(evidence, state)),
-            Check::Membership => whole(passed_if(evidence.observed.member_list_known, || no_status(evidence))),
-            Check::Alarms => whole(alarms(evidence)),
-            Check::Writes => whole(writes::outcome(evidence, &health.writes)),
+            Check::Membership => cluster_result(passed_if(evidence.observed.member_list_known, || no_status(evidence))),
+            Check::Alarms => cluster_result(alarms(evidence)),
+            Check::Writes => cluster_result(writes::outcome(evidence, &health.writes)),
             Check::Hashes => hashes(evidence),
-            Check::DataLoss => whole(passed_if(evidence.observed.read_revision.is_some(), || no_read(evidence))),
+            Check::DataLoss => {
+                cluster_result(passed_if(evidence.observed.read_revision.is_some(), || no_read(evidence)))
+            }
             Check::PeerLinks | Check::Configuration | Check::DataFiles | Check::Certificates | Check::DiskSpace => {
                 on_hosts(check, evidence, hosts, gaps)
             }
             Check::Runs => runs(evidence, hosts, gaps),
             Check::Backups => {
-                whole(Outcome::NotChecked(Gap::NotRequested("needs the records of this machine".to_owned())))
+                cluster_result(Outcome::NotChecked(Gap::NotRequested("needs the records of this machine".to_owned())))
             }
         };
         health.report.add(results);
         if health.report.of(check).next().is_none() {
-            health.report.add(whole(Outcome::NotChecked(Gap::NotRequested("nothing to check".to_owned()))));
+            health.report.add(cluster_result(Outcome::NotChecked(Gap::NotRequested("nothing to check".to_owned()))));
         }
     }
 }
@@ -96,7 +98,7 @@ fn on_members(check: Check, evidence: &Evidence, outcome: &dyn Fn(&MemberState) 
     let result = |state: &MemberState| {
         let outcome = match (has_status(state), is_denied(state)) {
             // An unhealthy member has a problem, which may be reported for the cluster as a whole.
-            _ if check == Check::Members && state.standing != Standing::Healthy => return None,
+            _ if check == Check::Members && state.standing != MemberHealth::Healthy => return None,
             (true, _) => outcome(state),
             (false, true) => Outcome::NotChecked(denied()),
             (false, false) => Outcome::NotChecked(silent()),
@@ -171,8 +173,8 @@ fn on_hosts(
         let gap = if is_spare { Gap::NotRequested(format!("spare host, {}", gap.reason())) } else { (*gap).clone() };
         CheckResult::of_host(check, host, Outcome::NotChecked(gap))
     };
-    let strangers = observed.members.iter().filter(|state| state.member.is_some() && state.host.is_none());
-    let of_stranger =
+    let unknown_members = observed.members.iter().filter(|state| state.member.is_some() && state.host.is_none());
+    let of_unknown_member =
         |state| CheckResult::of_host(check, &host_or_endpoint(state), Outcome::NotChecked(not_listed.clone()));
-    gaps.iter().map(of_host).chain(strangers.map(of_stranger)).collect()
+    gaps.iter().map(of_host).chain(unknown_members.map(of_unknown_member)).collect()
 }

@@ -13,13 +13,13 @@ use super::Request;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{Standing, Symptom};
+use crate::cluster::observed::{MemberHealth, Symptom};
 use crate::findings::Gap;
 use crate::host::service::ServiceState;
 use crate::observe::{Depth, Evidence};
 use crate::op::{self, CallError, Fault};
 use crate::step::peer_links::urls_to_test;
-use crate::transport::{SUSPICIOUS, Transport, ask_host};
+use crate::transport::{SILENCE_THRESHOLD, Transport, query_host};
 
 /// How long a thorough examination waits for a host without a member.
 const SPARE_WAIT: Duration = Duration::from_secs(2);
@@ -53,7 +53,7 @@ async fn inspect(
     (timeout, leftovers): (Span, bool),
 ) -> Result<ServiceState, CallError> {
     let peer_urls = urls_to_test(cluster, members, host);
-    ask_host(host, op::InspectWithLinks { peer_urls, for_upgrade: true, leftovers }, transport, timeout).await
+    query_host(host, op::InspectWithLinks { peer_urls, for_upgrade: true, leftovers }, transport, timeout).await
 }
 
 /// The inspection of all hosts of a cluster.
@@ -74,7 +74,7 @@ impl<'a> Inspection<'a> {
     /// Opens the SSH connections, but sends nothing yet.
     pub(super) fn new(cluster: &'a ClusterConfig, transport: &'a dyn Transport, request: Request<'a>) -> Self {
         let no_hosts = (!request.inventory).then_some("no inventory");
-        let no_hosts = no_hosts.or(request.no_hosts).or((!transport.reaches_hosts()).then_some("--no-ssh"));
+        let no_hosts = no_hosts.or(request.no_hosts).or((!transport.can_reach_hosts()).then_some("--no-ssh"));
         let mut responses: BTreeMap<_, _> = request.inspected.iter().cloned().collect();
         for host in &cluster.hosts {
             if let Some(reason) = no_hosts.or(request.dead.contains(&host.name).then_some("declared dead")) {
@@ -83,7 +83,7 @@ impl<'a> Inspection<'a> {
         }
         let names = cluster.hosts.iter().map(|host| host.name.as_str());
         let wanted: Vec<&str> = names.filter(|host| !responses.contains_key(*host)).collect();
-        transport.expect(&wanted);
+        transport.preconnect(&wanted);
         let pending = FuturesUnordered::new();
         Self { cluster, transport, request, started: transport.now(), wanted, peer_urls: None, pending, responses }
     }
@@ -168,8 +168,9 @@ impl<'a> Inspection<'a> {
             return evidence.observed.member_list_known.then_some(if is_brief { Duration::ZERO } else { SPARE_WAIT });
         };
         // A host that refuses the connection is up.
-        let is_down = state.standing == Standing::Unreachable && state.symptom() != Some(Symptom::ConnectionRefused);
-        let was_down = self.transport.silent_for(&state.endpoint) >= SUSPICIOUS + self.elapsed();
+        let is_down =
+            state.standing == MemberHealth::Unreachable && state.symptom() != Some(Symptom::ConnectionRefused);
+        let was_down = self.transport.silent_for(&state.endpoint) >= SILENCE_THRESHOLD + self.elapsed();
         (is_brief && is_down).then_some(if was_down { Duration::ZERO } else { DOWN_WAIT })
     }
 

@@ -47,24 +47,24 @@ impl Transport for MemberListTap<'_> {
         Box::pin(async move { self.transport.perform(call, watch).await.inspect(|reply| self.pass_on(call, reply)) })
     }
 
-    fn expect(&self, hosts: &[&str]) {
-        self.transport.expect(hosts);
+    fn preconnect(&self, hosts: &[&str]) {
+        self.transport.preconnect(hosts);
     }
 
     fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
         self.transport.await_login(to, timeout)
     }
 
-    fn reaches_hosts(&self) -> bool {
-        self.transport.reaches_hosts()
+    fn can_reach_hosts(&self) -> bool {
+        self.transport.can_reach_hosts()
     }
 
     fn silent_for(&self, url: &str) -> Duration {
         self.transport.silent_for(url)
     }
 
-    fn records(&self) -> Option<&Path> {
-        self.transport.records()
+    fn records_dir(&self) -> Option<&Path> {
+        self.transport.records_dir()
     }
 
     fn now(&self) -> jiff::Timestamp {

@@ -2,7 +2,7 @@
 
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Role, Standing};
+use crate::cluster::observed::{MemberHealth, Role};
 use crate::observe::alarms::Alarm;
 use crate::observe::{Evidence, test_write};
 use crate::op::comparison::is_started_voter;
@@ -16,8 +16,9 @@ pub(super) async fn run(evidence: &mut Evidence, transport: &dyn Transport, time
     let started = transport.now();
     let members = evidence.observed.members.iter();
     let candidates = members
-        .filter(|state| is_started_voter(state) && (state.standing == Standing::Healthy || state.leader.is_some()));
-    let best = candidates.max_by_key(|state| (state.standing == Standing::Healthy, state.role == Some(Role::Leader)));
+        .filter(|state| is_started_voter(state) && (state.standing == MemberHealth::Healthy || state.leader.is_some()));
+    let best =
+        candidates.max_by_key(|state| (state.standing == MemberHealth::Healthy, state.role == Some(Role::Leader)));
     let Some(endpoint) = best.map(|state| state.endpoint.clone()) else { return };
     let call = Call { to: CallTarget::Etcd { endpoint: endpoint.clone(), op: EtcdOp::AlarmList }, timeout };
     evidence.test_write = Some(match transport.perform(&call, &NoProgress).await {

@@ -20,7 +20,7 @@ impl Case {
         let row = |id| MemberState {
             member: Some(member(id)),
             host: Some(format!("etcd-{id}")),
-            standing: Standing::Healthy,
+            standing: MemberHealth::Healthy,
             leader: Some(Id(1)),
             ..MemberState::default()
         };
@@ -40,7 +40,7 @@ impl Case {
                     .collect(),
                 ..ServiceState::default()
             };
-            service.ground.addresses = Some(vec![format!("10.0.0.{id}").parse().unwrap()]);
+            service.start_environment.addresses = Some(vec![format!("10.0.0.{id}").parse().unwrap()]);
             (name, service)
         };
         Self { hosts: (1..=count).map(host).collect(), observed }
@@ -137,7 +137,7 @@ fn a_url_that_leads_elsewhere_fails_although_etcd_responds() {
 #[test]
 fn a_cut_link_to_the_leader_explains_a_member_without_one() {
     let mut case = Case::of(3).fail(&[(1, 3), (3, 1)], &LinkFault::TimedOut);
-    case.observed.members[2].standing = Standing::Unhealthy;
+    case.observed.members[2].standing = MemberHealth::Unhealthy;
     case.observed.members[2].leader = None;
     let (problem, _) = case.problem();
     assert_eq!(problem.code, Code::PeerLinkDown);
@@ -147,7 +147,7 @@ fn a_cut_link_to_the_leader_explains_a_member_without_one() {
 #[test]
 fn a_member_that_is_down_is_not_tested() {
     let mut case = Case::of(3).fail(&[(1, 3), (2, 3)], &LinkFault::Refused);
-    case.observed.members[2].standing = Standing::Unreachable;
+    case.observed.members[2].standing = MemberHealth::Unreachable;
     assert_eq!(responsive_members(&case.observed).map(member_label).collect::<Vec<_>>(), ["etcd-1", "etcd-2"]);
     assert!(case.checked().1.iter().all(|result| result.outcome == Outcome::Passed));
 }

@@ -51,8 +51,8 @@ pub(super) fn all(evidence: &Evidence) -> Vec<Problem> {
 /// Reports that no responding member says whether there are alarms.
 pub(super) fn unreported(evidence: &Evidence, cluster: &ClusterConfig) -> Option<Problem> {
     let members = &evidence.observed.members;
-    let answering = || members.iter().filter(|state| state.raft_term.is_some());
-    if space::is_full(evidence) || answering().next().is_none() || answering().any(|state| state.alarms.is_some()) {
+    let responding = || members.iter().filter(|state| state.raft_term.is_some());
+    if space::is_full(evidence) || responding().next().is_none() || responding().any(|state| state.alarms.is_some()) {
         return None;
     }
     Some(notice(

@@ -1,7 +1,7 @@
 //! The hosts that a problem is about, for problems that are derived from the evidence as a whole.
 
 use super::space;
-use crate::cluster::observed::{MemberState, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Role};
 use crate::cluster::version::Version;
 use crate::findings::problem::Code;
 use crate::observe::Evidence;
@@ -27,7 +27,7 @@ pub(super) fn hosts(evidence: &Evidence, code: Code) -> Vec<String> {
         Code::MemberNotInInventory => members(&|state| state.host.is_none()),
         Code::StaleMemberStore => members(&|state| state.version.is_some_and(Version::keeps_zombies)),
         Code::LearnerNotPromoted => {
-            members(&|state| state.role == Some(Role::Learner) && state.standing == Standing::Healthy)
+            members(&|state| state.role == Some(Role::Learner) && state.standing == MemberHealth::Healthy)
         }
         _ => Vec::new(),
     }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{MemberState, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::cluster::version::Version;
 use crate::observe::Evidence;
@@ -17,7 +17,7 @@ fn serving(evidence: &Evidence) -> Option<&MemberState> {
     let observed = &evidence.observed;
     let serves = |state: &&MemberState| {
         let votes = state.member.as_ref().is_some_and(|member| !member.learner);
-        votes && state.standing == Standing::Healthy && state.revision.is_some()
+        votes && state.standing == MemberHealth::Healthy && state.revision.is_some()
     };
     let leads = |state: &&MemberState| state.member.as_ref().map(|member| member.id) == observed.leader;
     observed.members.iter().filter(serves).min_by_key(leads)

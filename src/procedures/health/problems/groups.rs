@@ -53,7 +53,7 @@ impl NamesOfMember {
 }
 
 /// Members with the same fault.
-pub(super) struct TroubledMembers {
+pub(super) struct UnhealthyGroup {
     names: Vec<NamesOfMember>,
     fault: Fault,
 }
@@ -62,13 +62,13 @@ pub(super) struct TroubledMembers {
 pub(super) fn groups<'a>(
     evidence: &Evidence,
     each: impl Iterator<Item = (&'a MemberState, Fault)>,
-) -> Vec<TroubledMembers> {
-    let mut found: Vec<TroubledMembers> = Vec::new();
+) -> Vec<UnhealthyGroup> {
+    let mut found: Vec<UnhealthyGroup> = Vec::new();
     for (state, fault) in each {
         let names = NamesOfMember::of(evidence, state);
         match found.iter_mut().find(|group| are_the_same(&group.fault, &fault)) {
             Some(group) => group.names.push(names),
-            None => found.push(TroubledMembers { names: vec![names], fault }),
+            None => found.push(UnhealthyGroup { names: vec![names], fault }),
         }
     }
     found
@@ -79,7 +79,7 @@ fn are_the_same(one: &Fault, other: &Fault) -> bool {
     own(one) == own(other)
 }
 
-impl TroubledMembers {
+impl UnhealthyGroup {
     pub(super) fn result(&self) -> CheckResult {
         CheckResult::failed(self.names.iter().map(|names| names.place.clone()).collect(), self.problem())
     }

@@ -1,14 +1,14 @@
 //! Why one member is unhealthy, and its remedy.
 
 use super::cause::{case, cut_link};
+use super::cluster_wide::has_no_names;
 use super::groups::{Fault, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
-use super::whole::has_no_names;
 use super::{is_ssh_down, lag, losses, lost_host, moved, no_quorum, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::{CauseKind, MemberState, Role, Standing, Symptom};
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role, Symptom};
 use crate::findings::Check;
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, Severity, warning};
@@ -129,7 +129,7 @@ fn state(code: Code, state: &MemberState) -> &'static str {
         | Code::MemberRemoved => "down",
         Code::AuthenticationFailed => "denying access",
         Code::MemberUnstarted => "not running",
-        _ if state.standing == Standing::Unreachable => "unreachable",
+        _ if state.standing == MemberHealth::Unreachable => "unreachable",
         _ => "unhealthy",
     }
 }
@@ -164,7 +164,7 @@ fn code(state: &MemberState, reason: Option<Reason>) -> Code {
         (_, Some(CauseKind::Dns)) => Code::NameNotResolved,
         (_, Some(CauseKind::Tls)) => Code::TlsFailed,
         (_, Some(CauseKind::Auth)) => Code::AuthenticationFailed,
-        _ if state.standing == Standing::Unreachable => Code::MemberUnreachable,
+        _ if state.standing == MemberHealth::Unreachable => Code::MemberUnreachable,
         _ => Code::MemberUnhealthy,
     }
 }

@@ -4,7 +4,7 @@ use super::names::{command_name, name, subject};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{MemberState, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Role};
 use crate::findings::problem::{Code, Problem, notice, warning};
 use crate::observe::Evidence;
 use crate::observe::member_lists::member_label;
@@ -49,7 +49,7 @@ pub(super) fn even(quorum: Quorum) -> Option<Problem> {
 
 /// Healthy learners: they have the data, but do not count for the quorum.
 pub(super) fn learners(members: &[MemberState]) -> Option<Problem> {
-    let ready = |state: &&MemberState| state.role == Some(Role::Learner) && state.standing == Standing::Healthy;
+    let ready = |state: &&MemberState| state.role == Some(Role::Learner) && state.standing == MemberHealth::Healthy;
     let ready: Vec<&MemberState> = members.iter().filter(ready).collect();
     let names: Vec<String> = ready.iter().map(|state| name(state)).collect();
     let promote: Hint = ready.iter().map(|state| etcdops("promote-member").arg(command_name(state))).collect();

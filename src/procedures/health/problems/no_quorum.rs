@@ -1,12 +1,12 @@
 //! A lost quorum. Only `recover` reads the members' data, so the hints leave the choice of a recovery to it.
 
-use super::groups::TroubledMembers;
+use super::groups::UnhealthyGroup;
 use super::limits::has_expired;
 use super::{and_list, host_or_name, is_ssh_down, moved, name, subject};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
-use crate::cluster::observed::{MemberState, Role, Standing, Symptom};
+use crate::cluster::observed::{MemberHealth, MemberState, Role, Symptom};
 use crate::findings::problem::{Code, Problem, critical};
 use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
 use crate::observe::Evidence;
@@ -20,15 +20,16 @@ pub(super) fn no_quorum(
     evidence: &Evidence,
     cluster: &ClusterConfig,
     quorum: Quorum,
-    ill: &mut Vec<TroubledMembers>,
+    unhealthy: &mut Vec<UnhealthyGroup>,
 ) -> Problem {
     // A recovery could not verify its result through a wrong endpoint.
-    let is_unseen = ill.iter().any(|group| group.reason() == Some(Reason::EndpointWrong));
+    let is_unseen = unhealthy.iter().any(|group| group.reason() == Some(Reason::EndpointWrong));
     if let Some(moved) = moved::problem(evidence, cluster, quorum).filter(|_| !is_unseen) {
-        ill.retain(|group| !is_about_connections(group));
+        unhealthy.retain(|group| !is_about_connections(group));
         return moved;
     }
-    if let Some(explained) = blocked_ports(evidence, cluster, ill).or_else(|| failed_connections(evidence, quorum, ill))
+    if let Some(explained) =
+        blocked_ports(evidence, cluster, unhealthy).or_else(|| failed_connections(evidence, quorum, unhealthy))
     {
         return explained;
     }
@@ -37,13 +38,13 @@ pub(super) fn no_quorum(
     if away.len() >= quorum.needed && quorum.needed > 0 {
         return cut_off(evidence, quorum, &away);
     }
-    let only = if ill.len() == 1 { ill.pop() } else { None };
+    let only = if unhealthy.len() == 1 { unhealthy.pop() } else { None };
     let names: Vec<String> = silent.iter().map(|state| name(state)).collect();
-    let unanswered = (!names.is_empty()).then(|| format!("{} not respond.", subject(&names, "does", "do")));
+    let no_response = (!names.is_empty()).then(|| format!("{} not respond.", subject(&names, "does", "do")));
     let hung: Vec<String> = voters(evidence).filter(|state| may_hang(evidence, state)).map(name).collect();
     let hung =
         (!hung.is_empty()).then(|| format!("etcd runs on {}, but does not respond. It may hang.", and_list(&hung)));
-    let facts = [Some(QUORUM_LOST.to_owned()), only.as_ref().map(TroubledMembers::text), unanswered, hung];
+    let facts = [Some(QUORUM_LOST.to_owned()), only.as_ref().map(UnhealthyGroup::text), no_response, hung];
     let text = facts.into_iter().flatten().collect::<Vec<_>>().join(" ");
     let expired: Vec<String> = voters(evidence).filter(|state| has_expired(state)).map(host_or_name).collect();
     if !expired.is_empty() {
@@ -99,14 +100,14 @@ fn power_on(subject: &str, count: usize, missing: usize) -> String {
     format!("If {subject} {are} powered off, start {which}.")
 }
 
-fn is_about_connections(group: &TroubledMembers) -> bool {
+fn is_about_connections(group: &UnhealthyGroup) -> bool {
     matches!(group.reason(), Some(Reason::LinkFails | Reason::PeerUrlWrong | Reason::EndpointWrong))
 }
 
 /// The problem if etcd runs on all voters, and the network blocks the peer ports of so many that no leader is elected.
-fn blocked_ports(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledMembers>) -> Option<Problem> {
+fn blocked_ports(evidence: &Evidence, cluster: &ClusterConfig, unhealthy: &mut Vec<UnhealthyGroup>) -> Option<Problem> {
     let runs = |state: &MemberState| evidence.service_of(state).is_some_and(|service| service.main_pid.is_some());
-    if !voters(evidence).all(runs) || ill.iter().any(|group| group.reason() != Some(Reason::LinkFails)) {
+    if !voters(evidence).all(runs) || unhealthy.iter().any(|group| group.reason() != Some(Reason::LinkFails)) {
         return None;
     }
     let blocked: Vec<String> =
@@ -114,7 +115,7 @@ fn blocked_ports(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<Tro
     if blocked.len() * 2 < voters(evidence).count().max(1) {
         return None;
     }
-    ill.clear();
+    unhealthy.clear();
     let hosts = and_list(&blocked);
     Some(critical(
         Code::QuorumLost,
@@ -142,16 +143,16 @@ fn is_peer_port_blocked(evidence: &Evidence, cluster: &ClusterConfig, state: &Me
 
 /// The problem if enough voters run, and it is known why connections to them fail. That cause is moved out of
 /// `unhealthy`.
-fn failed_connections(evidence: &Evidence, quorum: Quorum, ill: &mut Vec<TroubledMembers>) -> Option<Problem> {
+fn failed_connections(evidence: &Evidence, quorum: Quorum, unhealthy: &mut Vec<UnhealthyGroup>) -> Option<Problem> {
     let runs = |state: &&MemberState| evidence.service_of(state).is_some_and(ServiceState::is_active);
     if voters(evidence).filter(runs).count() < quorum.needed || voters(evidence).any(has_expired) {
         return None;
     }
     // Members that cannot be queried from here may have quorum.
-    let unseen = ill.iter().position(|group| group.reason() == Some(Reason::EndpointWrong));
-    let group = ill.remove(unseen.or_else(|| ill.iter().position(is_about_connections))?);
+    let unseen = unhealthy.iter().position(|group| group.reason() == Some(Reason::EndpointWrong));
+    let group = unhealthy.remove(unseen.or_else(|| unhealthy.iter().position(is_about_connections))?);
     // Both ends report the same link.
-    ill.retain(|other| other.reason() != Some(Reason::LinkFails));
+    unhealthy.retain(|other| other.reason() != Some(Reason::LinkFails));
     Some(if unseen.is_some() {
         critical(Code::MajorityUnreachable, format!("Quorum cannot be verified. {}", group.text()), group.hint())
     } else {
@@ -200,7 +201,7 @@ fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberState]) -> Proble
 pub(super) fn may_run(evidence: &Evidence, state: &MemberState) -> bool {
     let stopped = evidence.service_of(state).is_some_and(|service| !service.is_active());
     let refused = state.symptom() == Some(Symptom::ConnectionRefused);
-    state.standing == Standing::Unreachable
+    state.standing == MemberHealth::Unreachable
         && !has_expired(state)
         && state.role != Some(Role::Unstarted)
         && !stopped

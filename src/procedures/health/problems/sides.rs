@@ -4,7 +4,7 @@
 use super::{Evidence, and_list};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::doubt::KnownLoss;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::etcd_files::BackupList;
 use crate::observe::losses::{LossKind, UnexplainedLoss};
 use crate::op::comparison::is_started_voter;
@@ -31,7 +31,7 @@ pub(super) fn is_leader_rolled_back(evidence: &Evidence) -> bool {
     let leader = observed.leader.and_then(|id| observed.by_id(id)?.revision);
     let Some((leader, recorded)) = leader.zip(observed.recorded_revision) else { return false };
     let ahead = observed.members.iter().filter(|state| is_started_voter(state) && state.revision >= Some(recorded));
-    leader < recorded && ahead.count() >= observed.model().needed()
+    leader < recorded && ahead.count() >= observed.model().quorum_size()
 }
 
 /// The backups that `store` still lacks, then one option for each side.
@@ -56,7 +56,7 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
     }
     lines.extend(on.iter().map(save));
     if !off.is_empty() {
-        let serving = evidence.observed.members.iter().filter(|state| state.standing != Standing::Unreachable);
+        let serving = evidence.observed.members.iter().filter(|state| state.standing != MemberHealth::Unreachable);
         let serving: Vec<&String> = serving.filter_map(|state| state.host.as_ref()).collect();
         lines.push(etcdops("stop").args(serving).args(["--accept", "quorum"]).into());
         lines.push(Hint::text(format!("Then power on {}.", and_list(&hosts))));
@@ -85,7 +85,7 @@ fn is_off(evidence: &Evidence, side: &Side) -> bool {
         evidence
             .observed
             .on_host(host)
-            .is_none_or(|state| state.standing == Standing::Unreachable && evidence.service_of(state).is_none())
+            .is_none_or(|state| state.standing == MemberHealth::Unreachable && evidence.service_of(state).is_none())
             && !evidence.observed.members.iter().any(|state| state.endpoint == *host)
     })
 }

@@ -69,7 +69,7 @@ fn quota(evidence: &Evidence, state: &MemberState) -> Option<u64> {
     evidence.observed.members.iter().find_map(|other| other.db_quota)
 }
 
-fn rooms(evidence: &Evidence) -> impl Iterator<Item = QuotaUse<'_>> {
+fn list_quota_usage(evidence: &Evidence) -> impl Iterator<Item = QuotaUse<'_>> {
     let members = evidence.observed.members.iter().filter(|state| state.member.is_some());
     members.filter_map(|state| QuotaUse::of(evidence, state))
 }
@@ -81,7 +81,7 @@ pub(crate) fn is_full(evidence: &Evidence) -> bool {
         let is_close = usage.size.saturating_add(LARGEST_REQUEST.min(usage.quota / 2)) >= usage.quota;
         usage.member.alarms.is_none() && is_close && evidence.refused_writes.contains(&usage.member.endpoint)
     };
-    rooms(evidence).any(|usage| !usage.assumed && (usage.size >= usage.quota || has_refused(&usage)))
+    list_quota_usage(evidence).any(|usage| !usage.assumed && (usage.size >= usage.quota || has_refused(&usage)))
 }
 
 pub(super) fn is_nearly_full(evidence: &Evidence, state: &MemberState) -> bool {
@@ -94,7 +94,7 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
         return None;
     }
     let by = raised_by.map_or_else(String::new, |by| format!(" The NOSPACE alarm was {by}."));
-    let fullest = rooms(evidence).max_by_key(|usage| usage.percent(usage.size));
+    let fullest = list_quota_usage(evidence).max_by_key(|usage| usage.percent(usage.size));
     let Some(usage) = fullest else {
         return Some(critical(
             Code::DatabaseFull,
@@ -130,7 +130,8 @@ fn more_quota(usage: &QuotaUse<'_>) -> Hint {
 
 /// Members whose database is nearly full, in one line with the fullest one's numbers.
 pub(super) fn nearly_full(evidence: &Evidence) -> Option<Problem> {
-    let near: Vec<QuotaUse<'_>> = rooms(evidence).filter(|usage| usage.percent(usage.size) > NEARLY).collect();
+    let near: Vec<QuotaUse<'_>> =
+        list_quota_usage(evidence).filter(|usage| usage.percent(usage.size) > NEARLY).collect();
     let fullest = near.iter().max_by_key(|usage| (usage.percent(usage.in_use), usage.size))?;
     let names: Vec<String> = near.iter().map(|usage| name(usage.member)).collect();
     let (percent, in_use) = (fullest.percent(fullest.size), fullest.percent(fullest.in_use));

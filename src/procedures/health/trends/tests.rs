@@ -19,7 +19,7 @@ impl Checks {
         let row = |number: u64| MemberState {
             member: Some(member(number)),
             host: Some(format!("etcd-{number}")),
-            standing: Standing::Healthy,
+            standing: MemberHealth::Healthy,
             raft_term: Some(2),
             latency_ms: Some(3.0),
             version: "3.4.23".parse().ok(),

@@ -1,6 +1,6 @@
 use super::*;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{Cause, Observed, OwnList, Symptom};
+use crate::cluster::observed::{Cause, MemberListView, Observed, Symptom};
 use crate::findings::problem::{Code, Severity};
 use crate::host::service::ServiceState;
 use crate::host::settings::{Setting, SettingFrom};
@@ -30,7 +30,7 @@ fn row(number: u64) -> MemberState {
         }),
         host: Some(format!("h{number}")),
         endpoint: format!("http://10.0.0.{number}:2379"),
-        standing: Standing::Healthy,
+        standing: MemberHealth::Healthy,
         role: Some(if number == 1 { Role::Leader } else { Role::Follower }),
         version: Some("3.5.35".parse().unwrap()),
         latency_ms: Some(1.0),
@@ -47,7 +47,7 @@ fn row(number: u64) -> MemberState {
         cluster_id: Some(Id(77)),
         certificate_not_after: None,
         trusted_ca: None,
-        own_list: OwnList::Same,
+        own_list: MemberListView::Same,
         cause: None,
     }
 }
@@ -55,7 +55,7 @@ fn row(number: u64) -> MemberState {
 /// Not reached, for this reason.
 fn gone(number: u64, kind: CauseKind, message: &str) -> MemberState {
     MemberState {
-        standing: Standing::Unreachable,
+        standing: MemberHealth::Unreachable,
         role: None,
         version: None,
         latency_ms: None,
@@ -85,7 +85,7 @@ fn silent(number: u64) -> MemberState {
 
 fn leaderless(number: u64) -> MemberState {
     MemberState {
-        standing: Standing::Unhealthy,
+        standing: MemberHealth::Unhealthy,
         leader: None,
         cause: Some(Cause::new(CauseKind::Etcd, "it knows no leader")),
         ..row(number)

@@ -8,7 +8,7 @@ use super::scope::namespace_named;
 use super::times::Times;
 use crate::etcd_files::Damage;
 use crate::etcd_files::key_value::Revision;
-use crate::etcd_files::keys::{DatabasePart, KeyValues, Mark, Sorter, entries, unsorted};
+use crate::etcd_files::keys::{DatabasePart, KeyValues, Mark, Sorter, for_each_entry, sort_error};
 use crate::etcd_files::kubernetes::{Edition, Object, REGISTRY, Value};
 use crate::procedures::keys::role::{Role, containers_of, is_housekeeping};
 
@@ -29,7 +29,7 @@ pub(super) fn read(
     let (mut by_key, mut times) = (Sorter::default(), Times::default());
     // The namespaces and CRDs that are terminating at the last revision.
     let mut terminating = HashSet::new();
-    entries(source, |revision, deleted, stored, bytes| {
+    for_each_entry(source, |revision, deleted, stored, bytes| {
         let is_container = matches!(Role::of(stored.key), Role::Namespace | Role::Definition);
         let is_read = stored.version > 1 && (is_container || stored.key.starts_with(b"/registry/leases/"));
         let object = if is_read { Object::parse(stored.value) } else { None };
@@ -45,12 +45,12 @@ pub(super) fn read(
             && (stored.value.starts_with(b"k8s") || stored.value.starts_with(b"{"));
         let value = Edition::checksum(stored.value) | if may_be_object { MAY_BE_OBJECT } else { 0 };
         let mark = Mark { revision, deleted, leased: stored.lease != 0, bytes, value };
-        by_key.push(stored.key, mark).map_err(|error| unsorted(&error))
+        by_key.push(stored.key, mark).map_err(|error| sort_error(&error))
     })?;
-    let mut sorted = by_key.sorted().map_err(|error| unsorted(&error))?;
+    let mut sorted = by_key.sorted().map_err(|error| sort_error(&error))?;
     let mut out = Output { sorter: Sorter::default(), revisions: (*query.revisions.start(), *query.revisions.end()) };
     let mut walk = None;
-    while let Some((key, mark)) = sorted.next().transpose().map_err(|error| unsorted(&error))? {
+    while let Some((key, mark)) = sorted.next().transpose().map_err(|error| sort_error(&error))? {
         let is_last = sorted.peek() != Some(key.as_slice());
         let is_doomed =
             !terminating.is_empty() && containers_of(&key).iter().any(|outer| terminating.contains(outer.as_bytes()));
@@ -100,14 +100,14 @@ impl Entry {
             Some(values) => Value::parse(&values.at(mark.revision, key)?),
             None => Value::Other,
         };
-        let whole = Edition::of_checksum(mark.value & !MAY_BE_OBJECT);
+        let raw_edition = Edition::of_checksum(mark.value & !MAY_BE_OBJECT);
         let (edition, form) = match &value {
             Value::Object(object) if object.metadata.deletion_time.is_some() => {
                 (Edition::of_object(object), Form::Terminating)
             }
             Value::Object(object) => (Edition::of_object(object), Form::Object),
-            Value::Encrypted { .. } => (whole, Form::Encrypted),
-            Value::Other => (whole, Form::Other),
+            Value::Encrypted { .. } => (raw_edition, Form::Encrypted),
+            Value::Other => (raw_edition, Form::Other),
         };
         let is_housekeeping = is_housekeeping(key, &value);
         Ok(Self { revision: mark.revision, edition, leased: mark.leased, form, is_housekeeping })

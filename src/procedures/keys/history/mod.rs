@@ -42,7 +42,7 @@ pub struct HistoryQuery<'a> {
 
 impl<'a> HistoryQuery<'a> {
     /// Searches the whole history of a backup.
-    pub fn of(manifest: &Manifest, source: &DatabasePart, selection: &'a Selection) -> Result<Self, Damage> {
+    pub fn for_backup(manifest: &Manifest, source: &DatabasePart, selection: &'a Selection) -> Result<Self, Damage> {
         let revisions = if manifest.lacks_history() { manifest.revisions() } else { revisions(source)? };
         Ok(Self { selection, revisions })
     }
@@ -66,7 +66,7 @@ pub fn search(
 }
 
 /// Finds the row that contains `revision`, and returns its first revision and its selected changes.
-pub fn row_at(
+pub fn find_row(
     source: &DatabasePart,
     query: &HistoryQuery<'_>,
     revision: u64,

@@ -91,7 +91,8 @@ impl Store {
 
     /// The keys of the row at a revision, each with the revision of the value to restore.
     fn members(&self, selection: &Selection, revision: u64) -> Vec<String> {
-        let (_, mut members) = self.read(selection, |source, query| row_at(source, query, revision).unwrap().unwrap());
+        let (_, mut members) =
+            self.read(selection, |source, query| find_row(source, query, revision).unwrap().unwrap());
         let named =
             |change: Change| format!("{}@{}", escape_key(&change.key), change.restored.unwrap_or_default().main);
         std::iter::from_fn(|| members.next_change().unwrap()).map(named).collect()
@@ -126,7 +127,7 @@ fn a_transaction_is_one_row_with_exactly_its_keys() {
     assert_eq!(store.rows(), ["Deleted 3 /*", "Deleted 1 /a/2"]);
     assert_eq!(store.members(&Selection::default(), accident), ["/a/1@2", "/b/1@4", "/c/1@0"]);
     assert_eq!(store.members(&only("/b/1"), accident), ["/b/1@4"]);
-    assert!(store.read(&Selection::default(), |source, query| row_at(source, query, 2).unwrap().is_none()));
+    assert!(store.read(&Selection::default(), |source, query| find_row(source, query, 2).unwrap().is_none()));
 }
 
 #[test]

@@ -11,14 +11,14 @@ use super::leased::LeasedKeys;
 use super::list::{Difference, ListDraft};
 use super::live::LiveKeys;
 use super::tally::Tally;
-use super::{AskedMember, KeyRestorer, MAX_TXN_OPS, objects, refused, revert, undo};
+use super::{KeyRestorer, MAX_TXN_OPS, MemberClient, objects, refused, revert, undo};
 use crate::etcd_files::StoredBackup;
 use crate::etcd_files::keys::{DatabasePart, Keys, Mark};
 use crate::op::etcd::COMPACTED;
 use crate::op::keys::{CompareKeys, KeyState, KeysCompared};
 use crate::op::{BackupStoreResponse, CallError};
 use crate::procedures::keys::argument::{Resolved, resolve};
-use crate::procedures::keys::history::{HistoryQuery, row_at};
+use crate::procedures::keys::history::{HistoryQuery, find_row};
 use crate::procedures::keys::lookup::Among;
 
 const WHAT: &str = "compare the cluster with the backup";
@@ -33,11 +33,11 @@ impl KeyRestorer<'_> {
     pub(super) async fn compare(
         self,
         compare: &CompareKeys,
-        member: AskedMember<'_>,
+        member: MemberClient<'_>,
     ) -> Result<BackupStoreResponse, CallError> {
-        self.forget_old_lists();
+        self.delete_expired_lists();
         member.watch.line("reads the backup");
-        let kept = block_in_place(|| self.source(&compare.backup, compare.undo, WHAT))?;
+        let kept = block_in_place(|| self.find_source(&compare.backup, compare.undo, WHAT))?;
         let (stored, _plain) = block_in_place(|| self.0.database(&kept, compare.revision))?;
         let among = if compare.change.is_some() { Among::History } else { Among::Present };
         let resolved = block_in_place(|| resolve(&compare.selection, compare.escaped, &[&stored], among));
@@ -48,7 +48,7 @@ impl KeyRestorer<'_> {
             match Box::pin(self.make_list((&kept, &stored), compare, member)).await {
                 Err(error) if error.message.contains(COMPACTED) && tries < TRIES => tries += 1,
                 Err(error) => {
-                    self.forget_list(&compare.run);
+                    self.delete_list(&compare.run);
                     return Err(error);
                 }
                 Ok(mut found) => {
@@ -63,7 +63,7 @@ impl KeyRestorer<'_> {
         self,
         (kept, stored): (&StoredBackup, &DatabasePart),
         compare: &CompareKeys,
-        member: AskedMember<'_>,
+        member: MemberClient<'_>,
     ) -> Result<KeysCompared, CallError> {
         let dir = self.list_dir(&compare.run);
         let Some(change) = compare.change else {
@@ -76,8 +76,8 @@ impl KeyRestorer<'_> {
             return Box::pin(objects::prepare(found, &dir, [stored, stored], compare, member)).await;
         };
         let damaged = |damage| refused(WHAT, damage);
-        let query = HistoryQuery::of(&kept.manifest, stored, &compare.selection).map_err(damaged)?;
-        let Some((row, members)) = block_in_place(|| row_at(stored, &query, change)).map_err(damaged)? else {
+        let query = HistoryQuery::for_backup(&kept.manifest, stored, &compare.selection).map_err(damaged)?;
+        let Some((row, members)) = block_in_place(|| find_row(stored, &query, change)).map_err(damaged)? else {
             return Ok(KeysCompared::default());
         };
         // The objects that the row needs are looked up as they were before it.
@@ -93,11 +93,11 @@ impl KeyRestorer<'_> {
 async fn compare_all(
     stored: &DatabasePart,
     compare: &CompareKeys,
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
     draft: ListDraft,
 ) -> Result<KeysCompared, CallError> {
     let hasher = RandomState::new();
-    let keys = block_in_place(|| Keys::hashed(stored, &compare.selection, &hasher));
+    let keys = block_in_place(|| Keys::read_with_hashes(stored, &compare.selection, &hasher));
     let mut keys = keys.map_err(|damage| refused(WHAT, damage))?;
     let mut live = LiveKeys::new(member, &compare.selection);
     let mut comparison = KeyComparison {
@@ -140,7 +140,7 @@ struct LiveValue {
 
 struct KeyComparison<'a> {
     compare: &'a CompareKeys,
-    member: AskedMember<'a>,
+    member: MemberClient<'a>,
     hasher: RandomState,
     tally: Tally,
     /// Possible differences. Those whose key is in the cluster are open: their value and lease are not read yet.

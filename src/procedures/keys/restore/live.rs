@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::AskedMember;
+use super::MemberClient;
 use crate::etcd_files::keys::Selection;
 use crate::op::keys::KeyState;
 use crate::op::{CallError, EtcdOp, EtcdResponse};
@@ -11,7 +11,7 @@ use crate::op::{CallError, EtcdOp, EtcdResponse};
 const PAGE: u64 = 2000;
 
 pub(super) struct LiveKeys<'a> {
-    member: AskedMember<'a>,
+    member: MemberClient<'a>,
     selection: &'a Selection,
     /// The revision of the first response, which all later ones must have; 0 before it.
     pub(super) revision: u64,
@@ -22,7 +22,7 @@ pub(super) struct LiveKeys<'a> {
 }
 
 impl<'a> LiveKeys<'a> {
-    pub(super) fn new(member: AskedMember<'a>, selection: &'a Selection) -> Self {
+    pub(super) fn new(member: MemberClient<'a>, selection: &'a Selection) -> Self {
         let (from, below) = selection.range();
         Self { member, selection, revision: 0, from, below, page: VecDeque::new(), more: true }
     }
@@ -41,7 +41,7 @@ impl<'a> LiveKeys<'a> {
                 revision: self.revision,
                 limit: PAGE,
             };
-            let EtcdResponse::Keys { keys, more, revision } = self.member.ask(&op).await? else {
+            let EtcdResponse::Keys { keys, more, revision } = self.member.request(&op).await? else {
                 return Err(self.member.unexpected_response("list keys"));
             };
             if self.revision == 0 {

@@ -35,7 +35,7 @@ use crate::transport::etcd::Etcd;
 const READ: &str = "read keys";
 /// The default of etcd's `--max-txn-ops`.
 const MAX_TXN_OPS: usize = 128;
-const NAMES: usize = 20;
+const MAX_REPORTED_KEYS: usize = 20;
 
 /// Restores keys from the backups of one cluster.
 #[derive(Clone, Copy)]
@@ -50,7 +50,7 @@ impl KeyRestorer<'_> {
         timeout: Duration,
         watch: &dyn ProgressSink,
     ) -> Option<Result<BackupStoreResponse, CallError>> {
-        let member = |endpoint| AskedMember { etcd, endpoint, timeout, watch };
+        let member = |endpoint| MemberClient { etcd, endpoint, timeout, watch };
         let response = match op {
             BackupStoreOp::CompareKeys(compare) => self.compare(compare, member(&compare.endpoint)).await,
             BackupStoreOp::RestoreKeys(restore) => self.write(restore, member(&restore.endpoint)).await,
@@ -65,7 +65,7 @@ impl KeyRestorer<'_> {
     }
 
     /// Opens the run's list whose BLAKE3 digest is `list`, if it exists.
-    pub fn listed(self, run: &RunId, list: &str) -> Result<Option<KeyChangeList>, CallError> {
+    pub fn open_list(self, run: &RunId, list: &str) -> Result<Option<KeyChangeList>, CallError> {
         KeyChangeList::open(self.list_dir(run).join(sanitize_file_name(list)))
     }
 
@@ -75,12 +75,12 @@ impl KeyRestorer<'_> {
     }
 
     /// Removes the list of a run, which then cannot be resumed.
-    pub fn forget_list(self, run: &RunId) {
+    pub fn delete_list(self, run: &RunId) {
         // If this fails, the list does no harm, and is removed later.
         let _ = ownership::delete(&self.list_dir(run), Kind::KeyLists);
     }
 
-    fn forget_old_lists(self) {
+    fn delete_expired_lists(self) {
         for name in directory::list_names(self.0.directory()) {
             let Some(Ok(run)) = name.strip_prefix(KEY_LIST_PREFIX).map(str::parse::<RunId>) else { continue };
             let path = self.0.directory().join(name);
@@ -93,22 +93,22 @@ impl KeyRestorer<'_> {
     }
 
     /// Finds a backup, or with `undo` the undo record of the run with this name.
-    fn source(self, name: &str, undo: bool, what: &str) -> Result<StoredBackup, CallError> {
+    fn find_source(self, name: &str, undo: bool, what: &str) -> Result<StoredBackup, CallError> {
         if undo { self.0.undo_records().named(name, what) } else { self.0.named(name, what) }
     }
 }
 
 /// Sends requests to one member.
 #[derive(Clone, Copy)]
-struct AskedMember<'a> {
+struct MemberClient<'a> {
     etcd: &'a Etcd,
     endpoint: &'a str,
     timeout: Duration,
     watch: &'a dyn ProgressSink,
 }
 
-impl AskedMember<'_> {
-    async fn ask(self, op: &EtcdOp) -> Result<EtcdResponse, CallError> {
+impl MemberClient<'_> {
+    async fn request(self, op: &EtcdOp) -> Result<EtcdResponse, CallError> {
         self.etcd.perform(self.endpoint, op, self.timeout, self.watch).await
     }
 
@@ -119,7 +119,7 @@ impl AskedMember<'_> {
         revision: u64,
         mut each: impl FnMut(Vec<u8>, u64, KeyContent) + Send,
     ) -> Result<(), CallError> {
-        self.read_in_parts(keys, revision, true, |state| {
+        self.read_in_batches(keys, revision, true, |state| {
             let content = state.content.ok_or_else(|| self.unexpected_response(READ))?;
             each(state.key, state.mod_revision, content);
             Ok(())
@@ -128,9 +128,9 @@ impl AskedMember<'_> {
     }
 
     /// Returns those of `keys` that exist at the latest revision.
-    async fn existing(self, keys: Vec<Vec<u8>>) -> Result<HashSet<Vec<u8>>, CallError> {
+    async fn find_existing(self, keys: Vec<Vec<u8>>) -> Result<HashSet<Vec<u8>>, CallError> {
         let mut found = HashSet::new();
-        self.read_in_parts(keys, 0, false, |state| {
+        self.read_in_batches(keys, 0, false, |state| {
             found.insert(state.key);
             Ok(())
         })
@@ -139,21 +139,21 @@ impl AskedMember<'_> {
     }
 
     /// Halves each request that exceeds a limit of the cluster, such as `--max-txn-ops`.
-    async fn read_in_parts(
+    async fn read_in_batches(
         self,
         keys: Vec<Vec<u8>>,
         revision: u64,
         values: bool,
         mut each: impl FnMut(KeyState) -> Result<(), CallError> + Send,
     ) -> Result<(), CallError> {
-        let mut parts: Vec<Vec<Vec<u8>>> = keys.chunks(MAX_TXN_OPS).map(<[_]>::to_vec).collect();
-        while let Some(mut keys) = parts.pop() {
-            match self.ask(&EtcdOp::ReadKeys { keys: keys.clone(), revision, values }).await {
+        let mut batches: Vec<Vec<Vec<u8>>> = keys.chunks(MAX_TXN_OPS).map(<[_]>::to_vec).collect();
+        while let Some(mut keys) = batches.pop() {
+            match self.request(&EtcdOp::ReadKeys { keys: keys.clone(), revision, values }).await {
                 Ok(EtcdResponse::Keys { keys, .. }) => keys.into_iter().try_for_each(&mut each)?,
                 Ok(_) => return Err(self.unexpected_response(READ)),
                 Err(error) if is_too_large(&error) && keys.len() > 1 => {
                     let rest = keys.split_off(keys.len() / 2);
-                    parts.extend([rest, keys]);
+                    batches.extend([rest, keys]);
                 }
                 Err(error) => return Err(error),
             }

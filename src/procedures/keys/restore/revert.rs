@@ -8,7 +8,7 @@ use super::handling::Handling;
 use super::leased::LeasedKeys;
 use super::list::{Difference, ListDraft};
 use super::tally::{Names, Tally};
-use super::{AskedMember, MAX_TXN_OPS, NAMES, refused};
+use super::{MAX_REPORTED_KEYS, MAX_TXN_OPS, MemberClient, refused};
 use crate::base::humanize::format_count;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, KeyValues};
@@ -71,7 +71,7 @@ pub(super) async fn compare(
     mut members: Members,
     [stored, earlier]: [&DatabasePart; 2],
     compare: &CompareKeys,
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
     draft: ListDraft,
 ) -> Result<KeysCompared, CallError> {
     let mut reversal = Reversal {
@@ -79,7 +79,7 @@ pub(super) async fn compare(
         values: KeyValues::open(stored).map_err(damaged)?,
         tally: Tally::new(draft),
         leased: LeasedKeys::new(earlier, compare),
-        written_since: Names::at_most(NAMES),
+        written_since: Names::at_most(MAX_REPORTED_KEYS),
     };
     loop {
         let batch = std::iter::from_fn(|| members.next_change().transpose()).take(MAX_TXN_OPS);
@@ -104,7 +104,7 @@ fn damaged(damage: Damage) -> CallError {
     refused(WHAT, damage)
 }
 
-async fn read_live(member: AskedMember<'_>, batch: &[Change]) -> Result<HashMap<Vec<u8>, LiveKey>, CallError> {
+async fn read_live(member: MemberClient<'_>, batch: &[Change]) -> Result<HashMap<Vec<u8>, LiveKey>, CallError> {
     let mut live = HashMap::new();
     let keys = batch.iter().map(|change| change.key.clone()).collect();
     member

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::AskedMember;
+use super::MemberClient;
 use super::list::{Difference, ListDraft};
 use crate::base::printable::escape_key;
 use crate::etcd_files::keys::{Selection, namespace_of};
@@ -52,18 +52,18 @@ impl Tally {
     /// Looks up the missing namespaces, except for those in `compared`, whose keys were all compared.
     pub(super) async fn finish(
         self,
-        member: AskedMember<'_>,
+        member: MemberClient<'_>,
         compared: Option<&Selection>,
         warnings: Vec<String>,
     ) -> Result<KeysCompared, CallError> {
-        let list = self.draft.finish()?;
+        let list_digest = self.draft.finish()?;
         let needed = self.needed.difference(&self.restored);
         let mut missing: Vec<Vec<u8>> =
             needed.filter(|key| !compared.is_some_and(|keys| keys.has(key))).cloned().collect();
-        let existing = member.existing(missing.clone()).await?;
+        let existing = member.find_existing(missing.clone()).await?;
         missing.retain(|key| !existing.contains(key));
         let without_namespace = missing.iter().map(|key| escape_key(&key[NAMESPACES.len()..])).collect();
-        Ok(KeysCompared { without_namespace, list_digest: list, warnings, ..self.found })
+        Ok(KeysCompared { without_namespace, list_digest, warnings, ..self.found })
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::task::block_in_place;
 use super::handling::{Handling, uid_of};
 use super::list::{Difference, KeyChangeList, ListDraft};
 use super::tally::{Names, Tally};
-use super::{AskedMember, BackupStore, MAX_TXN_OPS, refused};
+use super::{BackupStore, MAX_TXN_OPS, MemberClient, refused};
 use crate::base::format;
 use crate::base::humanize::format_count;
 use crate::base::id::RunId;
@@ -55,7 +55,7 @@ pub(super) async fn save(
     backup_store: &BackupStore,
     run: &RunId,
     (mut list, values): (KeyChangeList, &KeyValues<'_, DatabasePart>),
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
 ) -> Result<(), CallError> {
     let Some(draft) = backup_store.begin_undo_record(run)? else { return Ok(()) };
     let failed = |error: std::io::Error| draft.error(&error);
@@ -126,7 +126,7 @@ fn next_batch(list: &mut KeyChangeList) -> Result<Vec<Difference>, CallError> {
 /// The revision of a key's last change, and its content.
 type LiveKey = (u64, KeyContent);
 
-async fn read_live(member: AskedMember<'_>, keys: Vec<Vec<u8>>) -> Result<HashMap<Vec<u8>, LiveKey>, CallError> {
+async fn read_live(member: MemberClient<'_>, keys: Vec<Vec<u8>>) -> Result<HashMap<Vec<u8>, LiveKey>, CallError> {
     let mut live = HashMap::new();
     member.read(keys, 0, |key, modified, content| drop(live.insert(key, (modified, content)))).await?;
     Ok(live)
@@ -159,7 +159,7 @@ fn judge(note: &Note, previous: Option<&[u8]>, live: Option<&[u8]>) -> Verdict {
 /// Lists the writes that undo a run, in the order of their keys.
 pub(super) async fn compare(
     stored: &DatabasePart,
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
     draft: ListDraft,
 ) -> Result<KeysCompared, CallError> {
     let damaged = |damage: Damage| refused(COMPARE, damage);

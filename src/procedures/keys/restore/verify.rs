@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::handling::uid_of;
 use super::list::{Difference, KeyChangeList, WrittenKeys};
-use super::{AskedMember, MAX_TXN_OPS, NAMES, refused};
+use super::{MAX_REPORTED_KEYS, MAX_TXN_OPS, MemberClient, refused};
 use crate::base::printable::escape_key;
 use crate::etcd_files::keys::{DatabasePart, KeyValues};
 use crate::etcd_files::kubernetes::Object;
@@ -21,7 +21,7 @@ pub(super) async fn deleted_again(
     mut list: KeyChangeList,
     values: &KeyValues<'_, DatabasePart>,
     progress: &WrittenKeys,
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
 ) -> Result<DeletedAgain, CallError> {
     member.watch.line("Waiting 10s to verify that Kubernetes keeps the objects");
     tokio::time::sleep(DELAY).await;
@@ -42,11 +42,11 @@ pub(super) async fn deleted_again(
             .await?;
         for (difference, _) in expected.into_values() {
             found.count += 1;
-            if found.names.len() < NAMES {
+            if found.names.len() < MAX_REPORTED_KEYS {
                 found.names.push(escape_key(&difference.key));
             }
             let owner = difference.object.missing_owner.filter(|owner| !found.missing_owners.contains(owner));
-            if found.missing_owners.len() < NAMES {
+            if found.missing_owners.len() < MAX_REPORTED_KEYS {
                 found.missing_owners.extend(owner);
             }
         }

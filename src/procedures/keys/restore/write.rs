@@ -8,7 +8,7 @@ use tokio::task::block_in_place;
 use super::batch::{self, ListedWrite};
 use super::handling::{OnChange, uid_of};
 use super::list::{KeyChangeList, WrittenKeys};
-use super::{AskedMember, KeyRestorer, NAMES, is_too_large, refused, undo, verify};
+use super::{KeyRestorer, MAX_REPORTED_KEYS, MemberClient, is_too_large, refused, undo, verify};
 use crate::base::printable::escape_key;
 use crate::etcd_files::keys::KeyValues;
 use crate::etcd_files::kubernetes::Edition;
@@ -23,7 +23,7 @@ impl KeyRestorer<'_> {
     pub(super) async fn write(
         self,
         restore: &RestoreKeys,
-        member: AskedMember<'_>,
+        member: MemberClient<'_>,
     ) -> Result<BackupStoreResponse, CallError> {
         let dir = self.list_dir(&restore.run);
         let mut progress = KeyChangeList::progress(&dir);
@@ -37,7 +37,7 @@ impl KeyRestorer<'_> {
         }
         // The list has the revision of each value.
         let (stored, _plain) =
-            block_in_place(|| self.0.database(&self.source(&restore.backup, restore.undo, WHAT)?, None))?;
+            block_in_place(|| self.0.database(&self.find_source(&restore.backup, restore.undo, WHAT)?, None))?;
         let values = KeyValues::open(&stored).map_err(|damage| refused(WHAT, damage))?;
         if progress.place > 0 {
             list.go_to(progress.place)?;
@@ -71,7 +71,7 @@ impl KeyRestorer<'_> {
     }
 
     fn list_of(self, restore: &RestoreKeys) -> Result<KeyChangeList, CallError> {
-        self.listed(&restore.run, &restore.list_digest)?.ok_or_else(|| {
+        self.open_list(&restore.run, &restore.list_digest)?.ok_or_else(|| {
             let reason = "the list of its keys is not on this machine, or was removed; no key was written now: compare again with etcdops restore-keys";
             CallError::new(Fault::Missing, WHAT, THIS_MACHINE, reason)
         })
@@ -80,7 +80,11 @@ impl KeyRestorer<'_> {
 
 /// Writes the keys that have not changed since the comparison. A key that already has the wanted value was written before, by this run
 /// or by others.
-async fn write(member: AskedMember<'_>, writes: Vec<ListedWrite>, progress: &mut WrittenKeys) -> Result<(), CallError> {
+async fn write(
+    member: MemberClient<'_>,
+    writes: Vec<ListedWrite>,
+    progress: &mut WrittenKeys,
+) -> Result<(), CallError> {
     let mut groups = vec![writes];
     let mut refusals = 0;
     while let Some(mut writes) = groups.pop() {
@@ -88,7 +92,7 @@ async fn write(member: AskedMember<'_>, writes: Vec<ListedWrite>, progress: &mut
             continue;
         }
         let op = EtcdOp::WriteKeys(writes.iter().map(|listed| listed.write.clone()).collect());
-        match member.ask(&op).await {
+        match member.request(&op).await {
             Ok(EtcdResponse::Written(true)) => writes.iter().for_each(|write| count(write, &mut progress.restored)),
             Ok(EtcdResponse::Written(false)) => {
                 refusals += 1;
@@ -136,7 +140,7 @@ struct CurrentKey {
     edition: Edition,
 }
 
-async fn current(member: AskedMember<'_>, writes: &[ListedWrite]) -> Result<HashMap<Vec<u8>, CurrentKey>, CallError> {
+async fn current(member: MemberClient<'_>, writes: &[ListedWrite]) -> Result<HashMap<Vec<u8>, CurrentKey>, CallError> {
     let keys = writes.iter().map(|listed| listed.write.key.clone()).collect();
     let mut now = HashMap::new();
     member
@@ -227,7 +231,7 @@ fn skip(listed: &ListedWrite, progress: &mut WrittenKeys) {
         OnChange::Skip | OnChange::Overwrite => {}
     }
     restored.changed_since += 1;
-    if restored.names.len() < NAMES {
+    if restored.names.len() < MAX_REPORTED_KEYS {
         restored.names.push(key);
     }
 }

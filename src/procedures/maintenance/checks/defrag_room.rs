@@ -112,10 +112,13 @@ mod tests {
         let (plenty, used) = (1 << 30, Some(40 << 20));
         assert!(judged(used, [unit(Some(plenty)), unit(Some(60 << 20))]).is_ok());
         for free in [0, 22 << 20, 41 << 20, 59 << 20] {
-            let Err(Unmet::Failed { detail: saw, hint }) = judged(used, [unit(Some(plenty)), unit(Some(free))]) else {
+            let Err(Unmet::Failed { detail, hint }) = judged(used, [unit(Some(plenty)), unit(Some(free))]) else {
                 panic!("{free} bytes are not enough");
             };
-            assert!(saw.starts_with("etcd-2 has only ") && saw.contains("60 MiB needed") && hint.is_some(), "{saw}");
+            assert!(
+                detail.starts_with("etcd-2 has only ") && detail.contains("60 MiB needed") && hint.is_some(),
+                "{detail}"
+            );
         }
         // etcd 3.3 does not report how much is in use.
         assert!(matches!(judged(None, [unit(Some(plenty)), unit(Some(60 << 20))]), Err(Unmet::Failed { .. })));

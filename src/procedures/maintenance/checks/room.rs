@@ -106,8 +106,8 @@ mod tests {
         assert!(judged(half, half, Some(2 << 30)).is_ok());
         assert!(judged(2 * half, 2 * half, Some(8 << 30)).is_ok());
         assert!(matches!(judged(2 * half, 2 * half, Some(2 << 30)), Err(Unmet::Failed { .. })));
-        let Err(Unmet::Failed { detail: saw, .. }) = judged(4 * half, 0, None) else { panic!() };
-        assert!(saw.contains("its quota is 2 GiB (etcd's default"), "{saw}");
+        let Err(Unmet::Failed { detail, .. }) = judged(4 * half, 0, None) else { panic!() };
+        assert!(detail.contains("its quota is 2 GiB (etcd's default"), "{detail}");
     }
 
     /// Up to etcd 3.5 a member does not report it.

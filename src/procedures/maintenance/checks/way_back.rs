@@ -66,7 +66,7 @@ impl Condition for LogLevelRevertible {
             }
             // From 3.5 on, only the running process shows its log level.
             let by_process = service.version.is_none_or(Version::log_level_needs_restart);
-            if let Some(reason) = service.process_unread.as_ref().filter(|_| by_process) {
+            if let Some(reason) = service.process_read_error.as_ref().filter(|_| by_process) {
                 return Err(Unmet::Unknown(format!("{host}: {reason}")));
             }
             if let Some(container) = service.config.container.as_ref().filter(|_| service.version.is_none()) {
@@ -105,14 +105,14 @@ mod tests {
     use crate::step::membership::tests::with_context;
 
     #[test]
-    fn the_process_must_be_readable_if_it_proves_the_log_level() {
+    fn process_must_be_readable_to_verify_the_log_level() {
         let judged = |version: Version| {
             let service = ServiceState {
                 active: "active".to_owned(),
                 version: Some(version),
                 utilities: vec!["curl".to_owned()],
                 main_pid: Some(41),
-                process_unread: Some("cannot be read".to_owned()),
+                process_read_error: Some("cannot be read".to_owned()),
                 ..ServiceState::default()
             };
             let observations = [Observation::Host(HostResponse::Service(Box::new(service)))];
@@ -143,7 +143,7 @@ mod tests {
             with_context(|context| verdict = Some(condition.evaluate_with(context, &observations)));
             verdict.unwrap()
         };
-        assert!(matches!(judged("active"), Err(Unmet::Failed { detail: saw, .. }) if saw.contains("/opt/etcd/run.sh")));
+        assert!(matches!(judged("active"), Err(Unmet::Failed { detail, .. }) if detail.contains("/opt/etcd/run.sh")));
         assert!(judged("inactive").is_ok(), "it is left alone");
     }
 
@@ -161,7 +161,7 @@ mod tests {
             verdict.unwrap()
         };
         assert!(
-            matches!(judged("active"), Err(Unmet::Failed { detail: saw, .. }) if saw.contains("neither curl nor etcdctl"))
+            matches!(judged("active"), Err(Unmet::Failed { detail, .. }) if detail.contains("neither curl nor etcdctl"))
         );
         assert!(judged("inactive").is_ok());
     }

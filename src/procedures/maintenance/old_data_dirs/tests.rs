@@ -46,7 +46,7 @@ fn serving(cluster: Id, index: u64) -> Observed {
 fn members(ids: [u64; 3], cluster: Id, index: u64) -> Observed {
     let healthy = |id| MemberState {
         member: Some(member(id)),
-        standing: Standing::Healthy,
+        standing: MemberHealth::Healthy,
         raft_term: Some(2),
         raft_applied_index: Some(index),
         revision: Some(index),
@@ -80,9 +80,9 @@ fn backup_list(manifest: Manifest) -> BackupList {
     BackupList { backups: vec![StoredBackup::new(manifest, String::new())], broken: Vec::new() }
 }
 
-fn going(found: &[OldDataOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<String> {
+fn removable_paths(found: &[OldDataOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<String> {
     let fates = decide(found, observed, backup_list);
-    fates.into_iter().filter(|fate| fate.goes).map(|fate| fate.data_dir.path).collect()
+    fates.into_iter().filter(|fate| fate.is_removable).map(|fate| fate.data_dir.path).collect()
 }
 
 #[test]
@@ -94,22 +94,22 @@ fn newest_uncovered_data_dir_is_kept() {
     ];
     let none = BackupList::default();
     // The cluster was restored: it has another ID, and less than the old data.
-    assert_eq!(going(&found, &serving(NEW, 70), &none), ["/a.old", "/c.old", "/d.old"]);
-    assert_eq!(going(&found, &serving(NEW, 59), &none), ["/a.old", "/d.old"]);
+    assert_eq!(removable_paths(&found, &serving(NEW, 70), &none), ["/a.old", "/c.old", "/d.old"]);
+    assert_eq!(removable_paths(&found, &serving(NEW, 59), &none), ["/a.old", "/d.old"]);
     let mut without_quorum = serving(NEW, 70);
     without_quorum.quorum_verified = false;
-    assert_eq!(going(&found, &without_quorum, &none), ["/a.old", "/d.old"]);
+    assert_eq!(removable_paths(&found, &without_quorum, &none), ["/a.old", "/d.old"]);
 
-    assert_eq!(going(&found, &serving(NEW, 70), &backup_list(backup(OLD, 60))).len(), 4);
+    assert_eq!(removable_paths(&found, &serving(NEW, 70), &backup_list(backup(OLD, 60))).len(), 4);
     let damaged = Manifest { damage: Some("page 3".to_owned()), ..backup(OLD, 60) };
-    assert_eq!(going(&found, &serving(NEW, 70), &backup_list(damaged)).len(), 3);
+    assert_eq!(removable_paths(&found, &serving(NEW, 70), &backup_list(damaged)).len(), 3);
 }
 
 /// This holds even if the backup claims to have every key.
 #[test]
 fn salvaged_and_derived_backups_do_not_cover_intact_data() {
     let found = [on("etcd-1", vec![old_data_dir("/a.old", OLD, 50)])];
-    let going_with = |manifest: Manifest| going(&found, &serving(NEW, 70), &backup_list(manifest));
+    let going_with = |manifest: Manifest| removable_paths(&found, &serving(NEW, 70), &backup_list(manifest));
     assert_eq!(going_with(backup(OLD, 60)), ["/a.old"]);
     assert_eq!(going_with(Manifest { salvaged: Some(Box::default()), ..backup(OLD, 60) }), [""; 0]);
     let extracted = Extracted { from: "a".to_owned(), logical: true, ..Extracted::default() };
@@ -125,10 +125,10 @@ fn after_a_forced_start_members_and_backups_do_not_cover_what_was_there_before()
     let forced = members([1, 12, 13], OLD, 900);
     let mut later = Manifest { taken: Timestamp::MAX, ..backup(OLD, 900) };
     later.content.members = [1, 12, 13].map(member).into();
-    assert_eq!(going(&found, &forced, &BackupList::default()), ["/since.old"]);
-    assert_eq!(going(&found, &forced, &backup_list(later)), ["/since.old"]);
+    assert_eq!(removable_paths(&found, &forced, &BackupList::default()), ["/since.old"]);
+    assert_eq!(removable_paths(&found, &forced, &backup_list(later)), ["/since.old"]);
     let earlier = Manifest { taken: Timestamp::MAX, ..backup(OLD, 55) };
-    assert_eq!(going(&found, &forced, &backup_list(earlier)).len(), 2, "taken when the old members served");
+    assert_eq!(removable_paths(&found, &forced, &backup_list(earlier)).len(), 2, "taken when the old members served");
 }
 
 #[test]
@@ -136,8 +136,8 @@ fn data_of_successively_replaced_members_is_removed() {
     let second = with(old_data_dir("/b.old", OLD, 60), |held| held.voters = vec![Id(1), Id(12), Id(3)]);
     let found = [on("etcd-2", vec![old_data_dir("/a.old", OLD, 50)]), on("etcd-3", vec![second])];
     let now = members([1, 12, 13], OLD, 900);
-    assert_eq!(going(&found, &now, &BackupList::default()), ["/a.old", "/b.old"]);
-    assert_eq!(going(&found[..1], &now, &BackupList::default()), [""; 0], "a forced start looks the same");
+    assert_eq!(removable_paths(&found, &now, &BackupList::default()), ["/a.old", "/b.old"]);
+    assert_eq!(removable_paths(&found[..1], &now, &BackupList::default()), [""; 0], "a forced start looks the same");
 }
 
 /// A leader that was cut off kept writing, and the others have elected another one.
@@ -146,7 +146,7 @@ fn entries_that_were_never_committed_do_not_cover_later_ones() {
     let cut_off = old_data_dir("/a.old", OLD, 60);
     let elected = with(old_data_dir("/b.old", OLD, 58), |held| held.last_term = 3);
     let found = [on("etcd-1", vec![cut_off]), on("etcd-2", vec![elected])];
-    assert_eq!(going(&found, &serving(NEW, 900), &BackupList::default()), [""; 0]);
+    assert_eq!(removable_paths(&found, &serving(NEW, 900), &BackupList::default()), [""; 0]);
 }
 
 /// The same settings give the same IDs.
@@ -157,12 +157,20 @@ fn a_cluster_that_began_again_does_not_cover_the_old_data() {
     for state in &mut restored.members {
         state.revision = Some(400);
     }
-    assert_eq!(going(&found, &restored, &BackupList::default()), [""; 0], "its log is too short for its revision");
+    assert_eq!(
+        removable_paths(&found, &restored, &BackupList::default()),
+        [""; 0],
+        "its log is too short for its revision"
+    );
     let elected_often = [on("etcd-1", vec![with(old_data_dir("/a.old", OLD, 50), |held| held.last_term = 7)])];
-    assert_eq!(going(&elected_often, &serving(OLD, 60), &BackupList::default()), [""; 0], "its term is lower");
+    assert_eq!(
+        removable_paths(&elected_often, &serving(OLD, 60), &BackupList::default()),
+        [""; 0],
+        "its term is lower"
+    );
     // The reverse: the directory received writes, and then the cluster was restored from an earlier backup.
     let written_since = [on("etcd-1", vec![OldDataDir { modified: 300, ..old_data_dir("/a.old", OLD, 50) }])];
-    assert_eq!(going(&written_since, &serving(NEW, 900), &backup_list(backup(OLD, 900))), [""; 0]);
+    assert_eq!(removable_paths(&written_since, &serving(NEW, 900), &backup_list(backup(OLD, 900))), [""; 0]);
 }
 
 /// It has what was written after etcd had begun again without its data.
@@ -173,19 +181,19 @@ fn data_that_was_replaced_by_older_data_stays() {
         on("etcd-1", vec![replaced("/a.old")]),
         on("etcd-2", vec![replaced("/b.old"), old_data_dir("/c.old", OLD, 40)]),
     ];
-    assert_eq!(going(&found, &serving(OLD, 900), &BackupList::default()), ["/b.old", "/c.old"]);
+    assert_eq!(removable_paths(&found, &serving(OLD, 900), &BackupList::default()), ["/b.old", "/c.old"]);
     assert_eq!(
-        going(&found, &serving(NEW, 900), &BackupList::default()),
+        removable_paths(&found, &serving(NEW, 900), &BackupList::default()),
         ["/b.old"],
         "it does not cover other data either"
     );
-    assert_eq!(going(&found, &serving(OLD, 900), &backup_list(cold(OLD, 49, 50))).len(), 3);
+    assert_eq!(removable_paths(&found, &serving(OLD, 900), &backup_list(cold(OLD, 49, 50))).len(), 3);
 }
 
 #[test]
 fn offline_backup_covers_its_entire_wal() {
     let found = [on("etcd-1", vec![old_data_dir("/a.old", OLD, 50)])];
-    let going_with = |manifest| going(&found, &serving(NEW, 900), &backup_list(manifest));
+    let going_with = |manifest| removable_paths(&found, &serving(NEW, 900), &backup_list(manifest));
     assert_eq!(going_with(cold(OLD, 40, 50)), ["/a.old"]);
     assert_eq!(going_with(cold(OLD, 40, 49)), [""; 0]);
     assert_eq!(going_with(backup(OLD, 40)), [""; 0]);
@@ -196,8 +204,8 @@ fn offline_backup_covers_its_entire_wal() {
 fn old_data_in_the_backup_store_is_removed() {
     let alone = with(old_data_dir("/a.old", OLD, 50), |held| held.voters = vec![Id(1)]);
     let found = [on("etcd-1", vec![OldDataDir { modified: 5000, ..alone }])];
-    assert_eq!(going(&found, &serving(OLD, 900), &BackupList::default()), [""; 0]);
-    assert_eq!(going(&found, &serving(OLD, 900), &backup_list(cold(OLD, 49, 50))), ["/a.old"]);
+    assert_eq!(removable_paths(&found, &serving(OLD, 900), &BackupList::default()), [""; 0]);
+    assert_eq!(removable_paths(&found, &serving(OLD, 900), &backup_list(cold(OLD, 49, 50))), ["/a.old"]);
 }
 
 #[test]
@@ -206,7 +214,7 @@ fn data_dir_without_keys_is_removed() {
         held.revision = 1;
         held.database_intact = true;
     });
-    assert_eq!(going(&[on("etcd-1", vec![blank])], &serving(NEW, 900), &BackupList::default()), ["/a.old"]);
+    assert_eq!(removable_paths(&[on("etcd-1", vec![blank])], &serving(NEW, 900), &BackupList::default()), ["/a.old"]);
 }
 
 #[test]
@@ -220,9 +228,9 @@ fn binaries_and_broken_uploads_are_removed_after_their_run() {
     let found = [on("etcd-1", vec![sent, replaced, busy, data, part])];
     let mut observed = serving(OLD, 50);
     let gone = ["/r/files/b.db.etcdops-part", "/r/files/etcd-3.5.35"];
-    assert_eq!(going(&found, &observed, &BackupList::default()), gone, "etcd may need the replaced ones");
+    assert_eq!(removable_paths(&found, &observed, &BackupList::default()), gone, "etcd may need the replaced ones");
     observed.members[0].host = Some("etcd-1".to_owned());
-    let all = going(&found, &observed, &BackupList::default());
+    let all = removable_paths(&found, &observed, &BackupList::default());
     assert_eq!(all, [gone[0], gone[1], "/r/programs-before-3.5.35"]);
 }
 
@@ -237,6 +245,6 @@ fn what_is_in_use_or_cannot_be_read_stays_and_a_log_goes_with_its_data() {
     let unfinished = OldDataDir { path: "/srv/.etcdops-x".to_owned(), ..log.clone() };
     let data_dirs = vec![used, torn, log, lone, unfinished, old_data_dir("/data.etcdops-1.old", OLD, 50)];
     let found = [on("etcd-1", data_dirs)];
-    let going = going(&found, &serving(OLD, 50), &BackupList::default());
+    let going = removable_paths(&found, &serving(OLD, 50), &BackupList::default());
     assert_eq!(going, ["/data.etcdops-1.old", "/srv/.etcdops-x", "/wal.etcdops-1.old"]);
 }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cluster::member::Id;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::{Call, CallTarget, EtcdOp, EtcdResponse, Observations, Reply};
 use crate::step::{Action, ActionKind, Probe, Risk, StepContext, membership, not_yet, observation};
 
@@ -106,7 +106,7 @@ impl Action for AlarmDisarm {
             // If the ID of the given member is unknown, nothing is disarmed, rather than the alarms of all.
             Some(_) => Some(self.members(observed).ok()?.first()?.member.as_ref()?.id),
         };
-        let through = observed.members.iter().find(|state| state.standing == Standing::Healthy);
+        let through = observed.members.iter().find(|state| state.standing == MemberHealth::Healthy);
         let endpoint = through.or_else(|| observed.members.first())?.endpoint.clone();
         let op = self.op(member);
         Some(context.call(CallTarget::Etcd { endpoint, op }))

@@ -98,7 +98,8 @@ impl Action for EtcdDefragment {
         if error.maybe_done {
             return None;
         }
-        let found = self.service(context, observations).map(|service| service.defrag_left.clone()).unwrap_or_default();
+        let found =
+            self.service(context, observations).map(|service| service.defrag_leftovers.clone()).unwrap_or_default();
         if !found.is_empty() {
             return Some(remove_left(self.host.as_deref().unwrap_or(&self.member), &found));
         }
@@ -223,7 +224,7 @@ mod tests {
         };
         let left = [(path.to_owned(), 62 << 20)].into();
         let unit = Observation::Host(HostResponse::Service(Box::new(ServiceState {
-            defrag_left: left,
+            defrag_leftovers: left,
             ..ServiceState::default()
         })));
         let responses = [cluster_observation(1000, Some(1)), unit];

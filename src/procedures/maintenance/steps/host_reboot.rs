@@ -91,13 +91,13 @@ impl Action for HostReboot {
     }
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        let boot = boot(context, observations).ok()?.to_owned();
-        Some(observation::host_call(context, op::Reboot { boot_id: boot }))
+        let boot_id = boot(context, observations).ok()?.to_owned();
+        Some(observation::host_call(context, op::Reboot { boot_id }))
     }
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
-        let boot = String::new();
-        vec![observation::host_call(context, op::Reboot { boot_id: boot })]
+        let boot_id = String::new();
+        vec![observation::host_call(context, op::Reboot { boot_id })]
     }
 
     fn takes_member_down(&self) -> bool {

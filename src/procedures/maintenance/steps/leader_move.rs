@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
-use crate::cluster::observed::{MemberState, Observed, Role, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::op::{Call, CallTarget, EtcdOp, Observations};
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
@@ -54,7 +54,7 @@ impl Action for LeaderMove {
         let Some(to) = self.to.as_ref().filter(|_| !model.members.is_empty()) else {
             return Ok(());
         };
-        match model.find_at(to).map_err(|twice| twice.to_string())? {
+        match model.find_preferring_host(to).map_err(|twice| twice.to_string())? {
             Some(member) if member.up && !member.learner => Ok(()),
             Some(_) => Err(cannot_lead(to)),
             None => Err(no_member(to)),
@@ -128,7 +128,7 @@ fn successor<'o>(observed: &'o Observed, majority: Option<&Majority>) -> Option<
     observed
         .members
         .iter()
-        .filter(|state| state.standing == Standing::Healthy && state.role == Some(Role::Follower))
+        .filter(|state| state.standing == MemberHealth::Healthy && state.role == Some(Role::Follower))
         .max_by_key(|state| (!is_excluded(state), state.raft_applied_index.or(state.raft_index)))
 }
 

@@ -45,7 +45,8 @@ impl Condition for Bootstrap {
             if let Some(directory) = missing_data_dir(service, is_new) {
                 lost |= !is_new;
                 let has = service.missing_data().unwrap_or("no data");
-                let has_wal = service.ground.needs.stored.as_ref().is_some_and(|files| !files.wal.is_empty());
+                let has_wal =
+                    service.start_environment.needs.stored.as_ref().is_some_and(|files| !files.wal.is_empty());
                 let would = match (has_wal, is_set_to_join(service)) {
                     (true, _) => "fail to start",
                     (false, true) => "vote without any data",
@@ -53,7 +54,7 @@ impl Condition for Bootstrap {
                 };
                 found.push(format!("{host} has {has} in {directory}: etcd there would {would}"));
                 runs_on_lost_files |= service.lost_files().is_some();
-                let others = service.ground.elsewhere.iter();
+                let others = service.start_environment.elsewhere.iter();
                 misplaced.extend(others.map(|there| {
                     format!("on {host}, {there} holds a member's data: set data-dir back to it; otherwise ")
                 }));
@@ -136,10 +137,10 @@ mod tests {
         for (lost, would) in
             [(joining(), "vote without any data"), (service(true, true, "new"), "bootstrap an empty cluster")]
         {
-            let Err(Unmet::Failed { detail: saw, hint }) = judged(lost, three_voters()) else {
+            let Err(Unmet::Failed { detail, hint }) = judged(lost, three_voters()) else {
                 panic!("it would {would}");
             };
-            assert!(saw.starts_with("etcd-2 has no data in /var/lib/etcd") && saw.ends_with(would), "{saw}");
+            assert!(detail.starts_with("etcd-2 has no data in /var/lib/etcd") && detail.ends_with(would), "{detail}");
             assert!(hint.unwrap().contains("etcdops recover"));
         }
         let mut somewhere = vec![member(1, "etcd-1", false), member(3, "etcd-3", false)];

@@ -130,12 +130,11 @@ mod tests {
         ] {
             assert!(matches!(judged(Some(set), at), Err(Unmet::Failed { .. })), "{set} {at}");
         }
-        let Err(Unmet::Failed { detail: saw, hint }) = judged(Some("http://localhost:2380"), "https://etcd-4:2380")
-        else {
+        let Err(Unmet::Failed { detail, hint }) = judged(Some("http://localhost:2380"), "https://etcd-4:2380") else {
             panic!("no other member reaches it");
         };
         assert_eq!(
-            saw,
+            detail,
             "etcd-1: listen-peer-urls is http://localhost:2380: a call to https://etcd-4:2380 would not reach it"
         );
         assert!(hint.unwrap().contains("ETCD_LISTEN_PEER_URLS=\"https://0.0.0.0:2380\""));
@@ -158,11 +157,10 @@ mod tests {
         assert!(!clients(sample, address, Route::Ssh));
         assert!(!clients(Some("http://localhost:2378"), name, Route::Ssh));
         let both = ("http://etcd-1:2380", Some(name));
-        let Err(Unmet::Failed { detail: saw, hint }) = judge(("listen-client-urls", sample), both, Route::Direct)
-        else {
+        let Err(Unmet::Failed { detail, hint }) = judge(("listen-client-urls", sample), both, Route::Direct) else {
             panic!("it would never answer");
         };
-        assert!(saw.contains("a call to http://etcd-1:2379"), "{saw}");
+        assert!(detail.contains("a call to http://etcd-1:2379"), "{detail}");
         assert!(hint.unwrap().contains("ETCD_LISTEN_CLIENT_URLS=\"http://0.0.0.0:2379\""));
     }
 }

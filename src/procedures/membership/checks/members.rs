@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::model::{Model, ModelMember};
-use crate::cluster::observed::{MemberState, Observed, OwnList};
+use crate::cluster::observed::{MemberListView, MemberState, Observed};
 use crate::op::Observations;
 use crate::step::condition::{Condition, ConditionKind, Verdict, enabled_labels, refuse};
 use crate::step::{Deferred, StepContext, membership};
@@ -102,22 +102,22 @@ impl Members {
 /// The first difference between what the responding members report.
 fn disagreement(observed: &Observed) -> Option<String> {
     let responds = |state: &&MemberState| state.member.is_some() && state.raft_term.is_some();
-    let answering = || observed.members.iter().filter(responds);
-    let views: BTreeSet<_> = answering().map(|state| (state.leader, state.cluster_id)).collect();
+    let responding = || observed.members.iter().filter(responds);
+    let views: BTreeSet<_> = responding().map(|state| (state.leader, state.cluster_id)).collect();
     if views.len() > 1 {
         return Some("members report different leaders or clusters".to_owned());
     }
     if views.iter().any(|(leader, _)| leader.is_none()) {
         return Some("the members know no leader".to_owned());
     }
-    answering().find_map(|state| {
+    responding().find_map(|state| {
         let member = state.member.as_ref()?;
         let whose = state.host.as_ref().unwrap_or(&member.name);
         match &state.own_list {
-            OwnList::Other(difference) => Some(format!("the member list of {whose} differs: {difference}")),
+            MemberListView::Other(difference) => Some(format!("the member list of {whose} differs: {difference}")),
             // Older versions have no list from a learner.
-            OwnList::Unknown if !member.learner => Some(format!("{whose} does not report its own member list")),
-            OwnList::Unknown | OwnList::Same => None,
+            MemberListView::Unknown if !member.learner => Some(format!("{whose} does not report its own member list")),
+            MemberListView::Unknown | MemberListView::Same => None,
         }
     })
 }
@@ -167,7 +167,7 @@ impl Condition for Members {
 #[cfg(test)]
 mod tests {
     use super::Members;
-    use crate::cluster::observed::{MemberState, OwnList};
+    use crate::cluster::observed::{MemberListView, MemberState};
     use crate::step::condition::Unmet;
     use crate::step::condition::tests::ConditionTestExt;
     use crate::step::membership::tests::{cluster_observations, member, three_voters, with_context};
@@ -201,10 +201,10 @@ mod tests {
             members[3].host = Some("etcd-4".to_owned());
             let mut told = (String::new(), None);
             with_context(|context| {
-                if let Err(Unmet::Failed { detail: saw, hint }) =
+                if let Err(Unmet::Failed { detail, hint }) =
                     condition.evaluate_with(context, &cluster_observations(members))
                 {
-                    told = (saw, hint);
+                    told = (detail, hint);
                 }
             });
             (told.0, told.1.unwrap_or_default())
@@ -236,18 +236,19 @@ mod tests {
     #[test]
     fn members_agree_only_when_each_ones_own_list_is_the_same() {
         assert_eq!(disagreement(|_| {}), None);
-        let other = disagreement(|members| members[1].own_list = OwnList::Other("it does not list 4".to_owned()));
+        let other =
+            disagreement(|members| members[1].own_list = MemberListView::Other("it does not list 4".to_owned()));
         let text = other.unwrap();
         assert!(text.contains("etcd-2") && text.contains("it does not list 4"), "{text}");
-        let mute = disagreement(|members| members[2].own_list = OwnList::Unknown).unwrap();
+        let mute = disagreement(|members| members[2].own_list = MemberListView::Unknown).unwrap();
         assert!(mute.contains("etcd-3 does not report"), "{mute}");
         let learner = |members: &mut [MemberState]| {
-            members[2].own_list = OwnList::Unknown;
+            members[2].own_list = MemberListView::Unknown;
             members[2].member.as_mut().unwrap().learner = true;
         };
         assert_eq!(disagreement(learner), None);
         let down = |members: &mut [MemberState]| {
-            members[2].own_list = OwnList::Unknown;
+            members[2].own_list = MemberListView::Unknown;
             members[2].raft_term = None;
         };
         assert_eq!(disagreement(down), None);

@@ -115,7 +115,7 @@ impl Peers {
     }
 
     /// The message about members whose host is unknown: no connection from there can be tested.
-    fn unproved(&self) -> Option<String> {
+    fn describe_unverified(&self) -> Option<String> {
         let urls: Vec<String> = self.strangers.iter().map(|urls| urls.join(", ")).collect();
         (!urls.is_empty()).then(|| {
             format!(
@@ -259,9 +259,9 @@ impl Condition for Peers {
             reached.iter().filter_map(|(path, state)| path.describe_fault(state, listening, self.silent)).collect();
         if closed.is_empty() {
             let verification = self.describe_verification(listening, &reached);
-            return match self.unproved() {
-                Some(unproved) => refuse(
-                    format!("{verification}; {unproved}"),
+            return match self.describe_unverified() {
+                Some(unverified) => refuse(
+                    format!("{verification}; {unverified}"),
                     "add its host to the inventory, or skip this check: --accept peers",
                 ),
                 None => Ok(verification),
@@ -348,12 +348,12 @@ mod tests {
         let fault = LinkFault::SourceAddress("10.0.0.114".parse().ok());
         let closed = PeerState { verification: PeerVerification::Tls, fault: Some(fault), ..PeerState::default() };
         let good = || peer_observation(PeerVerification::Tls, None);
-        let Err(Unmet::Failed { detail: saw, .. }) =
+        let Err(Unmet::Failed { detail, .. }) =
             judged(&[good(), Observation::Host(HostResponse::Peer(closed)), good()])
         else {
             panic!("the new member could not fetch the member list");
         };
-        assert!(saw.contains("certificate of etcd-4 does not cover the source address 10.0.0.114"), "{saw}");
+        assert!(detail.contains("certificate of etcd-4 does not cover the source address 10.0.0.114"), "{detail}");
     }
 
     #[test]
@@ -390,12 +390,12 @@ mod tests {
             panic!("auto-TLS");
         };
         assert!(saw.contains("TCP only from etcd-1, etcd-4"), "{saw}");
-        let Err(Unmet::Failed { detail: saw, .. }) =
+        let Err(Unmet::Failed { detail, .. }) =
             judged(&[good(), good(), peer_observation(Tls, Some(LinkFault::TimedOut))])
         else {
             panic!("a closed way back is no way");
         };
-        assert_eq!(saw, "etcd-1 does not reach etcd-4 on etcd-4:2380: connection timed out");
+        assert_eq!(detail, "etcd-1 does not reach etcd-4 on etcd-4:2380: connection timed out");
         let there = peer_observation(PeerVerification::AlreadyListening, None);
         let Err(Unmet::Failed { hint, .. }) =
             judged(&[there, good(), peer_observation(Nothing, Some(LinkFault::OtherMember(String::new())))])
@@ -405,9 +405,9 @@ mod tests {
         assert!(hint.unwrap().contains("points to another member"));
         let error = Some("its peer certificate /x does not exist".to_owned());
         let missing = Observation::Host(HostResponse::Peer(PeerState { error, ..PeerState::default() }));
-        let Err(Unmet::Failed { detail: saw, .. }) = judged(&[missing, good(), refused()]) else {
+        let Err(Unmet::Failed { detail, .. }) = judged(&[missing, good(), refused()]) else {
             panic!("no certificate");
         };
-        assert_eq!(saw, "etcd-4: its peer certificate /x does not exist");
+        assert_eq!(detail, "etcd-4: its peer certificate /x does not exist");
     }
 }

@@ -87,7 +87,7 @@ mod tests {
             verdict.unwrap()
         };
         assert!(judged(0).is_ok());
-        let Err(Unmet::Failed { detail: saw, hint: Some(hint) }) = judged(1) else { panic!("{:?}", judged(1)) };
-        assert!(saw.contains("d4") && hint.contains("etcdops remove-member d4"), "{saw}: {hint}");
+        let Err(Unmet::Failed { detail, hint: Some(hint) }) = judged(1) else { panic!("{:?}", judged(1)) };
+        assert!(detail.contains("d4") && hint.contains("etcdops remove-member d4"), "{detail}: {hint}");
     }
 }

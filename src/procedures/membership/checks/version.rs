@@ -145,8 +145,8 @@ mod tests {
         for other in ["3.4.23", "3.5.15", "3.5.30", "3.6.16"] {
             let message = judged(Some(other), same);
             assert!(
-                matches!(&message, Err(Unmet::Failed { detail: saw, hint: Some(hint) })
-                    if saw.contains(other) && saw.contains("3.5.16, 3.5.16, 3.5.16") && hint.contains("the same version")),
+                matches!(&message, Err(Unmet::Failed { detail, hint: Some(hint) })
+                    if detail.contains(other) && detail.contains("3.5.16, 3.5.16, 3.5.16") && hint.contains("the same version")),
                 "{other}: {message:?}"
             );
         }
@@ -161,7 +161,7 @@ mod tests {
         let script = ServiceState { exec_start: vec!["/opt/etcd/run.sh".to_owned()], ..ServiceState::default() };
         assert_eq!(script.wrapper(), Some("/opt/etcd/run.sh"));
         assert!(
-            matches!(&message, Err(Unmet::Failed { detail: saw, hint: Some(hint) }) if saw.contains("no etcd was found on etcd-4") && hint.contains("install etcd")),
+            matches!(&message, Err(Unmet::Failed { detail, hint: Some(hint) }) if detail.contains("no etcd was found on etcd-4") && hint.contains("install etcd")),
             "{message:?}"
         );
     }

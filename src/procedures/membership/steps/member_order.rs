@@ -42,7 +42,7 @@ struct Order {
 
 /// How many members may fail in each of these states; `None`: quorum is lost in one of them.
 fn tolerance(states: &[Model]) -> Option<usize> {
-    let each: Option<Vec<usize>> = states.iter().map(Model::tolerates).collect();
+    let each: Option<Vec<usize>> = states.iter().map(Model::fault_tolerance).collect();
     each?.into_iter().min()
 }
 
@@ -222,8 +222,8 @@ mod tests {
                 order.initial_cluster(context, &observed).unwrap(),
                 "etcd-1=http://etcd-1:2380,etcd-2=http://etcd-2:2380,etcd-4=http://etcd-4:2380"
             );
-            let stranger = MemberOrder { host: "etcd-9".to_owned(), ..order.clone() };
-            assert_eq!(stranger.initial_cluster(context, &observed).unwrap(), "");
+            let unknown_host = MemberOrder { host: "etcd-9".to_owned(), ..order.clone() };
+            assert_eq!(unknown_host.initial_cluster(context, &observed).unwrap(), "");
         });
     }
 }

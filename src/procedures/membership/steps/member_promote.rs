@@ -61,7 +61,7 @@ impl Action for MemberPromote {
     }
 
     fn plan_note(&self, model: &Model) -> Option<String> {
-        let version = model.any_version(Version::forgets_promotions)?;
+        let version = model.find_version(Version::forgets_promotions)?;
         Some(format!(
             "With etcd {version}, a promoted member may become a learner again after an upgrade to 3.6. Upgrade every member to the newest 3.5 (3.5.32 or newer) before 3.6. No action is needed until then."
         ))
@@ -125,7 +125,7 @@ mod tests {
     use crate::step::{Action, Deferred, NotDone};
 
     #[test]
-    fn a_voter_is_done_a_learner_is_not_and_a_stranger_is_a_conflict() {
+    fn probe_distinguishes_voter_learner_and_unknown_member() {
         let promote = MemberPromote { id: Deferred::Known("4".to_owned()) };
         with_context(|context| {
             let with = |learner| {

@@ -73,7 +73,7 @@ impl Action for MemberRemove {
     }
 
     fn plan_note(&self, model: &Model) -> Option<String> {
-        let version = model.any_version(Version::keeps_zombies)?;
+        let version = model.find_version(Version::keeps_zombies)?;
         Some(format!(
             "With etcd {version}, a removed member may reappear after an upgrade to 3.6. Upgrade \
              every member to the newest 3.5 (3.5.32 or newer) before 3.6. No action is needed until then."

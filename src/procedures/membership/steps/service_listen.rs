@@ -106,11 +106,11 @@ impl Action for ServiceListen {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observations.service(context.host_name())?;
-        if let Some(reason) = &service.process_unread {
+        if let Some(reason) = &service.process_read_error {
             return unknown(reason.clone());
         }
         let now = service.setting(FOR_PEERS).unwrap_or(DEFAULT);
-        let (own, others) = (service.ground.addresses.as_deref(), other_listeners(service));
+        let (own, others) = (service.start_environment.addresses.as_deref(), other_listeners(service));
         Ok(match listen_urls(now, &self.peer_url, own, &others).map_err(NotDone::Conflict)? {
             Some((both, after)) => json!({ "changes": true, "both": both, "after": after }),
             None => json!({ "changes": false, "both": now, "after": now }),

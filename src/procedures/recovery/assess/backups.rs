@@ -6,7 +6,7 @@ use jiff::Timestamp;
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::{BackupList, Lineage, StoredBackup};
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 
@@ -61,7 +61,7 @@ pub struct BackupCandidate<'a> {
 impl<'a> BackupCandidate<'a> {
     /// The newest backup with v2 data, if there is one, and the newest snapshot of this cluster under any of its IDs. If the cluster has none, the
     /// newest of all. Also the one that goes furthest, if the newest was taken after the cluster was bootstrapped again without its data.
-    pub fn all(store: &'a BackupList, cluster: &ClusterConfig, known: &Remembered, now: Timestamp) -> Vec<Self> {
+    pub fn all(store: &'a BackupList, cluster: &ClusterConfig, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
         let urls: Vec<String> = known.members.iter().flat_map(|member| member.peer_urls.clone()).collect();
         let ids: Vec<Id> = known.members.iter().map(|member| member.id).collect();
         let lineage = Lineage::of(store, cluster, known);

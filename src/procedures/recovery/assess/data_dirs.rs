@@ -212,7 +212,7 @@ impl<'a> DataDirs<'a> {
         let hosts = self.quorum(chosen)?;
         let lost: Vec<&str> = hosts.iter().filter_map(|host| self.on(host)?.stale_peer_url.as_deref()).collect();
         let meet = hosts.len() - lost.len();
-        (meet < model::needed(chosen.voters.len())).then_some(lost)
+        (meet < model::quorum_size(chosen.voters.len())).then_some(lost)
     }
 
     /// The data directory with the newest intact database, even if its log is damaged: it can be restored on all hosts.
@@ -313,7 +313,7 @@ impl<'a> DataDirs<'a> {
 
 /// These hosts, if their voters are a quorum.
 fn enough<'a>(chosen: &DataDirState, hosts: Vec<&'a str>) -> Option<Vec<&'a str>> {
-    let needed = model::needed(chosen.voters.len());
+    let needed = model::quorum_size(chosen.voters.len());
     (!chosen.voters.is_empty() && hosts.len() >= needed).then_some(hosts)
 }
 

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::backups::{BackupCandidate, BackupRevision, BackupStanding};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::BackupList;
 
 /// The last observed state of a cluster, and its backups.
@@ -25,7 +25,7 @@ pub struct History {
 
 impl History {
     /// Uses only the last observed state.
-    pub fn of(known: &Remembered) -> Self {
+    pub fn of(known: &LastKnownState) -> Self {
         Self {
             last_cluster: known.cluster_id,
             last_revision: known.revision,
@@ -35,7 +35,7 @@ impl History {
     }
 
     /// Uses the last observed state and the backup store.
-    pub fn with_store(cluster: &ClusterConfig, known: &Remembered, store: &BackupList, now: Timestamp) -> Self {
+    pub fn with_store(cluster: &ClusterConfig, known: &LastKnownState, store: &BackupList, now: Timestamp) -> Self {
         let candidates = BackupCandidate::all(store, cluster, known, now);
         let others = BackupRevision::newest_of_each_cluster(store, now);
         Self::of(known).with_backups(candidates.iter().map(BackupCandidate::revision).chain(others))

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::Id;
-use crate::cluster::model::needed;
+use crate::cluster::model::quorum_size;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::wal::Position;
 use crate::op::DataDirState;
@@ -131,7 +131,7 @@ pub fn serves_behind_login<'c>(data_dirs: impl Iterator<Item = &'c DataDirState>
         .filter(|data_dir| data_dir.running && data_dir.auth_enabled)
         .map(|data_dir| data_dir.voters.len())
         .collect();
-    sizes.iter().max().is_some_and(|voters| sizes.len() >= needed(*voters))
+    sizes.iter().max().is_some_and(|voters| sizes.len() >= quorum_size(*voters))
 }
 
 #[cfg(test)]

@@ -57,7 +57,7 @@ pub struct Assessment<'a> {
 
 impl<'a> Assessment<'a> {
     /// `data_dirs` has the data directory, or the read error, of each host that is not declared dead.
-    pub fn of(
+    pub fn new(
         cluster: &'a ClusterConfig,
         data_dirs: impl IntoIterator<Item = (&'a str, QueryResult<'a, DataDirState>)>,
         history: History,
@@ -80,13 +80,13 @@ impl<'a> Assessment<'a> {
     }
 
     /// Reads the data directories of these hosts from the observations.
-    pub fn ask(
+    pub fn from_observations(
         cluster: &'a ClusterConfig,
         observations: &'a Observations,
         hosts: &'a [String],
         history: History,
     ) -> Self {
-        Self::of(cluster, hosts.iter().map(|host| (host.as_str(), read_data_dir(observations, host))), history)
+        Self::new(cluster, hosts.iter().map(|host| (host.as_str(), read_data_dir(observations, host))), history)
     }
 
     /// All data directories. Discounted and superseded ones appear to have no data.
@@ -115,7 +115,7 @@ impl<'a> Assessment<'a> {
     }
 
     /// The highest revision in local records: the last observed state and the newest backup.
-    pub fn remembered_revision(&self) -> u64 {
+    pub fn recorded_revision(&self) -> u64 {
         let history = &self.history;
         let last_recorded = if self.is_superseded(history.last_cluster) { 0 } else { history.last_revision };
         last_recorded.max(history.current_revision())
@@ -124,7 +124,7 @@ impl<'a> Assessment<'a> {
     /// The revision that the cluster with this ID is known to have reached.
     pub fn expected_revision(&self, cluster: Option<Id>) -> u64 {
         let is_last = cluster.is_some() && cluster == self.history.last_cluster;
-        self.highest_revision_with_id(cluster).max(if is_last { self.remembered_revision() } else { 0 })
+        self.highest_revision_with_id(cluster).max(if is_last { self.recorded_revision() } else { 0 })
     }
 
     /// Whether the hosts have data of several clusters, and it is unknown which one is current.
@@ -142,7 +142,7 @@ impl<'a> Assessment<'a> {
         let in_place =
             data_dirs.read.iter().filter(|(_, data_dir)| !is_left_out(data_dir)).map(|(_, data_dir)| data_dir.revision);
         let set_aside = data_dirs.old_data().filter(|old| !self.is_superseded(old.cluster)).map(|old| old.revision);
-        in_place.chain(set_aside).fold(self.remembered_revision(), u64::max)
+        in_place.chain(set_aside).fold(self.recorded_revision(), u64::max)
     }
 
     /// The baseline for the data loss of a recovery from `cluster`: its highest revision or that of the current
@@ -175,7 +175,7 @@ impl<'a> Assessment<'a> {
         let has_keys = |data_dir: &DataDirState| {
             data_dir.revision_after_replay() > 1 || data_dir.set_aside.iter().any(|old| old.revision > 1)
         };
-        if self.remembered_revision() <= 1 && !self.data_dirs().read.iter().any(|(_, data_dir)| has_keys(data_dir)) {
+        if self.recorded_revision() <= 1 && !self.data_dirs().read.iter().any(|(_, data_dir)| has_keys(data_dir)) {
             return;
         }
         let read = self.hosts.iter_mut().filter_map(|(_, data_dir)| data_dir.as_mut().ok());
@@ -192,6 +192,6 @@ pub fn read_data_dir<'a>(observations: &'a Observations, host: &str) -> QueryRes
         .map_or_else(|| observations.query_host(host, op::ReadDataDir), Ok)
 }
 
-fn owned(hosts: &[&str]) -> Vec<String> {
+fn to_strings(hosts: &[&str]) -> Vec<String> {
     hosts.iter().map(|host| (*host).to_owned()).collect()
 }

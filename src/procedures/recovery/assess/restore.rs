@@ -2,7 +2,7 @@
 
 use super::backups::{BackupRevision, BackupStanding};
 use super::loss::{BackupGap, Loss, OtherLoss};
-use super::{Assessment, Restorable, owned};
+use super::{Assessment, Restorable, to_strings};
 use crate::etcd_files::manifest::Rewound;
 use crate::op::data_dir::DataDirState;
 
@@ -138,7 +138,7 @@ impl Assessment<'_> {
         };
         let data_dirs = self.data_dirs();
         if let Some(urls) = data_dirs.unreachable_peer_urls(survivor) {
-            return Some(RestoreReason::PeerUrlsGone(owned(&urls)));
+            return Some(RestoreReason::PeerUrlsGone(to_strings(&urls)));
         }
         let replays_more =
             data_dir.wal_span.is_some() && self.restorable_revision(data_dir) > self.restorable_revision(survivor);
@@ -187,7 +187,7 @@ impl Assessment<'_> {
 
     /// What is lost if only the readable parts of damaged data are restored.
     pub fn salvage_loss(&self) -> Loss {
-        let unread = owned(&self.data_dirs().unread_hosts());
+        let unread = to_strings(&self.data_dirs().unread_hosts());
         let mut other = vec![OtherLoss::UnreadablePages];
         other.extend((!unread.is_empty()).then_some(OtherLoss::OnUnreachableHosts(unread)));
         Loss { other, ..Loss::default() }

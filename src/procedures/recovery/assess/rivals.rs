@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::text::{Explanation, dead_flags, list};
 use super::{Assessment, OtherLoss};
 use crate::base::quote::quote;
-use crate::cluster::model::needed;
+use crate::cluster::model::quorum_size;
 use crate::op::data_dir::{DataDirState, Relation};
 
 /// The data directories of one history.
@@ -145,6 +145,6 @@ impl<'a> Assessment<'a> {
             other.cluster == data_dir.cluster && other.member.is_some_and(|id| data_dir.voters.contains(&id))
         };
         let behind = self.data_dirs().hosts(|_, other| votes(other) && is_behind(other));
-        is_behind(data_dir) && behind.len() >= needed(data_dir.voters.len())
+        is_behind(data_dir) && behind.len() >= quorum_size(data_dir.voters.len())
     }
 }

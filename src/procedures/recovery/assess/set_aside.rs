@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use super::loss::{Loss, OtherLoss};
-use super::{Assessment, DataDirs, owned};
+use super::{Assessment, DataDirs, to_strings};
 use crate::cluster::member::Id;
 use crate::cluster::model;
 use crate::op::data_dir::{DataDirState, Relation, SetAsideData};
@@ -58,11 +58,11 @@ impl Assessment<'_> {
         let mut loss = Loss::down_to(kept, self.highest_revision_for(Some(cluster)));
         loss.other.extend((revisions > 0).then_some(OtherLoss::SinceBootstrap { revisions }));
         let stored = directories.iter().map(|(_, old)| old.stored_revision()).fold(1, u64::max);
-        let observed = self.remembered_revision().max(self.history.backup_revision(cluster));
+        let observed = self.recorded_revision().max(self.history.backup_revision(cluster));
         loss.other.extend((loss.revisions == 0 && observed > stored).then_some(OtherLoss::UnlessInWal { stored }));
         let is_replaced = |host: &str| directories.iter().any(|(name, _)| *name == host);
         let restored = data_dirs.hosts(|host, data_dir| is_replaced(host) && data_dir.is_restored_by_hand());
-        loss.other.extend((!restored.is_empty()).then(|| OtherLoss::StepBack(owned(&restored))));
+        loss.other.extend((!restored.is_empty()).then(|| OtherLoss::StepBack(to_strings(&restored))));
         if let Some((_, newest)) = directories.iter().max_by_key(|(_, old)| old.rank()) {
             let data = DataDirState::from_database(newest.cluster, newest.revision, newest.recent_writes.clone());
             let is_unnamed = |host: &str, data_dir: &DataDirState| {
@@ -103,7 +103,7 @@ impl<'a> DataDirs<'a> {
         let serves_on =
             self.read.iter().any(|(host, data_dir)| data_dir.was_reinitialized && data_dir.running && stays(host));
         let together = fitting.len() + ready;
-        (together >= model::needed(best.voters.len()) && !(quorum && ready > 0) && !serves_on).then_some(fitting)
+        (together >= model::quorum_size(best.voters.len()) && !(quorum && ready > 0) && !serves_on).then_some(fitting)
     }
 
     /// The clusters of data that was moved aside, the one that was written to last first.

@@ -2,7 +2,7 @@
 
 use super::data_dirs::{ClusterDataDirs, DataDirs, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
-use super::{Assessment, Rival, owned};
+use super::{Assessment, Rival, to_strings};
 use crate::op::data_dir::DataDirState;
 
 /// What a start of the stopped members does.
@@ -91,9 +91,9 @@ impl Assessment<'_> {
             .start_outcome(&data_dirs, &held)
             .map_or_else(|obstacle| (Err(obstacle), 0), |(quorum, revisions)| (Ok(quorum), revisions));
         Start {
-            running: owned(&[unfenced.as_slice(), &freed].concat()),
-            stopped: owned(&data_dirs.hosts(|host, data_dir| runs(host, data_dir) && !data_dir.running)),
-            unfenced: owned(&freed),
+            running: to_strings(&[unfenced.as_slice(), &freed].concat()),
+            stopped: to_strings(&data_dirs.hosts(|host, data_dir| runs(host, data_dir) && !data_dir.running)),
+            unfenced: to_strings(&freed),
             loss: Loss { revisions, entries: 0, other: other.into_iter().collect() },
             outcome,
         }
@@ -128,14 +128,14 @@ impl Assessment<'_> {
             return Err(self.too_few(data_dirs));
         };
         if let Some(urls) = data_dirs.unreachable_peer_urls(newest) {
-            return Err(StartObstacle::PeerUrlsGone(owned(&urls)));
+            return Err(StartObstacle::PeerUrlsGone(to_strings(&urls)));
         }
         if let Some(hosts) = data_dirs.voters_lacking_commits(newest) {
-            return Err(StartObstacle::StaleMajority(owned(&hosts)));
+            return Err(StartObstacle::StaleMajority(to_strings(&hosts)));
         }
         let is_held = |host: &&str| held.contains(host);
         if let Some(hosts) = data_dirs.quorum_without(newest, is_held) {
-            let quorum = StartedQuorum { hosts: owned(&hosts), voters: newest.voters.len() };
+            let quorum = StartedQuorum { hosts: to_strings(&hosts), voters: newest.voters.len() };
             let rivals = self.rivals_among(newest, |host, data_dir| {
                 data_dir.is_intact() && data_dir.cluster == newest.cluster && !held.contains(&host)
             });
@@ -152,10 +152,10 @@ impl Assessment<'_> {
             };
         }
         if data_dirs.quorum_stays_fenced() {
-            return Err(StartObstacle::Fenced { fenced: owned(held), unread: data_dirs.unread() });
+            return Err(StartObstacle::Fenced { fenced: to_strings(held), unread: data_dirs.unread() });
         }
         match data_dirs.without_unit(newest, self.cluster, is_held) {
-            Some(hosts) => Err(StartObstacle::UnitMissing(owned(&hosts))),
+            Some(hosts) => Err(StartObstacle::UnitMissing(to_strings(&hosts))),
             None => Err(self.too_few(data_dirs)),
         }
     }
@@ -164,7 +164,7 @@ impl Assessment<'_> {
     /// data directory counts, because a start also keeps entries that are not known to be committed.
     fn missing_revisions(&self, data_dirs: &DataDirs<'_>, newest: &DataDirState) -> Option<StartObstacle> {
         newest.store_revision()?;
-        let observed = self.remembered_revision().max(self.highest_revision_with_id(newest.cluster));
+        let observed = self.recorded_revision().max(self.highest_revision_with_id(newest.cluster));
         let same_cluster = data_dirs.read.iter().filter(|(_, data_dir)| data_dir.cluster == newest.cluster);
         let reached = same_cluster
             .map(|(_, data_dir)| data_dir.store_revision().unwrap_or_default() + data_dir.unapplied)
@@ -179,7 +179,7 @@ impl Assessment<'_> {
         is_last_cluster.then(|| StartObstacle::RolledBack {
             seen: observed,
             reached,
-            voters: owned(&data_dirs.voters_of(newest)),
+            voters: to_strings(&data_dirs.voters_of(newest)),
         })
     }
 
@@ -190,11 +190,11 @@ impl Assessment<'_> {
                     .hosts(|_, data_dir| data_dir.is_intact_voter() && data_dir.cluster == newest.cluster)
                     .len(),
                 voters: newest.voters.len(),
-                empty: owned(&data_dirs.hosts_without_data(newest, self.cluster)),
+                empty: to_strings(&data_dirs.hosts_without_data(newest, self.cluster)),
             },
             None if data_dirs.read.is_empty() => Shortfall::NothingRead,
             None if data_dirs.read.iter().any(|(_, data_dir)| data_dir.has_data) => Shortfall::NoIntactVoter,
-            None => Shortfall::NoData { blank: owned(&data_dirs.hosts(|_, data_dir| data_dir.was_reinitialized)) },
+            None => Shortfall::NoData { blank: to_strings(&data_dirs.hosts(|_, data_dir| data_dir.was_reinitialized)) },
         };
         let unfit =
             data_dirs.read.iter().filter_map(|(host, data_dir)| Some(((*host).to_owned(), Unfit::of(data_dir)?)));

@@ -2,7 +2,7 @@
 
 use super::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
-use super::{Assessment, owned};
+use super::{Assessment, to_strings};
 use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
 
@@ -97,15 +97,15 @@ impl Assessment<'_> {
             return Some(SurvivorObstacle::SeveralClusters(clusters));
         }
         if let Some(urls) = data_dirs.unreachable_peer_urls(chosen) {
-            return Some(SurvivorObstacle::PeerUrlsGone(owned(&urls)));
+            return Some(SurvivorObstacle::PeerUrlsGone(to_strings(&urls)));
         }
         let is_discarded = |host: &str| request.discarded.iter().any(|discarded| discarded == host);
         let was_empty = |host: &&str| request.empty.iter().any(|empty| empty == host) || is_discarded(host);
         if let Some(hosts) = data_dirs.quorum_without(chosen, was_empty) {
-            return Some(SurvivorObstacle::QuorumIntact { hosts: owned(&hosts), voters: chosen.voters.len() });
+            return Some(SurvivorObstacle::QuorumIntact { hosts: to_strings(&hosts), voters: chosen.voters.len() });
         }
         if let Some(hosts) = data_dirs.without_unit(chosen, self.cluster, was_empty) {
-            return Some(SurvivorObstacle::UnitMissing(owned(&hosts)));
+            return Some(SurvivorObstacle::UnitMissing(to_strings(&hosts)));
         }
         let newest = data_dirs.most_advanced(|host, data_dir| {
             data_dir.is_intact_voter() && data_dir.cluster == chosen.cluster && !is_discarded(host)
@@ -124,7 +124,7 @@ impl Assessment<'_> {
     /// What may be lost with voters whose data directory was not read, and with hosts on which no data was found.
     pub(super) fn lost_with_other_voters(&self, chosen: &DataDirState) -> Vec<OtherLoss> {
         let absent: Vec<String> = self.absent_voters(chosen).iter().map(|voter| voter.word().to_owned()).collect();
-        let empty = owned(&self.data_dirs().hosts_without_data(chosen, self.cluster));
+        let empty = to_strings(&self.data_dirs().hosts_without_data(chosen, self.cluster));
         let absent = (!absent.is_empty()).then_some(OtherLoss::OnlyOnVoters(absent));
         let empty = (!empty.is_empty()).then_some(OtherLoss::OnEmptyHosts(empty));
         absent.into_iter().chain(empty).collect()

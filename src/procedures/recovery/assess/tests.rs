@@ -3,7 +3,7 @@
 use super::*;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::ClusterEntry;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::op::data_dir::MemberRole;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -33,11 +33,11 @@ fn voter_data(number: u64, revision: u64) -> DataDirState {
 }
 
 fn assess<'a>(cluster: &'a ClusterConfig, data_dirs: &'a [DataDirState], history: History) -> Assessment<'a> {
-    Assessment::of(cluster, HOSTS.into_iter().zip(data_dirs.iter().map(Ok)), history)
+    Assessment::new(cluster, HOSTS.into_iter().zip(data_dirs.iter().map(Ok)), history)
 }
 
 fn history_at(revision: u64) -> History {
-    History::of(&Remembered { cluster_id: OURS, revision, ..Remembered::default() })
+    History::of(&LastKnownState { cluster_id: OURS, revision, ..LastKnownState::default() })
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn ties_are_ranked_in_inventory_order() {
     let (cluster, first, second) = (cluster(), voter_data(1, 5), voter_data(2, 5));
     let read = [("etcd-1", Ok(&first)), ("etcd-2", Ok(&second))];
     for order in [[read[0], read[1]], [read[1], read[0]]] {
-        let assessment = Assessment::of(&cluster, order, History::default());
+        let assessment = Assessment::new(&cluster, order, History::default());
         assert_eq!(assessment.survivor().map(|(host, _)| host), Some("etcd-1"));
     }
 }
@@ -56,7 +56,7 @@ fn a_cluster_that_never_had_a_key_is_started_and_loses_nothing() {
     let (cluster, data_dirs) = (cluster(), [1, 2, 3].map(|number| voter_data(number, 0)));
     let assessment = assess(&cluster, &data_dirs, history_at(1));
     let start = assessment.start();
-    assert_eq!(start.outcome, Ok(StartedQuorum { hosts: owned(&HOSTS), voters: 3 }));
+    assert_eq!(start.outcome, Ok(StartedQuorum { hosts: to_strings(&HOSTS), voters: 3 }));
     assert!(start.loss.is_nothing());
     assert!(assessment.survivor_loss(&data_dirs[0]).is_nothing());
     assert!(assessment.restore_loss(&data_dirs[0]).is_nothing());
@@ -69,7 +69,7 @@ fn a_first_key_that_is_only_in_the_log_counts() {
     let assessment = assess(&cluster, &data_dirs, history_at(2));
     assert!(assessment.start().outcome.is_ok());
     assert!(assessment.survivor_loss(&data_dirs[0]).is_nothing());
-    let rolled_back = StartObstacle::RolledBack { seen: 3, reached: 2, voters: owned(&HOSTS) };
+    let rolled_back = StartObstacle::RolledBack { seen: 3, reached: 2, voters: to_strings(&HOSTS) };
     assert_eq!(assess(&cluster, &data_dirs, history_at(3)).start().outcome, Err(rolled_back));
 }
 
@@ -83,7 +83,7 @@ fn blank_data_dirs_are_not_started_if_any_source_shows_keys() {
         let start = assess(&cluster, &data_dirs, history).start();
         assert_eq!(start.running, [""; 0]);
         let Err(StartObstacle::TooFew { shortfall, .. }) = start.outcome else { panic!("{start:?}") };
-        assert_eq!(shortfall, Shortfall::NoData { blank: owned(&HOSTS) });
+        assert_eq!(shortfall, Shortfall::NoData { blank: to_strings(&HOSTS) });
     }
     let accepted = assess(&cluster, &data_dirs, backup(BackupStanding::Earlier));
     assert!(accepted.start().outcome.is_ok());
@@ -121,7 +121,7 @@ fn after_a_shutdown_the_furthest_database_has_every_acknowledged_write() {
     let cluster = cluster();
     let complete = |data_dirs: &[DataDirState], shut_down: &[&str]| {
         let assessment = assess(&cluster, data_dirs, History::default());
-        assessment.database_after_shutdown(&owned(shut_down)).map(|(host, _)| host.to_owned())
+        assessment.database_after_shutdown(&to_strings(shut_down)).map(|(host, _)| host.to_owned())
     };
     // etcd-1 has the longest WAL, but etcd-2 has applied more of it.
     let mut data_dirs = [

@@ -101,7 +101,7 @@ impl StartObstacle {
 fn too_few(shortfall: &Shortfall, unfit: &[(String, Unfit)], unread: &[Unread]) -> Explanation {
     let mut found = vec![match shortfall {
         Shortfall::Minority { intact, voters, .. } => {
-            format!("{intact} of {voters} voters intact, {} needed", model::needed(*voters))
+            format!("{intact} of {voters} voters intact, {} needed", model::quorum_size(*voters))
         }
         _ => "no voter has intact data".to_owned(),
     }];

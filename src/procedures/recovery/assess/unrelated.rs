@@ -4,7 +4,7 @@
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::op::DataDirState;
 
 /// The hosts, addresses and IDs that are known to belong to a cluster.
@@ -12,7 +12,7 @@ use crate::op::DataDirState;
 pub struct Footprint<'a> {
     /// The inventory as it is written.
     pub cluster: &'a ClusterConfig,
-    pub known: &'a Remembered,
+    pub known: &'a LastKnownState,
 }
 
 impl Footprint<'_> {

@@ -151,8 +151,8 @@ mod tests {
             ([(1, 3, 7), (1, 2, 7)], "has 2 keys, not 3"),
             ([(1, 3, 6), (1, 3, 7)], "at revision 6, before 7"),
         ] {
-            let Err(Unmet::Failed { detail: saw, .. }) = judged(&content, &stores) else { panic!("{stores:?} passed") };
-            assert!(saw.contains(fragment), "{saw}");
+            let Err(Unmet::Failed { detail, .. }) = judged(&content, &stores) else { panic!("{stores:?} passed") };
+            assert!(detail.contains(fragment), "{detail}");
         }
     }
 

@@ -82,9 +82,9 @@ impl Dead {
             signs.push("its shell".to_owned());
         }
         let urls = self.urls(context, host);
-        let answering =
+        let responding =
             urls.iter().filter(|(url, _)| has_responded(observations.http(HttpRequest::get(url, "/version"))));
-        signs.extend(answering.map(|(_, what)| (*what).to_owned()));
+        signs.extend(responding.map(|(_, what)| (*what).to_owned()));
         for (address, port, what) in ports(host, &urls) {
             for (other, ran) in observations.query_hosts(&self.asked_from, &connect(&address, port)) {
                 // An error of the other host says nothing about this one.

@@ -153,7 +153,7 @@ impl Newest {
         if !gone.is_empty() {
             let names: Vec<&str> = gone.iter().map(Absent::word).collect();
             text.push_str("; ");
-            text.push_str(&given_up(&names, gone.len() >= model::needed(chosen.voters.len())));
+            text.push_str(&given_up(&names, gone.len() >= model::quorum_size(chosen.voters.len())));
         }
         text
     }
@@ -221,7 +221,8 @@ impl Condition for Newest {
     ) -> Verdict {
         let living = self.living();
         let observed = observations.cluster();
-        let assessment = Assessment::ask(context.cluster, observations, &living, History::summarized(None, self.seen));
+        let assessment =
+            Assessment::from_observations(context.cluster, observations, &living, History::summarized(None, self.seen));
         let dead = self.dead().evaluate(context, observations, None);
         if self.forced && assessment.data_dirs().on(&self.is).is_some_and(DataDirState::is_sole_voter) {
             return Ok(format!("{} was forced already: no other member votes", self.is));
@@ -242,11 +243,11 @@ impl Condition for Newest {
             }
         }
 
-        if let Err(Unmet::Failed { detail: saw, .. }) = dead {
+        if let Err(Unmet::Failed { detail, .. }) = dead {
             // A run cannot change the list of dead hosts with which it began.
             let first =
                 if self.forced { format!("etcdops runs abandon {}, then ", context.run) } else { String::new() };
-            return refuse(saw, format!("{first}{}", super::dead::LEAVE_OUT));
+            return refuse(detail, format!("{first}{}", super::dead::LEAVE_OUT));
         }
         self.compare(context, &assessment)
     }

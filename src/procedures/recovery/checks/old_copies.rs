@@ -50,7 +50,7 @@ impl Condition for OldDataDirsUsable {
     ) -> Verdict {
         let id = |text: Option<&str>| text.and_then(|text| text.parse::<Id>().ok());
         let history = History::summarized(id(self.last_cluster.as_deref()), 0);
-        let assessment = Assessment::ask(context.cluster, observations, self.all(), history);
+        let assessment = Assessment::from_observations(context.cluster, observations, self.all(), history);
         let named = id(self.of_cluster.as_deref());
         if let Some(text) = self.of_cluster.as_ref().filter(|_| named.is_none()) {
             return refuse(
@@ -58,16 +58,16 @@ impl Condition for OldDataDirsUsable {
                 "list the old data and its cluster IDs: etcdops recover",
             );
         }
-        let whole = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
-        if whole.is_empty() {
+        let candidates = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
+        if candidates.is_empty() {
             return refuse(
                 "there are not enough of them, or the data in use is intact",
                 "list the recovery options: etcdops recover\nto replace intact data with older data, copy an old data directory to this \
                  machine and run: etcdops backups add DIRECTORY",
             );
         }
-        let Some(found) = whole.iter().find(|old| named.is_some() || old.rival.is_none()) else {
-            return ask_which(&whole);
+        let Some(found) = candidates.iter().find(|old| named.is_some() || old.rival.is_none()) else {
+            return ask_which(&candidates);
         };
         let fitting = found.hosts();
         if fitting.len() < self.on.len() {
@@ -83,9 +83,9 @@ impl Condition for OldDataDirsUsable {
 }
 
 /// The refusal if another cluster may have newer data.
-fn ask_which(whole: &[OldData<'_>]) -> Verdict {
+fn ask_which(candidates: &[OldData<'_>]) -> Verdict {
     let (mut saw, mut commands) = (Vec::new(), Vec::new());
-    for found in whole {
+    for found in candidates {
         let hosts = found.hosts();
         if let (Some((_, old)), Some(other)) = (found.directories.first(), found.rival) {
             saw.push(format!(

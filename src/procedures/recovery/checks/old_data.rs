@@ -205,10 +205,10 @@ mod tests {
                 (context, &at("/srv/../var"), &good, "not an absolute path"),
                 (context, &at("/var/lib/etcd/old"), &good, "etcd's own directory"),
             ] {
-                let Err(Unmet::Failed { detail: saw, .. }) = condition.evaluate_with(context, responses) else {
+                let Err(Unmet::Failed { detail, .. }) = condition.evaluate_with(context, responses) else {
                     panic!("{fragment}: it passed");
                 };
-                assert!(saw.contains(fragment), "{saw}");
+                assert!(detail.contains(fragment), "{detail}");
             }
             assert!(at("/var/lib/etcd-old").evaluate_with(context, &good).is_ok());
         });

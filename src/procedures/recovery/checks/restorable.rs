@@ -226,10 +226,10 @@ mod tests {
             (&[("etcdutl", "3.6.16")], "3.6.16", &plain, "cannot run on it"),
             (&[("etcdctl", "3.4.23")], "3.4.23", &bumped, "cannot raise the revision"),
         ] {
-            let Err(Unmet::Failed { detail: saw, .. }) = judged(&[observation(tools, etcd)], condition) else {
+            let Err(Unmet::Failed { detail, .. }) = judged(&[observation(tools, etcd)], condition) else {
                 panic!("{fragment}: it passed")
             };
-            assert!(saw.contains(fragment) && saw.contains("etcd-1"), "{saw}");
+            assert!(detail.contains(fragment) && detail.contains("etcd-1"), "{detail}");
         }
     }
 
@@ -238,10 +238,10 @@ mod tests {
         let built = Restorable { on: vec!["etcd-1".to_owned()], bump: 7, build: true, ..Restorable::default() };
         assert!(judged(&[observation(&[], "3.3.25")], &built).is_ok());
         let of_3_7 = Restorable { version: Some("3.7.0".to_owned()), ..built };
-        let Err(Unmet::Failed { detail: saw, hint }) = judged(&[observation(&[], "3.6.16")], &of_3_7) else {
+        let Err(Unmet::Failed { detail, hint }) = judged(&[observation(&[], "3.6.16")], &of_3_7) else {
             panic!("it passed")
         };
-        assert!(saw.contains("--logical") && !hint.unwrap().contains("etcdutl"), "{saw}");
+        assert!(detail.contains("--logical") && !hint.unwrap().contains("etcdutl"), "{detail}");
     }
 
     #[test]
@@ -264,10 +264,10 @@ mod tests {
             ("etcdctl", "3.6.16", "etcd-2 has no etcdutl"),
         ] {
             let helper = observation(&[(tool, version)], version);
-            let Err(Unmet::Failed { detail: saw, .. }) = judged(&[bare.clone(), helper], &condition) else {
+            let Err(Unmet::Failed { detail, .. }) = judged(&[bare.clone(), helper], &condition) else {
                 panic!("{fragment}: it passed")
             };
-            assert!(saw.contains(fragment), "{saw}");
+            assert!(detail.contains(fragment), "{detail}");
         }
     }
     #[test]
@@ -287,7 +287,7 @@ mod tests {
         };
         assert_eq!(message, "etcd-1: this machine lends it etcdutl 3.6.16");
         let refused = |observations: &[Observation]| match judged(observations, &condition(0)) {
-            Err(Unmet::Failed { detail: saw, .. }) => saw,
+            Err(Unmet::Failed { detail, .. }) => detail,
             other => panic!("{other:?}"),
         };
         assert!(refused(&[pod.clone(), lent("3.5.35")]).contains("install etcdutl 3.6 here"));

@@ -37,7 +37,7 @@ impl Condition for Startable {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let history = History::summarized(self.of_cluster.as_deref().and_then(|id| id.parse().ok()), self.seen);
-        match Assessment::ask(context.cluster, observations, &self.hosts, history).start().outcome {
+        match Assessment::from_observations(context.cluster, observations, &self.hosts, history).start().outcome {
             Ok(StartedQuorum { hosts, voters }) => {
                 Ok(format!("{} of {voters} voters: {}", hosts.len(), hosts.join(", ")))
             }

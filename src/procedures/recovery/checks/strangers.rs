@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::model::needed;
-use crate::cluster::observed::Remembered;
+use crate::cluster::model::quorum_size;
+use crate::cluster::observed::LastKnownState;
 use crate::op::data_dir::DataDirState;
 use crate::op::{CallError, Fault, Observations};
 use crate::procedures::recovery::assess::text::{GONE_HINT, UNIT_HINT};
@@ -17,7 +17,7 @@ use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
 /// these voters appear in the backup alone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Strangers {
+pub struct NoUnknownVoters {
     /// The hosts whose data directories supply the member list.
     #[schemars(extend("x-host" = true))]
     pub on: Vec<String>,
@@ -38,7 +38,7 @@ pub struct Strangers {
     pub without: Vec<String>,
 }
 
-pub const KIND: ConditionKind = ConditionKind::new::<Strangers>("strangers").overridable();
+pub const KIND: ConditionKind = ConditionKind::new::<NoUnknownVoters>("strangers").overridable();
 
 /// The voters that can be neither stopped nor fenced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub struct UnmanagedVoters {
 }
 
 /// The members from the newest source. `None`: only the backup contains them.
-fn last_known<'a>(data_dirs: &DataDirs<'a>, remembered: &'a Remembered) -> Option<&'a [Member]> {
+fn last_known<'a>(data_dirs: &DataDirs<'a>, remembered: &'a LastKnownState) -> Option<&'a [Member]> {
     let of_it = |data_dir: &DataDirState| remembered.cluster_id.is_none() || data_dir.cluster == remembered.cluster_id;
     match data_dirs.most_advanced(|_, data_dir| !data_dir.members.is_empty() && of_it(data_dir)) {
         Some((_, data_dir)) if remembered.members.is_empty() || data_dir.revision >= remembered.revision => {
@@ -75,7 +75,7 @@ impl UnmanagedVoters {
         cluster: &ClusterConfig,
         dead: &[String],
         data_dirs: &DataDirs<'_>,
-        remembered: &Remembered,
+        remembered: &LastKnownState,
         backup: &[Member],
     ) -> Self {
         let known = last_known(data_dirs, remembered);
@@ -112,7 +112,7 @@ impl UnmanagedVoters {
                 loose.bare.push(host.clone());
             }
         }
-        loose.enough = needed(voters.len()).saturating_sub(given_up);
+        loose.enough = quorum_size(voters.len()).saturating_sub(given_up);
         loose
     }
 
@@ -160,18 +160,23 @@ impl UnmanagedVoters {
 const HOMELESS_HINT: &str =
     "add their hosts under `hosts:` of the inventory; then name the permanently lost ones with --dead";
 
-impl Strangers {
+impl NoUnknownVoters {
     fn loose(&self, context: &StepContext<'_>, observations: &Observations) -> Result<UnmanagedVoters, String> {
         let (backup, counted) = (
             observations.backup(&self.backup),
-            Assessment::ask(context.cluster, observations, &self.on, History::summarized(None, self.revision)),
+            Assessment::from_observations(
+                context.cluster,
+                observations,
+                &self.on,
+                History::summarized(None, self.revision),
+            ),
         );
         let (backup, data_dirs) = (backup?.map(|kept| kept.manifest.content.members.as_slice()), counted.data_dirs());
-        let before = Remembered {
+        let before = LastKnownState {
             cluster_id: self.of_cluster.as_ref().and_then(|id| id.parse().ok()),
             revision: self.revision,
             members: self.seen.clone(),
-            ..Remembered::default()
+            ..LastKnownState::default()
         };
         let mut voters =
             UnmanagedVoters::of(context.cluster, context.dead_hosts, &data_dirs, &before, backup.unwrap_or_default());
@@ -184,7 +189,7 @@ impl Strangers {
     }
 }
 
-impl Condition for Strangers {
+impl Condition for NoUnknownVoters {
     fn describe(&self, _context: &StepContext<'_>) -> String {
         "no unmanaged member keeps serving next to the restored cluster".to_owned()
     }
@@ -244,11 +249,11 @@ mod tests {
 
     /// The voters reported without a host, and whether they could serve.
     fn loose(data_dir: Option<&DataDirState>, observed: &[u64], backup: &[u64], dead: &[&str]) -> (usize, bool) {
-        let before = Remembered {
+        let before = LastKnownState {
             cluster_id: (!observed.is_empty()).then_some(Id(9)),
             revision: 50,
             members: members(observed),
-            ..Remembered::default()
+            ..LastKnownState::default()
         };
         let data_dirs = DataDirs {
             read: data_dir.map(|data_dir| ("etcd-1", data_dir)).into_iter().collect(),
@@ -300,14 +305,14 @@ mod tests {
     #[test]
     fn a_voter_with_an_unknown_unit_cannot_be_fenced() {
         let known = member_data(9, 60, &[1, 2, 3]);
-        let whole = DataDirState { member: Some(Id(2)), has_unit: false, ..known.clone() };
+        let intact = DataDirState { member: Some(Id(2)), has_unit: false, ..known.clone() };
         let obscure = DataDirState::default();
         let masked = CallError::new(Fault::Masked, "read", "etcd-3", "systemctl unmask etcd.service");
-        let read = |third| vec![("etcd-1", &known), ("etcd-2", &whole), ("etcd-3", third)];
+        let read = |third| vec![("etcd-1", &known), ("etcd-2", &intact), ("etcd-3", third)];
         let refused = |data_dirs: &DataDirs<'_>| {
             let mut found = None;
             with_context(|context| {
-                found = UnmanagedVoters::of(context.cluster, &[], data_dirs, &Remembered::default(), &[]).refusal();
+                found = UnmanagedVoters::of(context.cluster, &[], data_dirs, &LastKnownState::default(), &[]).refusal();
             });
             found
         };

@@ -33,7 +33,7 @@ impl Condition for V2Data {
     ) -> Verdict {
         let (kept, read) = (
             observations.backup(&self.backup),
-            Assessment::ask(context.cluster, observations, &self.on, History::default()),
+            Assessment::from_observations(context.cluster, observations, &self.on, History::default()),
         );
         let Some(kept) = kept? else {
             return Err(Unmet::Unknown(format!("there is no backup {}", self.backup)));
@@ -93,10 +93,10 @@ mod tests {
             verdict.unwrap()
         };
         assert!(judged(&kept, false).is_ok());
-        let Err(Unmet::Failed { detail: saw, .. }) = judged(&kept, true) else {
+        let Err(Unmet::Failed { detail, .. }) = judged(&kept, true) else {
             panic!("it would be lost without a word");
         };
-        assert!(saw.starts_with("data of the v2 API on etcd-2,"), "{saw}");
+        assert!(detail.starts_with("data of the v2 API on etcd-2,"), "{detail}");
         // The data directory of a member that held some.
         (kept.manifest.form, kept.manifest.v2_data) = (Form::DataDir, true);
         kept.manifest.source.member_id = Some(Id(1));

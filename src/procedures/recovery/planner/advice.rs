@@ -8,7 +8,7 @@ use crate::base::quote::join;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::model;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::procedures::recovery::assess::Assessment;
 use crate::procedures::recovery::assess::text::list;
 
@@ -19,7 +19,7 @@ impl Planner<'_> {
         let situation = Situation::of(self, &assessment, &faults, true);
         let curable = situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator);
         let mut lines: Vec<String> = curable.map(HostFault::describe).collect();
-        let blocked: BTreeSet<&String> = self.found.cuts.iter().map(|(_, to)| to).collect();
+        let blocked: BTreeSet<&String> = self.findings.cuts.iter().map(|(_, to)| to).collect();
         if !blocked.is_empty() {
             let hosts = list(&Vec::from_iter(blocked));
             lines.push(format!(
@@ -31,19 +31,21 @@ impl Planner<'_> {
         lines.extend(self.find_lasting_failure());
         lines.extend(match situation.service {
             Service::RolledBack => self.advise_stop(&assessment),
-            _ => advise_power_on(&assessment, self.cluster, &self.found.known(self.record).members),
+            _ => advise_power_on(&assessment, self.cluster, &self.findings.known(self.record).members),
         });
         (!lines.is_empty()).then(|| lines.join("\n"))
     }
 
     /// The advice for a failure that is no fault of a host, and that a second full recovery would repeat.
     pub(super) fn find_lasting_failure(self) -> Option<String> {
-        let attempts = &self.found.failed_attempts;
-        if attempts.iter().any(|attempt| attempt.stayed_full) && self.found.is_out_of_space(&Sequence::default(), None)
+        let attempts = &self.findings.failed_attempts;
+        if attempts.iter().any(|attempt| attempt.stayed_full)
+            && self.findings.is_out_of_space(&Sequence::default(), None)
         {
             return Some("The database is still full. Delete keys or raise quota-backend-bytes first.".to_owned());
         }
-        let found = attempts.first()?.wrong_data.as_ref().filter(|_| self.found.evidence.observed.quorum_verified)?;
+        let found =
+            attempts.first()?.wrong_data.as_ref().filter(|_| self.findings.evidence.observed.quorum_verified)?;
         Some(format!("The last run found unexpected data. {found} Compare the members first: etcdops health --deep"))
     }
 
@@ -51,7 +53,7 @@ impl Planner<'_> {
     fn advise_stop(self, assessment: &Assessment<'_>) -> Option<String> {
         let unread = Some(assessment.data_dirs().unread_hosts()).filter(|hosts| !hosts.is_empty())?;
         let serving =
-            self.found.evidence.observed.members.iter().filter(|state| state.standing != Standing::Unreachable);
+            self.findings.evidence.observed.members.iter().filter(|state| state.standing != MemberHealth::Unreachable);
         Some(format!(
             "{} may have the old data, and would overwrite it on joining. Before you power it on and repeat this command, run: \
              etcdops stop {} --accept quorum",
@@ -83,7 +85,7 @@ fn advise_power_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, members
     let absent = assessment.absent_voters(chosen);
     let hosts: Vec<&str> = absent.iter().filter_map(|voter| voter.host.as_deref()).filter(is_silent).collect();
     let here = data_dirs.voters_of(chosen).len();
-    let more = model::needed(chosen.voters.len()).saturating_sub(here);
+    let more = model::quorum_size(chosen.voters.len()).saturating_sub(here);
     if more == 0 || hosts.len() < more {
         return None;
     }

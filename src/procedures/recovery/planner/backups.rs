@@ -8,7 +8,7 @@ use crate::base::quote::quote;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::BackupList;
 use crate::observe::READ_DATA_DIR_TIMEOUT;
 use crate::observe::record::LastKnown;
@@ -46,7 +46,7 @@ pub struct BackupFound {
 
 impl BackupFound {
     /// The backups to choose from: see [`BackupCandidate::all`].
-    pub fn of(backup_list: &BackupList, cluster: &ClusterConfig, known: &Remembered, now: Timestamp) -> Vec<Self> {
+    pub fn of(backup_list: &BackupList, cluster: &ClusterConfig, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
         let found = BackupCandidate::all(backup_list, cluster, known, now).into_iter().map(|candidate| {
             let (kept, revision) = (candidate.kept, candidate.revision());
             Self {
@@ -113,17 +113,17 @@ impl<'a> Planner<'a> {
     ) -> Vec<Choice> {
         let is_serving = situation.service == Service::RolledBack;
         let has_keys = |backup: &BackupFound| backup.v2 || backup.revision.revision > 1;
-        let all = self.found.backup_choices(
+        let all = self.findings.backup_choices(
             assessment,
             self.cluster,
             self.backups,
-            &self.found.known(self.record),
+            &self.findings.known(self.record),
             &self.goal.dead,
         );
         let useful = all
             .into_iter()
             .zip(self.backups)
-            .filter(|(_, backup)| !is_serving || backup.revision.revision >= self.found.served_revision());
+            .filter(|(_, backup)| !is_serving || backup.revision.revision >= self.findings.served_revision());
         let ranked = useful.map(|(choice, backup)| {
             let is_own = situation.includes(&backup.data);
             Choice {
@@ -170,7 +170,7 @@ impl Findings {
         assessment: &Assessment<'_>,
         cluster: &ClusterConfig,
         backups: &[BackupFound],
-        known: &Remembered,
+        known: &LastKnownState,
         declared_dead: &[String],
     ) -> Vec<Choice> {
         let data_dirs = assessment.data_dirs();

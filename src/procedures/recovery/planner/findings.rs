@@ -8,7 +8,7 @@ use futures_util::future::{join, join_all};
 use super::{BackupFound, FailedAttempt, HostFault, Sequence, links};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, Misplaced, Wrong};
 use crate::host::service::ServiceState;
@@ -18,7 +18,7 @@ use crate::op::data_dir::DataDirState;
 use crate::op::{self, CallError};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History, LossLimit, UpTo};
 use crate::step::explain::is_hung;
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 const ELECTION: Duration = Duration::from_secs(3);
 const NOSPACE: &str = "NOSPACE";
@@ -78,9 +78,9 @@ pub async fn find_without(
 
 async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transport, timeout: Span) -> Findings {
     let read = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).map(async |host| {
-        let copy = ask_host(&host.name, op::ReadDataDir, transport, READ_DATA_DIR_TIMEOUT);
+        let copy = query_host(&host.name, op::ReadDataDir, transport, READ_DATA_DIR_TIMEOUT);
         // Both queries share one inspection of the host.
-        let inspect = |timeout| ask_host(&host.name, op::InspectService, transport, timeout);
+        let inspect = |timeout| query_host(&host.name, op::InspectService, transport, timeout);
         let (data_dir, mut service) = join(copy, inspect(timeout)).await;
         // Data of a slow host must not be judged without its service.
         if data_dir.is_ok() && service.is_err() {
@@ -93,7 +93,7 @@ async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transp
     let (data_dirs, services): (Vec<_>, Vec<_>) = read.into_iter().unzip();
     let services = || services.iter().flatten();
     let pods = services().filter(|(_, service)| service.kind == ServiceKind::StaticPod);
-    let before = Remembered::default();
+    let before = LastKnownState::default();
     let homes = Homes::new(cluster, &evidence.observed, &before);
     let units = |name: &str| services().find(|(host, _)| host == name).map(|(_, service)| service);
     let misplaced = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
@@ -121,10 +121,10 @@ impl Findings {
         while let Some(host) =
             self.assess(cluster, History::default()).unverified_source().filter(|host| !tried.contains(host))
         {
-            let whole = ask_host(&host, op::VerifyDataDir, transport, HASH_FILE_TIMEOUT).await;
+            let verified = query_host(&host, op::VerifyDataDir, transport, HASH_FILE_TIMEOUT).await;
             if let Some((_, Ok(data_dir))) = self.data_dirs.iter_mut().find(|(name, _)| *name == host) {
-                match whole {
-                    Ok(whole) => *data_dir = whole,
+                match verified {
+                    Ok(verified) => *data_dir = verified,
                     Err(error) => data_dir.notes.push(error.message),
                 }
             }
@@ -139,12 +139,12 @@ impl Findings {
     }
 
     /// The cluster's state according to the reachable members, or else the last recorded state.
-    pub fn known(&self, record: Option<&LastKnown>) -> Remembered {
-        let before = Remembered {
+    pub fn known(&self, record: Option<&LastKnown>) -> LastKnownState {
+        let before = LastKnownState {
             placement: self.placement.clone(),
             ..record.map(LastKnown::to_remembered).unwrap_or_default()
         };
-        self.evidence.observed.or_remembered(&before)
+        self.evidence.observed.or_last_known(&before)
     }
 
     /// Leaves out the spare hosts that another cluster uses. Returns the members' hosts that lead to another cluster.
@@ -179,7 +179,7 @@ impl Findings {
 
     /// Assesses the data directories that were found.
     pub fn assess<'a>(&'a self, cluster: &'a ClusterConfig, history: History) -> Assessment<'a> {
-        Assessment::of(
+        Assessment::new(
             cluster,
             self.data_dirs.iter().map(|(host, data_dir)| (host.as_str(), data_dir.as_ref())),
             history,
@@ -190,7 +190,7 @@ impl Findings {
         let known = self.known(record);
         // The members that respond may have been bootstrapped again since the record was written.
         let cluster_id = record.and_then(|record| record.cluster_id).or(known.cluster_id);
-        History::of(&Remembered { cluster_id, ..known }).with_backups(backups.iter().map(|backup| backup.revision))
+        History::of(&LastKnownState { cluster_id, ..known }).with_backups(backups.iter().map(|backup| backup.revision))
     }
 
     /// Returns whether any of these hosts is new.

@@ -3,7 +3,7 @@
 use super::{BackupFound, Impasse, Planner, Sequence};
 use crate::base::quote::quote;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Observed, Standing};
+use crate::cluster::observed::{MemberHealth, Observed};
 use crate::op::data_dir::{DataDirState, Relation};
 use crate::procedures::recovery::assess::text::dead_flags;
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss, Rival, choose_history};
@@ -13,8 +13,8 @@ impl Planner<'_> {
     pub(super) fn fence_returned_hosts(self, assessment: &Assessment<'_>) -> Option<Sequence> {
         let running = assessment.superseded().filter(|(_, data_dir)| data_dir.running);
         let save: Vec<String> = running.map(|(host, _)| host.to_owned()).collect();
-        let wiped = self.found.placement.retired.iter().filter(|(host, members)| {
-            let data_dir = self.found.data_dir_on(host).filter(|data_dir| data_dir.running && data_dir.is_blank());
+        let wiped = self.findings.placement.retired.iter().filter(|(host, members)| {
+            let data_dir = self.findings.data_dir_on(host).filter(|data_dir| data_dir.running && data_dir.is_blank());
             !save.contains(host)
                 && data_dir.and_then(|data_dir| data_dir.member).is_some_and(|id| members.contains(&id))
         });
@@ -30,10 +30,10 @@ impl Planner<'_> {
         assessment: &Assessment<'_>,
         sequence: &Sequence,
     ) -> Result<Vec<String>, Impasse> {
-        let (observed, dead) = (&self.found.evidence.observed, &self.goal.dead);
+        let (observed, dead) = (&self.findings.evidence.observed, &self.goal.dead);
         let data_dirs = assessment.data_dirs();
         let serves = |host: &str| {
-            observed.quorum_verified && observed.on_host(host).is_some_and(|row| row.standing == Standing::Healthy)
+            observed.quorum_verified && observed.on_host(host).is_some_and(|row| row.standing == MemberHealth::Healthy)
         };
         let is_kept = sequence.method.is_none();
         let backup = sequence.method.as_ref().and_then(|method| self.find_backup(method));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{Basis, HostFault, Planner};
 use crate::base::hint::{Command, Hint, etcdops};
 use crate::base::id::RunId;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::findings::Check;
 use crate::host::service::ServiceState;
 use crate::host::service::signs::then_start;
@@ -33,27 +33,27 @@ pub struct FailedAttempt {
 impl Planner<'_> {
     pub(super) fn find_host_faults(self) -> Vec<HostFault> {
         // A spare host that another cluster uses has no entry in `data_dirs`.
-        let hosts = self.found.data_dirs.iter().map(|(host, _)| host).filter(|host| !self.goal.dead.contains(host));
-        let alive = hosts.filter_map(|host| self.found.services.get_key_value(host));
+        let hosts = self.findings.data_dirs.iter().map(|(host, _)| host).filter(|host| !self.goal.dead.contains(host));
+        let alive = hosts.filter_map(|host| self.findings.services.get_key_value(host));
         let faults = alive.filter_map(|(host, service)| {
             if self.goal.without.contains(host) {
                 return Some(HostFault::new(host, Basis::Operator, "", ""));
             }
-            let refused = self.found.refused_hosts.iter().find(|fault| fault.host == *host).cloned();
+            let refused = self.findings.refused_hosts.iter().find(|fault| fault.host == *host).cloned();
             refused.or_else(|| self.check_start(host, service)).or_else(|| self.find_failed_start(host, service))
         });
         faults.collect()
     }
 
     fn has_intact_data(self, host: &str) -> bool {
-        self.found.data_dir_on(host).is_some_and(|data_dir| data_dir.is_intact() && !data_dir.is_blank())
+        self.findings.data_dir_on(host).is_some_and(|data_dir| data_dir.is_intact() && !data_dir.is_blank())
     }
 
     fn check_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {
         let fault =
             |cause: &str, cure: &str| HostFault::new(host, Basis::StartCheck, cause, format!("On {host}: {cure}"));
         if let Some(unit) = &service.masked {
-            let hides_data = self.found.data_dir_on(host).is_none();
+            let hides_data = self.findings.data_dir_on(host).is_none();
             return Some(HostFault { hides_data, ..fault("the unit is masked", &format!("systemctl unmask {unit}")) });
         }
         if !service.exists {
@@ -74,7 +74,7 @@ impl Planner<'_> {
         // A new member gets new settings, and a recovery removes its own override.
         let is_rewritten = !self.has_intact_data(host) || !service.overrides.is_empty();
         let problem =
-            find_start_blocker(service, &known_cluster(Some(&self.found.evidence.observed), host), is_rewritten)
+            find_start_blocker(service, &known_cluster(Some(&self.findings.evidence.observed), host), is_rewritten)
                 .filter(|fault| matches!(fault.outcome, StartOutcome::Fails | StartOutcome::Forces))
                 .filter(|fault| fault.check != Check::DiskSpace)
                 .or_else(|| service.unusable_file(Check::DataFiles))
@@ -83,14 +83,14 @@ impl Planner<'_> {
     }
 
     fn find_failed_start(self, host: &str, service: &ServiceState) -> Option<HostFault> {
-        let row = self.found.evidence.observed.on_host(host);
-        if !service.exists || row.is_some_and(|row| row.standing == Standing::Healthy) {
+        let row = self.findings.evidence.observed.on_host(host);
+        if !service.exists || row.is_some_and(|row| row.standing == MemberHealth::Healthy) {
             return None;
         }
         let reason = explain(&ServiceState { fenced: false, ..service.clone() }, false);
         // The loss of one host makes steps on the others fail.
-        let is_lost = |host: &String| self.goal.dead.contains(host) || !self.found.services.contains_key(host);
-        let attempts = || self.found.failed_attempts.iter().filter(|attempt| !attempt.hosts.iter().any(is_lost));
+        let is_lost = |host: &String| self.goal.dead.contains(host) || !self.findings.services.contains_key(host);
+        let attempts = || self.findings.failed_attempts.iter().filter(|attempt| !attempt.hosts.iter().any(is_lost));
         if let Some(reason) = reason.as_ref().filter(|reason| self.blames_host(host, service, reason)) {
             let basis = if attempts().next().is_some() { Basis::FailedRun } else { Basis::Log };
             let is_start = |command: &Command| matches!(command.name(), "start" | "restart");
@@ -105,7 +105,7 @@ impl Planner<'_> {
         let (attempt, error) = attempts().find_map(|attempt| Some((attempt, attempt.errors.get(host)?)))?;
         // If etcd rejects data that the run has just written, new data would fare no better.
         let is_old = |data_dir: &DataDirState| data_dir.has_served() || data_dir.restored && !attempt.restores;
-        let has_old_data = self.found.data_dir_on(host).is_some_and(is_old);
+        let has_old_data = self.findings.data_dir_on(host).is_some_and(is_old);
         let is_of_data =
             has_old_data && reason.is_some_and(|reason| reason.reason.is_lost() && reason.evidence.is_some());
         let cause = format!("a step has failed there ({})", error.lines().next().unwrap_or_default());
@@ -118,8 +118,8 @@ impl Planner<'_> {
         let is_ignored = reason.evidence.is_some() && logs_recoverable_fault(service);
         let has_exited = service.main_pid.is_none() || service.is_in_restart_loop();
         // Data that was restored on one host conflicts with the log of the members that serve.
-        let conflicts = self.found.evidence.observed.quorum_verified
-            && self.found.data_dir_on(host).is_some_and(DataDirState::is_restored_by_hand);
+        let conflicts = self.findings.evidence.observed.quorum_verified
+            && self.findings.data_dir_on(host).is_some_and(DataDirState::is_restored_by_hand);
         let has_usable_data = self.has_intact_data(host) && !conflicts;
         match reason.reason {
             Reason::CannotStart => has_exited && !is_ignored,
@@ -127,7 +127,7 @@ impl Planner<'_> {
             // An unexplained exit counts only once a run has failed too.
             Reason::Stopped => {
                 let has_failed = service.active == "failed" && describe_kill(service).is_none();
-                has_failed && !self.found.failed_attempts.is_empty() && has_usable_data
+                has_failed && !self.findings.failed_attempts.is_empty() && has_usable_data
             }
             _ => false,
         }

@@ -7,12 +7,12 @@ use futures_util::future::join_all;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::Outcome;
 use crate::host::service::LinkFault;
 use crate::op::InspectWithLinks;
 use crate::step::peer_links::{LinkTests, responsive_members, urls_to_test};
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 /// The source and destination of each blocked connection between running members. A fault of certificates or settings is
 /// not a cut, because it has a repair that needs no recovery.
@@ -23,13 +23,13 @@ pub(super) async fn cuts(
     timeout: Span,
 ) -> BTreeSet<(String, String)> {
     let running: Vec<&MemberState> = responsive_members(observed).collect();
-    if running.len() < 2 || running.iter().all(|state| state.standing == Standing::Healthy) {
+    if running.len() < 2 || running.iter().all(|state| state.standing == MemberHealth::Healthy) {
         return BTreeSet::new();
     }
     let members: Vec<Member> = running.iter().filter_map(|state| state.member.clone()).collect();
     let asked = running.iter().filter_map(|state| state.host.as_ref()).map(async |host| {
         let inspect = InspectWithLinks { peer_urls: urls_to_test(cluster, &members, host), ..Default::default() };
-        Some((host.clone(), ask_host(host, inspect, transport, timeout).await.ok()?))
+        Some((host.clone(), query_host(host, inspect, transport, timeout).await.ok()?))
     });
     let hosts: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
     let tested = LinkTests { observed, hosts: &hosts };

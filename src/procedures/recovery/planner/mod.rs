@@ -69,13 +69,13 @@ impl Goal {
 #[derive(Clone, Copy)]
 pub struct Planner<'a> {
     pub cluster: &'a ClusterConfig,
-    pub found: &'a Findings,
+    pub findings: &'a Findings,
     pub backups: &'a [BackupFound],
     pub record: Option<&'a LastKnown>,
     pub goal: &'a Goal,
 }
 
-struct Outlook {
+struct PlanningResult {
     /// The individual recovery methods, ordered by increasing data loss.
     options: Vec<Choice>,
     full: Result<Sequence, Impasse>,
@@ -98,7 +98,7 @@ impl<'a> Planner<'a> {
     /// Lists the options and the recommendation. The full recovery includes any `--dead` and `--without` flags that it
     /// requires.
     pub fn list_choices(self) -> Choices {
-        let Outlook { mut options, mut full } = self.plan();
+        let PlanningResult { mut options, mut full } = self.plan();
         let mut goal = self.goal.clone();
         while let Some(extended) = extend_goal(&goal, full.as_ref()) {
             let planned = Planner { goal: &extended, ..self }.plan_full();
@@ -108,7 +108,7 @@ impl<'a> Planner<'a> {
             (goal, full) = (extended, planned);
         }
         let impasse = full.as_ref().err().cloned();
-        let full = full.ok().filter(|sequence| !sequence.is_empty() && self.found.wrong_services.is_empty());
+        let full = full.ok().filter(|sequence| !sequence.is_empty() && self.findings.wrong_services.is_empty());
         options.sort_by_key(|choice| (choice.method != Method::Start, choice.refused.is_some()));
         let mut choices = Choices {
             better: self.advise(impasse.as_ref()),
@@ -125,10 +125,10 @@ impl<'a> Planner<'a> {
         let taken = backup.map(|backup| format!("the backup from {}", backup.taken.strftime("%b %d %H:%M UTC")));
         let choice = Choice::new(Method::Full, sequence.label(), goal.command());
         // Repairing the network is better than any recovery.
-        let is_cut = !self.found.cuts.is_empty() && goal.without.is_empty();
+        let is_partitioned = !self.findings.cuts.is_empty() && goal.without.is_empty();
         Choice {
             sound: goal == *self.goal
-                && !is_cut
+                && !is_partitioned
                 && self.find_lasting_failure().is_none()
                 && sequence.retried.is_empty(),
             loss: sequence.loss.clone(),
@@ -143,20 +143,20 @@ impl<'a> Planner<'a> {
     }
 
     fn assess_hosts(self, is_wanted: impl Fn(&String) -> bool) -> Assessment<'a> {
-        let data_dirs = self.found.data_dirs.iter().filter(|(host, _)| is_wanted(host));
+        let data_dirs = self.findings.data_dirs.iter().filter(|(host, _)| is_wanted(host));
         let data_dirs = data_dirs.map(|(host, data_dir)| (host.as_str(), data_dir.as_ref()));
-        Assessment::of(self.cluster, data_dirs, self.found.history(self.backups, self.record))
+        Assessment::new(self.cluster, data_dirs, self.findings.history(self.backups, self.record))
     }
 
     /// Abandons a faulty host automatically only if the other hosts can provide all voters. Otherwise the host stays a
     /// member, and etcd is started there again unless a check still shows the fault.
-    fn plan(self) -> Outlook {
+    fn plan(self) -> PlanningResult {
         let (assessment, faults) = (self.assess(), self.find_host_faults());
-        let keeping = self.plan_in(&assessment, &Situation::of(self, &assessment, &faults, false));
+        let keeping = self.plan_for_situation(&assessment, &Situation::of(self, &assessment, &faults, false));
         if faults.iter().all(|fault| fault.basis == Basis::Operator) {
             return keeping;
         }
-        let replacing = self.plan_in(&assessment, &Situation::of(self, &assessment, &faults, true));
+        let replacing = self.plan_for_situation(&assessment, &Situation::of(self, &assessment, &faults, true));
         let is_better = replacing.full.as_ref().is_ok_and(|sequence| {
             let is_worth_a_try = keeping.full.as_ref().is_ok_and(|other| {
                 other.retried.is_empty() && other.gaps.is_empty() && other.loss.size() < sequence.loss.size()
@@ -167,14 +167,14 @@ impl<'a> Planner<'a> {
         if is_better { replacing } else { keeping }
     }
 
-    fn plan_in(self, assessment: &Assessment<'_>, situation: &Situation) -> Outlook {
+    fn plan_for_situation(self, assessment: &Assessment<'_>, situation: &Situation) -> PlanningResult {
         // `--start` has the same guard, for all hosts.
         let start =
             situation.find_start_group().map(|(_, hosts)| self.assess_hosts(|host| hosts.contains(host)).start());
         let start_loss = start.filter(|start| start.outcome.is_ok()).map(|start| start.loss);
         let options = self.list_options(assessment, situation, start_loss.is_some());
         let full = self.complete_best(assessment, situation, &options, start_loss);
-        Outlook { options, full }
+        PlanningResult { options, full }
     }
 
     /// Builds the full recovery on a plain start if possible, or else on the best option that can be its first step.
@@ -225,10 +225,11 @@ impl<'a> Planner<'a> {
         if !sequence.replaces_cluster() && !sequence.save.is_empty() {
             sequence.loss.other.push(OtherLoss::Superseded(sequence.save.clone()));
         }
-        sequence.fence_first.extend(self.found.empty_clusters.iter().cloned());
-        sequence.is_unfinished = self.found.has_unfinished_recovery;
-        sequence.defragment = self.found.is_out_of_space(&sequence, method.and_then(|method| self.find_backup(method)));
-        sequence.unforce = self.found.list_forced_hosts(&self.goal.dead);
+        sequence.fence_first.extend(self.findings.empty_clusters.iter().cloned());
+        sequence.is_unfinished = self.findings.has_unfinished_recovery;
+        sequence.defragment =
+            self.findings.is_out_of_space(&sequence, method.and_then(|method| self.find_backup(method)));
+        sequence.unforce = self.findings.list_forced_hosts(&self.goal.dead);
         Ok(sequence)
     }
 }

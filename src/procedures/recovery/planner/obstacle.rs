@@ -71,7 +71,7 @@ impl Obstacle {
     pub fn brief(&self) -> String {
         let text = match self {
             Self::Start(StartObstacle::TooFew { shortfall: Shortfall::Minority { intact, voters, .. }, .. }) => {
-                return format!("{intact} of {voters} voters intact, {} needed", model::needed(*voters));
+                return format!("{intact} of {voters} voters intact, {} needed", model::quorum_size(*voters));
             }
             Self::Start(StartObstacle::TooFew { shortfall: Shortfall::NoData { .. }, .. }) => {
                 "no reachable host has data"
@@ -146,7 +146,7 @@ fn too_few(shortfall: &Shortfall) -> String {
                 [] => String::new(),
                 hosts => format!("; no data was found on {} (are the disks mounted?)", list(hosts)),
             };
-            format!("{intact} of {voters} voters intact, {} needed{unmounted}", model::needed(*voters))
+            format!("{intact} of {voters} voters intact, {} needed{unmounted}", model::quorum_size(*voters))
         }
     }
 }

@@ -102,7 +102,7 @@ impl Planner<'_> {
 
     /// The options that bring back data which a serving cluster has lost.
     fn list_lost_data(self, assessment: &Assessment<'_>, situation: &Situation) -> Vec<Choice> {
-        let served = self.found.served_revision();
+        let served = self.findings.served_revision();
         let survivor = situation.find_survivor().filter(|member| member.data != Data::Stale);
         let survivor =
             survivor.and_then(|member| Some((member.name.as_str(), assessment.data_dirs().on(&member.name)?)));
@@ -111,7 +111,7 @@ impl Planner<'_> {
             can_complete: true,
             ..self.offer_survivor(assessment, situation, source)
         });
-        let unused = self.found.find_unused_data_dirs(self.found.revision_drop(self.cluster, self.record));
+        let unused = self.findings.find_unused_data_dirs(self.findings.revision_drop(self.cluster, self.record));
         let unused = unused.filter_map(|(host, _)| Some((host, assessment.data_dirs().on(host)?)));
         let newer = unused.filter(|(_, data_dir)| assessment.restorable_revision(data_dir) > Some(served));
         let restores = newer
@@ -127,7 +127,7 @@ impl Planner<'_> {
     fn offer_start(self, assessment: &Assessment<'_>, situation: &Situation) -> Choice {
         let mut start = assessment.start();
         // A start restarts a hung process.
-        start.stopped.extend(start.running.iter().filter(|host| self.found.hangs(host)).cloned());
+        start.stopped.extend(start.running.iter().filter(|host| self.findings.hangs(host)).cloned());
         let label = match (&start.outcome, start.stopped.as_slice()) {
             (Err(_), _) | (_, []) => "Start the stopped members".to_owned(),
             (Ok(_), hosts) => format!("Start {}", list(hosts)),
@@ -203,7 +203,7 @@ impl Planner<'_> {
                 blocking = blocking.or_else(|| situation.list_blocking_faults().next());
             }
         }
-        let empty = self.found.empty_clusters.first().cloned().map(Obstacle::EmptyCluster);
+        let empty = self.findings.empty_clusters.first().cloned().map(Obstacle::EmptyCluster);
         choice.refused = choice.refused.take().or(blocking.cloned().map(Obstacle::HostFault)).or(empty);
     }
 }

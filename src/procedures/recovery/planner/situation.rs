@@ -6,7 +6,7 @@ use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situat
 use super::{BackupFound, Basis, Findings, Goal, HostFault, Impasse, Planner};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{MemberState, Standing, Symptom};
+use crate::cluster::observed::{MemberHealth, MemberState, Symptom};
 use crate::host::service::{Absence, ServiceState};
 use crate::observe::losses::LossKind;
 use crate::observe::record::LastKnown;
@@ -26,11 +26,12 @@ impl Situation {
         faults: &[HostFault],
         abandons_faulty: bool,
     ) -> Self {
-        let Planner { cluster, found, goal, record, backups } = planner;
+        let Planner { cluster, findings, goal, record, backups } = planner;
         let service = planner.classify_service();
         let on_disk = || assessment.survivor().or_else(|| assessment.data_dir_to_restore())?.1.cluster;
-        let id = if service == Service::Down { on_disk() } else { found.evidence.observed.cluster_id };
-        let reading = Reading { cluster, found, assessment, data_dirs: assessment.data_dirs(), goal, service, id };
+        let id = if service == Service::Down { on_disk() } else { findings.evidence.observed.cluster_id };
+        let reading =
+            Reading { cluster, found: findings, assessment, data_dirs: assessment.data_dirs(), goal, service, id };
         let listed = reading.members(backups.iter().find(|backup| !backup.v2 && backup.doubt.is_none()), record);
         let mut members: Vec<MemberCondition> = listed.iter().map(|member| reading.state(member)).collect();
         let (former, spares) = reading.other_hosts(&members);
@@ -52,14 +53,14 @@ impl Situation {
             id,
             members,
             // Connections to peer URLs that no longer exist say nothing about the hosts.
-            cuts: found.cuts.iter().filter(|_| can_start).cloned().collect(),
+            cuts: findings.cuts.iter().filter(|_| can_start).cloned().collect(),
             spares,
             full: reading.full_hosts(),
             declared: goal.declared,
             faults: faults.to_vec(),
             abandons_faulty,
             can_start,
-            can_force: !found.has_fixed_settings,
+            can_force: !findings.has_fixed_settings,
         }
     }
 }
@@ -76,7 +77,7 @@ fn apply_fault(member: &MemberCondition, fault: &HostFault, abandons_faulty: boo
 
 impl Planner<'_> {
     fn classify_service(self) -> Service {
-        let observed = &self.found.evidence.observed;
+        let observed = &self.findings.evidence.observed;
         let had_keys =
             |backup: &BackupFound| backup.revision.cluster == observed.cluster_id && backup.revision.revision > 1;
         let is_emptied =
@@ -84,8 +85,8 @@ impl Planner<'_> {
         if !observed.quorum_verified {
             Service::Down
         } else if is_emptied
-            || self.found.has_restarted_log()
-            || self.found.revision_drop(self.cluster, self.record).is_some()
+            || self.findings.has_restarted_log()
+            || self.findings.revision_drop(self.cluster, self.record).is_some()
         {
             Service::RolledBack
         } else {
@@ -95,7 +96,7 @@ impl Planner<'_> {
 
     /// Refuses if it is unclear whether the cluster serves, or whether it is the right one that does.
     pub(super) fn check_service(self) -> Result<(), Impasse> {
-        let (evidence, observed) = (&self.found.evidence, &self.found.evidence.observed);
+        let (evidence, observed) = (&self.findings.evidence, &self.findings.evidence.observed);
         let is_replaced = evidence.unexplained_losses().any(|finding| matches!(finding.lost, LossKind::Cluster { .. }));
         match observed.quorum_verified {
             false if observed.leader.is_some() || evidence.login_failure.is_some() => Err(Impasse::Unsettled),
@@ -142,7 +143,7 @@ impl Reading<'_> {
             _ if member.started() => Role::Voter,
             _ => Role::Unstarted,
         };
-        let serves = self.service != Service::Down && by_id.is_some_and(|row| row.standing == Standing::Healthy);
+        let serves = self.service != Service::Down && by_id.is_some_and(|row| row.standing == MemberHealth::Healthy);
         let Some(host) = host else {
             let process = if serves { Process::Serves } else { Process::Stopped };
             return MemberCondition {
@@ -178,7 +179,8 @@ impl Reading<'_> {
         let responds = |row: &MemberState| {
             // A member that has never started is unhealthy without having responded.
             let has_started = row.member.as_ref().is_none_or(Member::started);
-            has_started && row.standing != Standing::Unreachable || row.symptom() == Some(Symptom::ConnectionRefused)
+            has_started && row.standing != MemberHealth::Unreachable
+                || row.symptom() == Some(Symptom::ConnectionRefused)
         };
         if is_silent && !row.is_some_and(responds) { Reach::Unreachable } else { Reach::Unmanaged }
     }
@@ -196,7 +198,7 @@ impl Reading<'_> {
             // The members are queried again once the empty cluster is fenced.
             _ if service.main_pid.is_none() || !self.found.empty_clusters.is_empty() => Process::Stopped,
             Some(row) if is_hung(row, service) => Process::Hangs,
-            Some(row) if row.standing != Standing::Unreachable => Process::Waits,
+            Some(row) if row.standing != MemberHealth::Unreachable => Process::Waits,
             _ if service.active == "activating" || leaderless.any(|other| other.name == host) => Process::Waits,
             _ => return None,
         })

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Basis, HostFault};
 use crate::cluster::member::Id;
-use crate::cluster::model::needed;
+use crate::cluster::model::quorum_size;
 use crate::op::data_dir::DataDirState;
 
 /// Whether etcdops can work on a member's host.
@@ -165,7 +165,7 @@ impl Situation {
     /// A voter with all data, and the quorum of intact voters that can reach it. Stale voters must be too few to elect
     /// each other.
     pub(super) fn find_start_group(&self) -> Option<(&MemberCondition, Vec<String>)> {
-        let needed = needed(self.members.iter().filter(|member| member.votes()).count());
+        let needed = quorum_size(self.members.iter().filter(|member| member.votes()).count());
         let stale = self.names(|member| member.can_start() && member.data == Data::Stale);
         if self.service == Service::RolledBack || !self.can_start || stale.len() >= needed {
             return None;

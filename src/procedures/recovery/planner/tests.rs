@@ -11,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::*;
 use crate::cluster::host::Host;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::BackupList;
 use crate::etcd_files::manifest::tests::sample;
 use crate::observe::sample::{assert_contains, member};
@@ -21,7 +21,7 @@ use crate::procedures::recovery::assess::{BackupRevision, BackupStanding};
 
 impl Findings {
     fn choices(&self, cluster: &ClusterConfig, backups: &[BackupFound], record: Option<&LastKnown>) -> Choices {
-        Planner { cluster, found: self, backups, record, goal: &Goal::default() }.list_choices()
+        Planner { cluster, findings: self, backups, record, goal: &Goal::default() }.list_choices()
     }
 }
 
@@ -172,7 +172,7 @@ fn a_store_that_was_never_written_to_loses_nothing_that_is_known() {
     let kept = sample("b1", "2026-11-20T03:00:00Z".parse().unwrap());
     let now = kept.manifest.taken + SignedDuration::from_mins(41);
     let backup_list = BackupList { backups: vec![kept], broken: Vec::new() };
-    let backups = BackupFound::of(&backup_list, &cluster(), &Remembered::default(), now);
+    let backups = BackupFound::of(&backup_list, &cluster(), &LastKnownState::default(), now);
     let choices = found.choices(&cluster(), &backups, None);
     let backup = choices.all.iter().find(|choice| choice.method.name() == "from-backup");
     assert_eq!(backup.unwrap().loses(), "writes since the backup, 41 minutes ago (none known)");

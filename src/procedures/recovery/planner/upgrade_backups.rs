@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use super::{BackupFound, Choices, Findings};
 use crate::base::humanize::format_seconds;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::lineage::Whose as _;
 use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::READ_DATA_DIR_TIMEOUT;
@@ -15,13 +15,13 @@ use crate::op::host::upgrade_backups::UpgradeBackup;
 use crate::procedures::recovery::assess::{BackupRevision, BackupStanding, History};
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::source::RestoreSource;
-use crate::transport::{Transport, ask_host};
+use crate::transport::{Transport, query_host};
 
 impl Findings {
     /// The newest usable backup of kubeadm with its host. Hosts that fail to respond are in the menu's table already.
     pub async fn upgrade_backup(&self, transport: &dyn Transport) -> Option<(String, UpgradeBackup)> {
         let asked = self.pod_hosts.iter().map(async |host| {
-            let found = ask_host(host, op::UpgradeBackups::all(), transport, READ_DATA_DIR_TIMEOUT).await.ok()?;
+            let found = query_host(host, op::UpgradeBackups::all(), transport, READ_DATA_DIR_TIMEOUT).await.ok()?;
             Some((host.clone(), found.into_iter().find(UpgradeBackup::is_usable)?))
         });
         join_all(asked).await.into_iter().flatten().max_by_key(|(_, backup)| backup.taken)
@@ -33,7 +33,7 @@ impl Findings {
         choices: &mut Choices,
         (host, backup): &(String, UpgradeBackup),
         cluster: &ClusterConfig,
-        (known, store): (&Remembered, &BackupList),
+        (known, store): (&LastKnownState, &BackupList),
         now: Timestamp,
     ) {
         let stored = backup.store_name(host);

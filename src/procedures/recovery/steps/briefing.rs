@@ -6,7 +6,7 @@ use super::enable_auth::etcdctl_argv;
 use super::remains::Remains;
 use crate::base::humanize::{format_count, format_thousands};
 use crate::base::quote::{join, quote};
-use crate::cluster::observed::{Authentication, Remembered};
+use crate::cluster::observed::{Authentication, LastKnownState};
 use crate::etcd_files::{ClientData, Lineage, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
@@ -64,7 +64,7 @@ impl<'a> Briefing<'a> {
     }
 
     /// The warnings for a backup that replaces all data.
-    pub(super) fn replaces_data(&mut self, backup: &StoredBackup, known: &Remembered) {
+    pub(super) fn replaces_data(&mut self, backup: &StoredBackup, known: &LastKnownState) {
         let cluster = self.context.cluster;
         if let Some(store) = self.remains.backup_store {
             let lineage = Lineage::of(store, cluster, known);
@@ -93,7 +93,7 @@ impl<'a> Briefing<'a> {
     }
 
     /// The best evidence that the data which `backup` replaces has authentication enabled.
-    fn find_authentication(&self, backup: &StoredBackup, known: &Remembered) -> Option<String> {
+    fn find_authentication(&self, backup: &StoredBackup, known: &LastKnownState) -> Option<String> {
         let cluster = self.context.cluster;
         if self.remains.data_dirs().any(|data_dir| data_dir.auth_enabled) {
             return Some("it is enabled in the current data".to_owned());

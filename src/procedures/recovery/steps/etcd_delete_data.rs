@@ -147,8 +147,8 @@ mod tests {
     use crate::step::NotDone;
     use crate::step::membership::tests::{ActionTestExt, with_context};
 
-    fn host_observations(holds: bool, service: ServiceState, stat: PathState) -> Vec<Observation> {
-        let left = OldDataState { has_data: holds, ..OldDataState::default() };
+    fn host_observations(has_data: bool, service: ServiceState, stat: PathState) -> Vec<Observation> {
+        let left = OldDataState { has_data, ..OldDataState::default() };
         vec![
             Observation::Host(HostResponse::OldData(left)),
             Observation::Host(HostResponse::Service(Box::new(service))),
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_deleted_unless_all_of_it_lies_whole_elsewhere_and_etcd_is_fenced() {
+    fn deletion_needs_an_intact_archive_and_a_fence() {
         let action = EtcdDeleteData {
             data_dir: "/var/lib/etcd".to_owned(),
             wal_dir: None,
@@ -172,10 +172,10 @@ mod tests {
             data_dir: Some("/var/lib/etcd".to_owned()),
             ..ServiceState::default()
         };
-        let whole =
+        let intact =
             PathState { kind: Some("file".to_owned()), size: 7, sha256: Some("ab".to_owned()), ..PathState::default() };
         let with = |change: fn(&mut PathState)| {
-            let mut stat = whole.clone();
+            let mut stat = intact.clone();
             change(&mut stat);
             stat
         };
@@ -184,10 +184,10 @@ mod tests {
             let probe = |holds, service: &ServiceState, stat: &PathState| {
                 action.probe_with(context, None, &host_observations(holds, service.clone(), stat.clone()))
             };
-            assert!(matches!(probe(true, &stopped, &whole), Err(NotDone::NotYet(_))));
-            assert!(probe(false, &stopped, &whole).is_ok());
+            assert!(matches!(probe(true, &stopped, &intact), Err(NotDone::NotYet(_))));
+            assert!(probe(false, &stopped, &intact).is_ok());
             for (service, stat, fragment) in [
-                (&fence_less, whole.clone(), "not fenced"),
+                (&fence_less, intact.clone(), "not fenced"),
                 (&stopped, PathState::default(), "does not exist"),
                 (&stopped, with(|stat| stat.size = 6), "not what was sent"),
                 (&stopped, with(|stat| stat.sha256 = Some("cd".to_owned())), "not what was sent"),

@@ -7,7 +7,7 @@ use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::version::Version;
-use crate::host::service::{ServiceState, inside};
+use crate::host::service::{ServiceState, strip_dir_prefix};
 use crate::op::host::Restore;
 use crate::op::host::restore::Build;
 use crate::op::{Call, MakeDirectories, Observations};
@@ -256,7 +256,8 @@ impl Action for EtcdRestore {
         let restore = self.restore(context, service).ok()?;
         // An etcd in a restart loop would bootstrap an empty cluster as soon as it may write there.
         let is_parent = |path: &str| {
-            !service.is_active() && self.wal_into.iter().chain([&self.into]).any(|new| inside(new, path).is_some())
+            !service.is_active()
+                && self.wal_into.iter().chain([&self.into]).any(|new| strip_dir_prefix(new, path).is_some())
         };
         if let Some(create) = MakeDirectories::for_service(service, is_parent) {
             return Some(observation::host_call(context, create));

@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_stopped_and_fenced_is_sent_and_a_whole_archive_is_the_end() {
+    fn sending_needs_a_fenced_member_and_ends_with_an_intact_archive() {
         let action = EtcdSendData {
             data_dir: "/var/lib/etcd/x/".to_owned(),
             wal_dir: None,

@@ -40,7 +40,7 @@ impl Action for MembersExpect {
     }
 
     fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {
-        if model.has_quorum() || model.is_out_of_sight() {
+        if model.has_quorum() || model.is_quorum_unreachable() {
             return Err("the cluster has quorum, so its own member list counts".to_owned());
         }
         model.cluster_id = Some(self.cluster.parse().map_err(|_| format!("`{}` is not a cluster ID", self.cluster))?);

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::cluster::member::Member;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::StoredBackup;
 use crate::op::{self, DataDirState, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
@@ -21,7 +21,7 @@ pub struct RecoveryDead {
     pub backup: Option<String>,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
-    pub known: Remembered,
+    pub known: LastKnownState,
 }
 
 pub const KIND: ActionKind = ActionKind::new::<RecoveryDead>("recovery.dead").with_outputs(OUTPUT);
@@ -70,7 +70,7 @@ pub(super) fn cannot_take_part(host: &str) -> String {
 /// Whether the dead alone would have a quorum, according to any source.
 pub(super) fn have_quorum<'c>(
     context: &StepContext<'_>,
-    known: &Remembered,
+    known: &LastKnownState,
     backup: Option<&StoredBackup>,
     mut data_dirs: impl Iterator<Item = &'c DataDirState>,
 ) -> bool {

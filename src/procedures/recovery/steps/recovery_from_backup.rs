@@ -11,7 +11,7 @@ use super::remains::{HostRemains, Remains};
 use super::revisions::Revisions;
 use super::{enable_auth, recovery_dead};
 use crate::base::humanize::{format_count, format_thousands};
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::{ClientData, StoredBackup};
 use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
@@ -58,7 +58,7 @@ pub struct RecoveryFromBackup {
     pub leases: Revoke,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
-    pub known: Remembered,
+    pub known: LastKnownState,
 }
 
 pub const KIND: ActionKind = ActionKind::new::<RecoveryFromBackup>("recovery.from_backup").with_outputs(OUTPUT);
@@ -103,7 +103,7 @@ impl Action for RecoveryFromBackup {
         let remains = Remains::ask(context, observations)?;
         let backup = remains.backup(&self.backup)?;
         let clients = client_data(backup, observations);
-        let wanted = &Self { known: self.known.clone().choosing(self.copy_of.as_deref()), ..self.clone() };
+        let wanted = &Self { known: self.known.clone().with_chosen_host(self.copy_of.as_deref()), ..self.clone() };
         let revisions = Revisions::of(wanted, context, &remains, backup, clients.kubernetes);
         Restoration { wanted, context, remains, backup, clients, revisions }.output(observations)
     }

@@ -9,7 +9,7 @@ use super::patroni::LastState;
 use super::remains::{HostRemains, Remains};
 use super::{recovery_dead, revisions};
 use crate::cluster::host::Host;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
@@ -54,7 +54,7 @@ pub struct RecoveryFromSurvivor {
     pub leases: Revoke,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
-    pub known: Remembered,
+    pub known: LastKnownState,
 }
 
 pub const KIND: ActionKind = ActionKind::new::<RecoveryFromSurvivor>("recovery.from_survivor").with_outputs(OUTPUT);
@@ -93,7 +93,7 @@ impl Action for RecoveryFromSurvivor {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let remains = Remains::ask(context, observations)?;
-        let assessment = remains.assess(context, &self.known.clone().choosing(self.survivor.as_deref()));
+        let assessment = remains.assess(context, &self.known.clone().with_chosen_host(self.survivor.as_deref()));
         let newest = self.default_survivor(&assessment);
         // Without a usable data directory any host will do: the condition `newest` gives the reason.
         let any = || remains.hosts.last().map(|host| host.name);

@@ -9,7 +9,7 @@ use super::patroni::LastState;
 use super::recovery_dead;
 use super::remains::Remains;
 use crate::base::quote::quote;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::op::Observations;
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, conflict};
 
@@ -31,7 +31,7 @@ pub struct RecoveryFromV2Backup {
     pub leases: Revoke,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
-    pub known: Remembered,
+    pub known: LastKnownState,
 }
 
 pub const KIND: ActionKind = ActionKind::new::<RecoveryFromV2Backup>("recovery.from_v2_backup").with_outputs(OUTPUT);

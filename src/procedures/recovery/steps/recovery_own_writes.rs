@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::cluster::observed::{Observed, Remembered, Standing};
+use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Footprint, read_data_dir};
@@ -21,7 +21,7 @@ pub struct RecoveryOwnWrites {
     pub assume: bool,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
-    pub known: Remembered,
+    pub known: LastKnownState,
 }
 
 pub const KIND: ActionKind = ActionKind::new::<RecoveryOwnWrites>("recovery.own_writes").with_outputs(OUTPUT);
@@ -68,7 +68,7 @@ impl RecoveryOwnWrites {
     ) -> Option<&'s DataDirState> {
         let host = context.cluster.host(&self.on).filter(|host| !context.dead_hosts.contains(&host.name))?;
         let healthy =
-            || observed.members.iter().filter(|row| row.standing == Standing::Healthy && row.member.is_some());
+            || observed.members.iter().filter(|row| row.standing == MemberHealth::Healthy && row.member.is_some());
         if !self.assume && healthy().any(|row| row.host.as_ref() == Some(&self.on)) {
             return None;
         }

@@ -9,8 +9,8 @@ use super::patroni::LastState;
 use super::remains::{Remains, history};
 use super::revisions;
 use crate::cluster::member::Member;
-use crate::cluster::model::needed;
-use crate::cluster::observed::Remembered;
+use crate::cluster::model::quorum_size;
+use crate::cluster::observed::LastKnownState;
 use crate::cluster::runs::placement::Placement;
 use crate::etcd_files::leased::Leased;
 use crate::op::Observations;
@@ -41,7 +41,7 @@ pub struct RecoveryPutBack {
     pub leases: Revoke,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
-    pub known: Remembered,
+    pub known: LastKnownState,
 }
 
 pub const KIND: ActionKind = ActionKind::new::<RecoveryPutBack>("recovery.put_back").with_outputs(OUTPUT);
@@ -81,9 +81,9 @@ impl Action for RecoveryPutBack {
     /// If no old data can be put back, the condition `old_copies` refuses the plan and gives the reason.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // The data that a recovery has left in place may complete the old quorum.
-        let known = Remembered { placement: Placement::default(), ..self.known.clone() };
+        let known = LastKnownState { placement: Placement::default(), ..self.known.clone() };
         let history = history(context, &known, observations.backup_list().ok());
-        let assessment = Assessment::ask(context.cluster, observations, &self.among, history);
+        let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
         let mut output = json!({
@@ -158,7 +158,7 @@ fn first_member<'a>(old: &OldData<'a>) -> Option<(&'a str, &'a SetAsideData, &'a
     let member = newest.members.iter().find(|member| Some(member.id) == newest.member)?;
     // An entry was acknowledged only if a quorum has it.
     let with_later_entries = all.iter().filter(|(_, data)| data.last_index > newest.commit).count();
-    let is_complete = all.len() == newest.members.len() && with_later_entries < needed(all.len());
+    let is_complete = all.len() == newest.members.len() && with_later_entries < quorum_size(all.len());
     (is_complete && !newest.is_restricted).then_some((host, newest, member))
 }
 
@@ -193,7 +193,7 @@ impl<'a> FirstVoters<'a> {
         let (newest, (term, _), _, leased) = *voters.iter().rev().max_by_key(|(_, position, ..)| *position)?;
         // Members that are running vote in any case.
         voters.sort_by_key(|(host, _, running, _)| (*host != newest, !*running));
-        let hosts = voters.iter().take(needed(best.voters.len())).map(|(host, ..)| *host).collect();
+        let hosts = voters.iter().take(quorum_size(best.voters.len())).map(|(host, ..)| *host).collect();
         Some(Self { hosts, leased, term: term.saturating_add(Self::TERMS_AHEAD) })
     }
 }

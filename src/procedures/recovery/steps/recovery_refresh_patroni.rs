@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::leases::REVOKE;
 use super::patroni::rules_of;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History};
@@ -24,7 +24,7 @@ pub struct RecoveryRefreshPatroni {
     pub among: Vec<String>,
     /// The last known state of the cluster: `cluster.known`.
     #[schemars(with = "Value")]
-    pub known: Remembered,
+    pub known: LastKnownState,
 }
 
 pub const KIND: ActionKind =
@@ -43,7 +43,8 @@ impl Action for RecoveryRefreshPatroni {
         let (mut revoke, mut output) = (self.revoke.clone(), json!({}));
         for election in &mut revoke.patroni {
             let Some(rules) = election.rules.as_mut().filter(|rules| !rules.manual) else { continue };
-            let assessment = Assessment::ask(context.cluster, observations, &self.among, History::of(&self.known));
+            let assessment =
+                Assessment::from_observations(context.cluster, observations, &self.among, History::of(&self.known));
             let last = assessment.survivor().and_then(|(_, data_dir)| data_dir.leased.patroni_at(&election.prefix));
             if let Some(last) = last.filter(|last| last.system == election.system && !last.unsettled) {
                 *rules = rules_of(last);

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::briefing::DATA_LOSS;
 use super::remains::history;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::Assessment;
 use crate::step::explain::is_hung;
@@ -21,7 +21,7 @@ pub struct RecoveryStart {
     /// The last known state of the cluster: `cluster.known`.
     #[serde(default)]
     #[schemars(with = "Value")]
-    pub known: Remembered,
+    pub known: LastKnownState,
 }
 
 pub const KIND: ActionKind = ActionKind::new::<RecoveryStart>("recovery.start").with_outputs(OUTPUT);
@@ -47,7 +47,7 @@ impl Action for RecoveryStart {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let history = history(context, &self.known, observations.backup_list().ok());
-        let assessment = Assessment::ask(context.cluster, observations, &self.among, history);
+        let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let start = assessment.start();
         let observed = observations.cluster()?;
         let is_hung = |host: &&String| {
@@ -60,7 +60,7 @@ impl Action for RecoveryStart {
             "started": start.running,
             "current": self.among.iter().filter(|host| !assessment.is_superseded_on(host)).collect::<Vec<_>>(),
             "unfenced": start.unfenced,
-            "seen": assessment.remembered_revision(),
+            "seen": assessment.recorded_revision(),
             "data_loss": start.loss.summary(),
         }))
     }

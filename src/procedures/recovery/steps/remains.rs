@@ -3,7 +3,7 @@
 
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::host::service::ServiceState;
@@ -16,7 +16,7 @@ use crate::step::api_server::ApiServer;
 use crate::step::{NotDone, StepContext};
 
 /// The last observed state of the cluster, and its backups. `backup_store` is `None` if the store is unreadable.
-pub(super) fn history(context: &StepContext<'_>, known: &Remembered, backup_store: Option<&BackupList>) -> History {
+pub(super) fn history(context: &StepContext<'_>, known: &LastKnownState, backup_store: Option<&BackupList>) -> History {
     match backup_store {
         Some(backup_store) => History::with_store(context.cluster, known, backup_store, context.run.reference_time()),
         None => History::of(known),
@@ -86,16 +86,16 @@ impl<'a> Remains<'a> {
         })
     }
 
-    pub(super) fn assess(&self, context: &StepContext<'a>, known: &Remembered) -> Assessment<'a> {
+    pub(super) fn assess(&self, context: &StepContext<'a>, known: &LastKnownState) -> Assessment<'a> {
         let data_dirs = self.hosts.iter().map(|host| (host.name, host.data_dir));
-        Assessment::of(context.cluster, data_dirs, history(context, known, self.backup_store))
+        Assessment::new(context.cluster, data_dirs, history(context, known, self.backup_store))
     }
 
     /// How far a backup goes, and how it relates to the cluster.
     pub(super) fn revision_of(
         &self,
         context: &StepContext<'_>,
-        known: &Remembered,
+        known: &LastKnownState,
         kept: &StoredBackup,
     ) -> BackupRevision {
         let now = context.run.reference_time();
@@ -105,12 +105,12 @@ impl<'a> Remains<'a> {
     }
 
     /// The newest backup with data of the v2 API.
-    pub(super) fn v2_backup(&self, context: &StepContext<'_>, known: &Remembered) -> Option<&'a StoredBackup> {
+    pub(super) fn v2_backup(&self, context: &StepContext<'_>, known: &LastKnownState) -> Option<&'a StoredBackup> {
         self.backup_store?.newest_v2(known.cluster_id, context.run.reference_time())
     }
 
     /// What the restore of a backup loses.
-    pub(super) fn backup_loss(&self, context: &StepContext<'a>, known: &Remembered, kept: &StoredBackup) -> Loss {
+    pub(super) fn backup_loss(&self, context: &StepContext<'a>, known: &LastKnownState, kept: &StoredBackup) -> Loss {
         let (assessment, manifest) = (self.assess(context, known), &kept.manifest);
         let voters = UnmanagedVoters::of(
             context.cluster,

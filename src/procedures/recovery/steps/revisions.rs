@@ -1,6 +1,6 @@
 //! The revisions that a restore loses, and the one at which the cluster begins again.
 
-use crate::cluster::observed::Remembered;
+use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::StoredBackup;
 use crate::op::DataDirState;
 use crate::procedures::recovery::assess::MIN_BUMP;
@@ -13,7 +13,7 @@ use super::remains::Remains;
 const MAX_HEADROOM: u64 = 1000 * MIN_BUMP;
 
 /// The highest revision under any cluster ID. Each restore changes the ID, but clients have seen all of them.
-fn highest_ever(remains: &Remains<'_>, known: &Remembered, at_least: u64) -> u64 {
+fn highest_ever(remains: &Remains<'_>, known: &LastKnownState, at_least: u64) -> u64 {
     let in_backups = remains.backups().iter().map(|other| other.manifest.highest_seen_revision());
     remains.data_dirs().map(|data_dir| data_dir.revision).chain(in_backups).fold(at_least.max(known.revision), u64::max)
 }
@@ -24,7 +24,7 @@ fn default_bump(ever: u64) -> u64 {
 }
 
 /// The revision to which a data directory at `revision` is raised. `highest`: the highest known one of its cluster.
-pub(super) fn raised(revision: u64, highest: u64, remains: &Remains<'_>, known: &Remembered) -> u64 {
+pub(super) fn raised(revision: u64, highest: u64, remains: &Remains<'_>, known: &LastKnownState) -> u64 {
     revision.saturating_add(default_bump(highest_ever(remains, known, highest.max(revision))))
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::base::hash::sha256_hex;
-use crate::cluster::observed::Standing;
+use crate::cluster::observed::MemberHealth;
 use crate::host::service::{self, ServiceState};
 use crate::host::settings::ConfigState;
 use crate::host::settings::writer::Edit;
@@ -79,7 +79,7 @@ impl SettingsApply {
         if !edits.is_empty() || member.is_outdated() || may_be_outdated {
             return Ok(Next::Apply(edits.into_iter().map(|edit| placed(edit, member.config)).collect()));
         }
-        if member.status.is_some_and(|status| status.standing == Standing::Healthy) {
+        if member.status.is_some_and(|status| status.standing == MemberHealth::Healthy) {
             return Ok(Next::Nothing);
         }
         Ok(match self.failure(&member) {
@@ -106,9 +106,9 @@ pub fn rollback(context: &StepContext<'_>, reason: &str) -> Call {
     reconfigure(context, Reconfiguration::Restore { reason: reason.to_owned() })
 }
 
-fn reconfigure(context: &StepContext<'_>, what: Reconfiguration) -> Call {
+fn reconfigure(context: &StepContext<'_>, change: Reconfiguration) -> Call {
     let id = sha256_hex(context.step.as_bytes()).chars().take(12).collect();
-    observation::slow_host_call(context, op::Reconfigure { id, change: what }, CALL_TIMEOUT)
+    observation::slow_host_call(context, op::Reconfigure { id, change }, CALL_TIMEOUT)
 }
 
 fn has_exited(service: &ServiceState) -> bool {
@@ -118,10 +118,10 @@ fn has_exited(service: &ServiceState) -> bool {
 /// kubelet would restart etcd as soon as its manifest changes, so the new manifest is written next to it.
 fn placed(edit: Edit, config: &ConfigState) -> SettingsEdit {
     let is_manifest = config.manifest().is_some_and(|manifest| manifest.target == edit.path);
-    match config.later.as_ref().filter(|_| is_manifest) {
+    match config.pending_manifest.as_ref().filter(|_| is_manifest) {
         Some(later) => SettingsEdit {
             path: later.path.clone(),
-            expected: FileState::from_content(later.there.then_some(edit.before.as_str())),
+            expected: FileState::from_content(later.exists.then_some(edit.before.as_str())),
             content: edit.after,
         },
         None => SettingsEdit::new(edit, config),
@@ -155,7 +155,7 @@ impl Action for SettingsApply {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let Some(host) = context.host else { return Vec::new() };
-        let (place, afterwards) = service::manager(host).settings_by_hand();
+        let (place, afterwards) = service::manager(host).settings_hint();
         let place = host.service.env_file.as_deref().unwrap_or(place);
         let change = Change::parse(&self.set, &self.unset).unwrap_or_default();
         let lines = change.0.iter().map(|(name, value)| match value {

@@ -133,7 +133,7 @@ fn inspected<'a>(host: &'a str, service: &'a ServiceState) -> Inspected<'a> {
 }
 
 fn is_readable(name: &str, service: &ServiceState) -> bool {
-    group_of(name).into_iter().all(|name| match service.known(name) {
+    group_of(name).into_iter().all(|name| match service.known_setting(name) {
         Known::Value(_) => service.settings.get(name).is_some_and(|set| catalog::expected(name, set).is_none()),
         Known::Unset => true,
         Known::NotUnderstood(_) => false,

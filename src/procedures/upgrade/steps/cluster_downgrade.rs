@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations};
 use crate::step::{Action, ActionKind, Probe, StepContext, conflict, membership, not_yet, unknown};
@@ -50,7 +50,7 @@ impl Action for ClusterDowngrade {
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok()?;
-        let through = observed.members.iter().find(|member| member.standing == Standing::Healthy)?;
+        let through = observed.members.iter().find(|member| member.standing == MemberHealth::Healthy)?;
         Some(context.call(CallTarget::Etcd { endpoint: through.endpoint.clone(), op: self.op() }))
     }
 
@@ -78,7 +78,7 @@ pub const CANCEL_DOWNGRADE: ActionKind = ActionKind::new::<CancelDowngrade>("clu
 /// A member whose version reports downgrades.
 fn reporting(observed: &Observed) -> Option<&MemberState> {
     let reports = |version: Version| version >= Version::new(3, 6, 0);
-    let mut members = observed.members.iter().filter(|member| member.standing == Standing::Healthy);
+    let mut members = observed.members.iter().filter(|member| member.standing == MemberHealth::Healthy);
     members.find(|member| member.version.is_some_and(reports))
 }
 

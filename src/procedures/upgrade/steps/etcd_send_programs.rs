@@ -118,8 +118,8 @@ impl Action for SendBinaries {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let [server, ..] =
             BINARIES.map(|binary| observations.stat(context.host_name(), &place(context, binary, &self.version)));
-        let binary = EtcdBinary::Uploaded(place(context, BINARIES[0], &self.version));
-        let trial = op::CheckFlags { binary, flags: Vec::new() };
+        let sent_binary = EtcdBinary::Uploaded(place(context, BINARIES[0], &self.version));
+        let trial = op::CheckFlags { binary: sent_binary, flags: Vec::new() };
         let (message, missing) =
             (observations.query_host(context.host_name(), trial), self.next_missing(context, observations));
         server?;

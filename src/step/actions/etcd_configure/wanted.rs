@@ -9,7 +9,7 @@ use crate::cluster::upgrade;
 use crate::cluster::version::NoVersion;
 use crate::host::settings::called::AdvertisedUrl;
 use crate::host::settings::writer::WantedSettings;
-use crate::host::settings::{ConfigState, renamed, variable_of};
+use crate::host::settings::{ConfigState, env_var_name, renamed};
 use crate::step::StepContext;
 
 /// The setting with which etcd finds the members of a new cluster through DNS.
@@ -137,7 +137,7 @@ impl EtcdConfigure {
     pub(super) fn env_file_lines(&self, context: &StepContext<'_>) -> Vec<String> {
         let set = self.requested_settings(context);
         let mut lines: Vec<String> =
-            set.iter().map(|(key, value)| format!("{}=\"{value}\"", variable_of(key))).collect();
+            set.iter().map(|(key, value)| format!("{}=\"{value}\"", env_var_name(key))).collect();
         if set.contains_key("initial-cluster") {
             lines.push("no ETCD_DISCOVERY…".to_owned());
         }

@@ -8,19 +8,19 @@ use crate::step::{StepContext, membership};
 
 /// The member's name in the unit, or else the host's name.
 pub(crate) fn member_name(service: &ServiceState, context: &StepContext<'_>) -> String {
-    service.known("name").value().unwrap_or_else(|| context.host_name()).to_owned()
+    service.known_setting("name").value().unwrap_or_else(|| context.host_name()).to_owned()
 }
 
 /// The unit's peer URLs, or `None` if they are all loopback and the inventory's URL is not.
 fn advertised_peer_urls<'s>(service: &'s ServiceState, context: &StepContext<'_>) -> Option<&'s str> {
-    let urls = service.known("initial-advertise-peer-urls").value()?;
+    let urls = service.known_setting("initial-advertise-peer-urls").value()?;
     let in_inventory = context.host.and_then(|host| host.peer_url.as_deref());
     (!is_loopback_only(urls) || in_inventory.is_none_or(is_loopback_only)).then_some(urls)
 }
 
 /// Whether the host has a usable peer URL. Settings that are not understood are not reported as missing.
 pub(crate) fn is_configured(service: &ServiceState, context: &StepContext<'_>) -> bool {
-    let is_unknown = matches!(service.known("initial-advertise-peer-urls"), Known::NotUnderstood(_));
+    let is_unknown = matches!(service.known_setting("initial-advertise-peer-urls"), Known::NotUnderstood(_));
     advertised_peer_urls(service, context).is_some()
         || is_unknown && context.host.is_some_and(|host| host.peer_url.is_some())
 }
@@ -30,7 +30,7 @@ pub(crate) fn is_configured(service: &ServiceState, context: &StepContext<'_>) -
 /// URLs that match the listen address are preferred, because the unit's value can be stale after a `member update`.
 /// Otherwise the unit takes precedence over the inventory, unless it has only loopback URLs.
 pub(crate) fn initial_cluster_entry(service: &ServiceState, context: &StepContext<'_>) -> String {
-    let listen = service.known(FOR_PEERS).value();
+    let listen = service.known_setting(FOR_PEERS).value();
     let listened_on = |urls: &[String]| -> Vec<String> {
         let matching = urls.iter().filter(|url| AdvertisedUrl::by_peers(url).is_served_by(listen));
         matching.cloned().collect()

@@ -48,7 +48,7 @@ fn removed_override_applies_until_restart() {
             settings: runs_with.iter().map(set).collect(),
             ..ServiceState::default()
         };
-        service.at_next_start = settings::changes(&service.settings, &configured);
+        service.at_next_start = settings::diff_settings(&service.settings, &configured);
         assert_eq!(is_debug_until_restart(&service), left, "{runs_with:?} {configured:?}");
         service.exists = true;
         assert_eq!(summary(&service, "etcd-1", "debug").contains("until etcd restarts"), left);
@@ -81,7 +81,7 @@ fn unreadable_process_has_an_unknown_log_level() {
     let service = ServiceState {
         active: "active".to_owned(),
         main_pid: Some(41),
-        process_unread: Some("cannot be read".to_owned()),
+        process_read_error: Some("cannot be read".to_owned()),
         ..ServiceState::default()
     };
     assert!(!is_debug_until_restart(&service));
@@ -185,7 +185,7 @@ fn inventory_peer_url_is_preferred_to_loopback() {
 #[test]
 fn unparsed_settings_fall_back_to_the_inventory() {
     let found = [("name", "container"), ("initial-advertise-peer-urls", "http://10.0.0.9:2380")];
-    let doubts = vec![settings::Doubt::of_all("an `eval` may set anything")];
+    let doubts = vec![settings::Doubt::about_all_settings("an `eval` may set anything")];
     let unit = ServiceState {
         settings: found.iter().map(set).collect(),
         config: settings::ConfigState { doubts, ..settings::ConfigState::default() }.into(),

@@ -6,7 +6,7 @@ use super::*;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::host::settings::container::Container;
 use crate::op::host::search_log::{RecentLine, RecentLog};
 
@@ -41,7 +41,7 @@ impl Fixture {
         let row = |number: u64| MemberState {
             member: Some(member(number)),
             host: Some(format!("etcd-{number}")),
-            standing: if number == 3 { Standing::Unhealthy } else { Standing::Healthy },
+            standing: if number == 3 { MemberHealth::Unhealthy } else { MemberHealth::Healthy },
             ..MemberState::unreachable(&format!("http://etcd-{number}:2379"))
         };
         let members = (1..=3).map(row).collect();
@@ -130,7 +130,7 @@ fn messages_about_others_and_repaired_faults_are_not_blamed() {
     assert_eq!(restarted.cause(), None, "logged before the restart");
 
     let mut peer_is_down = Fixture::new().logs("etcd-3", 1, &[TIMEOUT]);
-    peer_is_down.observed.members[0].standing = Standing::Unreachable;
+    peer_is_down.observed.members[0].standing = MemberHealth::Unreachable;
     assert_eq!(peer_is_down.cause(), None);
 }
 

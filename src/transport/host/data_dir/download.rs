@@ -19,8 +19,9 @@ impl HostCall<'_> {
         let Some(data) = &service.data_dir else { return Ok(()) };
         let member = format!("{data}/member");
         let log = service.wal_dir.clone().unwrap_or_else(|| format!("{member}/wal"));
-        let state = self.listing(&member, &log).await?.database_state;
-        if state.is_empty() || lock(&self.state.judged).downloaded.get(&member).is_some_and(|(then, _)| *then == state)
+        let state = self.list_files(&member, &log).await?.database_state;
+        if state.is_empty()
+            || lock(&self.state.data_dir_cache).downloaded.get(&member).is_some_and(|(then, _)| *then == state)
         {
             return Ok(());
         }
@@ -32,7 +33,7 @@ impl HostCall<'_> {
         };
         let (mut file, mut offset) = (tempfile::tempfile().map_err(failed)?, 0);
         loop {
-            let (bytes, size) = self.range(&format!("{member}/snap/db"), offset, PART).await?;
+            let (bytes, size) = self.read_range(&format!("{member}/snap/db"), offset, PART).await?;
             file.write_all(&bytes).map_err(failed)?;
             offset += bytes.len() as u64;
             self.watch.bytes(offset, Some(size));
@@ -44,15 +45,17 @@ impl HostCall<'_> {
         let read =
             tokio::task::spawn_blocking(move || summary::read(&source, depth).map_err(|damage| damage.to_string()));
         let found = read.await.map_err(|error| failed(io::Error::other(error)))?;
-        lock(&self.state.judged).downloaded.insert(member, (state, found));
+        lock(&self.state.data_dir_cache).downloaded.insert(member, (state, found));
         Ok(())
     }
 
     /// Completes a partial read. A database that has changed since the download began stays unverified.
     pub(super) fn apply_download(&self, dir: &MemberDir<'_>, judged: &mut Judged) {
-        let known = lock(&self.state.judged);
+        let known = lock(&self.state.data_dir_cache);
         let found = known.downloaded.get(dir.member).filter(|(then, _)| *then == dir.listing.database_state);
-        if let Some((_, found)) = found.filter(|_| judged.database.as_ref().is_some_and(|summary| !summary.whole)) {
+        if let Some((_, found)) =
+            found.filter(|_| judged.database.as_ref().is_some_and(|summary| !summary.fully_verified))
+        {
             (judged.database, judged.database_damage) = (found.clone().ok(), found.clone().err());
         }
     }

@@ -42,7 +42,7 @@ struct MemberDir<'a> {
 
 impl MemberDir<'_> {
     /// The index of the last entry in the raft snapshot. The WAL may no longer contain that entry.
-    fn covered(&self) -> u64 {
+    fn snapshot_index(&self) -> u64 {
         self.snap.as_ref().map_or(0, |snap| snap.at.index)
     }
 }
@@ -54,17 +54,17 @@ impl HostCall<'_> {
         if let Some((fault, reason)) = service.unknown_data_reason() {
             return Err(self.error(fault, reason));
         }
-        let mut data_dir = beginning(&service);
+        let mut data_dir = initial_state(&service);
         let Some(data) = service.data_dir.clone() else {
             return Ok(data_dir);
         };
         let log = service.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
         let member = format!("{data}/member");
-        let listing = self.listing(&member, &log).await?;
+        let listing = self.list_files(&member, &log).await?;
         data_dir.has_data &= !listing.is_nothing();
-        let mut is_young = false;
+        let mut has_no_snapshot = false;
         if data_dir.has_data {
-            let dir = self.read(&mut data_dir, (&member, &log), listing).await?;
+            let dir = self.read_member_dir(&mut data_dir, (&member, &log), listing).await?;
             if let Some(other) = dir.listing.other_log.as_ref().filter(|_| !data_dir.damage.is_empty()) {
                 data_dir.notes.push(format!(
                     "the unit has its log in {log}, and there is another one in {other}, as a restore without --wal-dir leaves it"
@@ -76,10 +76,10 @@ impl HostCall<'_> {
                     None => data_dir.notes.extend(verdict::describe_exit(&dir.listing)),
                 }
             }
-            is_young = dir.covered() == 0;
+            has_no_snapshot = dir.snapshot_index() == 0;
             let is_behind = data_dir.consistent_index < data_dir.last_index || !data_dir.database_intact;
             // etcd replaces a missing database with an empty one before it fails.
-            let is_replaced = data_dir.consistent_index == 0 && data_dir.revision == 0 && !is_young;
+            let is_replaced = data_dir.consistent_index == 0 && data_dir.revision == 0 && !has_no_snapshot;
             if data_dir.member.is_some() && is_behind && (!data_dir.is_intact() || is_replaced) {
                 self.read_whole_wal(&mut data_dir, dir).await;
             }
@@ -87,7 +87,7 @@ impl HostCall<'_> {
         }
         // If `data-dir` points to the wrong directory, etcd creates new data there and the old data still exists. A
         // restore that was abandoned before it started etcd also leaves old data.
-        let is_new = is_young || !data_dir.has_served();
+        let is_new = has_no_snapshot || !data_dir.has_served();
         if data_dir.is_intact() && is_new || !data_dir.is_intact() && !data_dir.running {
             self.put_aside(&mut data_dir, &data, &service).await?;
         }
@@ -95,7 +95,7 @@ impl HostCall<'_> {
     }
 
     /// Reads one `member` directory, and adds the results to `data_dir`.
-    async fn read<'a>(
+    async fn read_member_dir<'a>(
         &self,
         data_dir: &mut DataDirState,
         (member, log): (&'a str, &'a str),
@@ -105,12 +105,12 @@ impl HostCall<'_> {
         data_dir.notes.extend(notes);
         let dir = MemberDir { member, log, live: data_dir.running, listing, snap };
         let mut names: Vec<_> = dir.listing.segments.keys().copied().collect();
-        if let Err(reason) = wal::needed(&mut names, dir.covered()) {
+        if let Err(reason) = wal::needed(&mut names, dir.snapshot_index()) {
             data_dir.damage.push(reason);
             names.sort_unstable();
             names.drain(..names.len().saturating_sub(1));
         }
-        let (mut judged, note) = self.judge_files(&dir, &names).await?;
+        let (mut judged, note) = self.check_files(&dir, &names).await?;
         data_dir.notes.extend(note);
         self.apply_download(&dir, &mut judged);
         verdict::fill(data_dir, &dir, &judged);
@@ -118,7 +118,7 @@ impl HostCall<'_> {
     }
 
     /// Checks the database and the WAL segments `names`. Also returns a note if parts were not read.
-    async fn judge_files(
+    async fn check_files(
         &self,
         dir: &MemberDir<'_>,
         names: &[SegmentName],
@@ -136,7 +136,7 @@ impl HostCall<'_> {
         dir.listing.database_state.clear();
         let mut names: Vec<SegmentName> = dir.listing.segments.keys().copied().collect();
         while !names.is_empty() {
-            let judged = match self.judge_files(&dir, &names).await {
+            let judged = match self.check_files(&dir, &names).await {
                 Ok((judged, _)) => judged,
                 Err(error) => {
                     return data_dir.notes.push(format!("failed to read the older WAL entries: {}", error.message));
@@ -154,14 +154,14 @@ impl HostCall<'_> {
         }
     }
 
-    async fn listing(&self, member: &str, log: &str) -> Result<Listing, CallError> {
+    async fn list_files(&self, member: &str, log: &str) -> Result<Listing, CallError> {
         let functions = [manager(&self.state.host).script(), read_data_dir::FUNCTIONS];
         let list = Script::new(&functions, "op_list").with("member", member).with("log", log);
         Ok(Listing::read(&self.run_query(&list).await?))
     }
 
     /// Reads `length` bytes of a file from `offset` on, fewer at its end. Also returns the size of the file.
-    pub(super) async fn range(&self, path: &str, offset: u64, length: u64) -> Result<(Vec<u8>, u64), CallError> {
+    pub(super) async fn read_range(&self, path: &str, offset: u64, length: u64) -> Result<(Vec<u8>, u64), CallError> {
         let part = Script::new(&[read_data_dir::FUNCTIONS], "op_range")
             .with("path", path)
             .with("offset", offset)
@@ -185,7 +185,7 @@ impl HostCall<'_> {
             let known = listing.newest_snap.as_ref().filter(|_| torn.is_empty());
             let bytes = match known.filter(|bytes| bytes.len() as u64 == *size) {
                 Some(bytes) => bytes.clone(),
-                None => self.range(&format!("{dir}/{name}"), 0, *size).await?.0,
+                None => self.read_range(&format!("{dir}/{name}"), 0, *size).await?.0,
             };
             match wal::read_snap(&bytes) {
                 Ok(snap) => return Ok((Some(snap), torn)),
@@ -196,7 +196,7 @@ impl HostCall<'_> {
     }
 }
 
-fn beginning(service: &ServiceState) -> DataDirState {
+fn initial_state(service: &ServiceState) -> DataDirState {
     DataDirState {
         data_dir: service.data_dir.clone(),
         wal_dir: service.wal_dir.clone(),

@@ -41,10 +41,10 @@ impl HostCall<'_> {
         let Some((_, reader)) = READERS.iter().find(|(machine, _)| *machine == listing.machine) else {
             return Ok(None);
         };
-        let state = format!("{} {} {} {names:?}", listing.database_state, dir.covered(), listing.log_state);
+        let state = format!("{} {} {} {names:?}", listing.database_state, dir.snapshot_index(), listing.log_state);
         let place = (dir.member.to_owned(), dir.log.to_owned());
         {
-            let judged = lock(&self.state.judged);
+            let judged = lock(&self.state.data_dir_cache);
             if judged.unable {
                 return Ok(None);
             }
@@ -57,7 +57,7 @@ impl HostCall<'_> {
         let task = Task {
             seconds: seconds.saturating_sub((seconds / REST.0).max(REST.1)).max(1),
             live: dir.live,
-            covered: dir.covered(),
+            covered: dir.snapshot_index(),
             database: if there { format!("{}/snap/db", dir.member) } else { String::new() },
             log: dir.log.to_owned(),
             segments: names.iter().map(ToString::to_string).collect(),
@@ -67,13 +67,14 @@ impl HostCall<'_> {
         let frame = self.run(self.scripts().step(&judge, Feed::Bytes(reader.to_vec()))).await?;
         let response = frame.text("judged").unwrap_or_default();
         let Ok(found) = serde_json::from_str::<Judged>(&response) else {
-            lock(&self.state.judged).unable = true;
+            lock(&self.state.data_dir_cache).unable = true;
             return Ok(None);
         };
         // Parts that were skipped for lack of time are read again.
-        let is_whole = found.database.as_ref().map_or(found.database_damage.is_some(), |summary| summary.whole);
-        if is_whole && !listing.database_state.is_empty() {
-            lock(&self.state.judged).known.insert(place, (state, found.clone()));
+        let is_intact =
+            found.database.as_ref().map_or(found.database_damage.is_some(), |summary| summary.fully_verified);
+        if is_intact && !listing.database_state.is_empty() {
+            lock(&self.state.data_dir_cache).known.insert(place, (state, found.clone()));
         }
         Ok(Some(found))
     }

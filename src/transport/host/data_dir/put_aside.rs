@@ -87,7 +87,7 @@ impl HostCall<'_> {
         data: &str,
         service: &ServiceState,
     ) -> Result<(), CallError> {
-        let separate = service.wal_dir.as_ref().filter(|_| service.log_inside().is_none());
+        let separate = service.wal_dir.as_ref().filter(|_| service.nested_wal_dir().is_none());
         let log = separate.map_or("", String::as_str);
         let query = Script::new(&[OWNER, read_data_dir::FUNCTIONS], "op_old_data")
             .with("data", data)
@@ -98,15 +98,15 @@ impl HostCall<'_> {
         let old_logs = frame.all_texts("old_log");
         for old in all(&frame) {
             let member = old.member();
-            let logs: Vec<String> = match (service.log_inside(), separate) {
+            let logs: Vec<String> = match (service.nested_wal_dir(), separate) {
                 (Some(inside), _) => old.log_inside(inside).into_iter().collect(),
                 (None, Some(log)) => std::iter::once(log).chain(&old_logs).cloned().collect(),
                 (None, None) => vec![format!("{member}/wal")],
             };
             for log in logs {
-                let listing = self.listing(&member, &log).await?;
+                let listing = self.list_files(&member, &log).await?;
                 let mut other = DataDirState { has_data: true, ..DataDirState::default() };
-                self.read(&mut other, (&member, &log), listing).await?;
+                self.read_member_dir(&mut other, (&member, &log), listing).await?;
                 // Only the revision of the database in use is compared: the log in use may not belong to it.
                 let older = other.cluster == data_dir.cluster && other.revision_after_replay() < data_dir.revision;
                 let further = !data_dir.is_intact()
@@ -135,7 +135,7 @@ impl HostCall<'_> {
 
 /// `logs`: the separate log that etcd uses, and the one that fits.
 fn found(old: &Old, data_dir: DataDirState, logs: Option<(&String, String)>) -> SetAsideData {
-    let (with_log, log) = match logs {
+    let (uses_current_wal, wal_dir) = match logs {
         Some((own, fitting)) if *own == fitting => (true, None),
         Some((_, fitting)) => (false, Some(fitting)),
         None => (false, None),
@@ -158,8 +158,8 @@ fn found(old: &Old, data_dir: DataDirState, logs: Option<(&String, String)>) -> 
         voters: data_dir.voters,
         leased: data_dir.leased,
         recent_writes: data_dir.recent_writes,
-        uses_current_wal: with_log,
-        wal_dir: log,
+        uses_current_wal,
+        wal_dir,
     }
 }
 
@@ -180,10 +180,10 @@ mod tests {
     #[test]
     fn a_dir_named_member_is_part_of_a_data_directory() {
         let old = |text: &str| Old::read(text).unwrap();
-        let whole = old("9 data /var/lib/etcd/default 1");
-        assert_eq!((whole.far, whole.path.as_str()), (false, "/var/lib/etcd/default 1"));
-        assert_eq!(whole.member(), "/var/lib/etcd/default 1/member");
-        assert_eq!(whole.log_inside("wal").unwrap(), "/var/lib/etcd/default 1/wal");
+        let intact = old("9 data /var/lib/etcd/default 1");
+        assert_eq!((intact.far, intact.path.as_str()), (false, "/var/lib/etcd/default 1"));
+        assert_eq!(intact.member(), "/var/lib/etcd/default 1/member");
+        assert_eq!(intact.log_inside("wal").unwrap(), "/var/lib/etcd/default 1/wal");
         let part = old("9 far-member /root/member.old\n");
         assert!(part.far && part.only_member);
         assert_eq!(part.member(), "/root/member.old");

@@ -24,7 +24,7 @@ fn sound() -> Judged {
             applied_index: 9,
             revision: 5,
             members: (1..=3).map(member).collect(),
-            whole: true,
+            fully_verified: true,
             ..Summary::default()
         }),
         log: ReplayedLog {

@@ -46,7 +46,7 @@ impl HostCall<'_> {
             names.drain(..names.len() - 1);
             format!("only the last segment of the log was read: all of it is {} MB", total >> 20)
         });
-        let mut reader = wal::SegmentReader::new(dir.covered(), applied);
+        let mut reader = wal::SegmentReader::new(dir.snapshot_index(), applied);
         for (place, name) in names.iter().enumerate() {
             let size = sizes.get(name).copied().unwrap_or_default();
             reader.open(*name, size, place + 1 == names.len());
@@ -69,7 +69,7 @@ impl HostCall<'_> {
     ) -> Result<Result<(), wal::Broken>, CallError> {
         let (mut offset, mut piece) = (0, FIRST_PIECE);
         while offset < size {
-            let (bytes, _) = self.range(path, offset, piece.min(size - offset)).await?;
+            let (bytes, _) = self.read_range(path, offset, piece.min(size - offset)).await?;
             if bytes.is_empty() {
                 break;
             }
@@ -106,7 +106,7 @@ impl HostCall<'_> {
         let mut ranges = Ranges::of(size);
         let (mut offset, mut length) = (0, FIRST);
         loop {
-            let (bytes, size) = self.range(path, offset, length).await?;
+            let (bytes, size) = self.read_range(path, offset, length).await?;
             if bytes.is_empty() {
                 return Ok(Err("it ends before its pages do".to_owned()));
             }

@@ -33,9 +33,9 @@ impl HostCall<'_> {
         let mut found = Vec::new();
         for (taken, path, member) in listed.into_iter().take(MOST) {
             let log = format!("{member}/wal");
-            let listing = self.listing(&member, &log).await?;
+            let listing = self.list_files(&member, &log).await?;
             let mut data_dir = DataDirState { has_data: true, ..DataDirState::default() };
-            self.read(&mut data_dir, (&member, &log), listing).await?;
+            self.read_member_dir(&mut data_dir, (&member, &log), listing).await?;
             let backup = UpgradeBackup { path, database: format!("{member}/snap/db"), taken, data_dir };
             let is_usable = backup.is_usable();
             found.push(backup);

@@ -84,8 +84,8 @@ fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog,
     data_dir.kubernetes = summary.kubernetes;
     data_dir.leased.clone_from(&summary.leased);
     data_dir.leased.add_unapplied(&log.leased);
-    data_dir.database_intact = summary.whole;
-    if !summary.whole {
+    data_dir.database_intact = summary.fully_verified;
+    if !summary.fully_verified {
         let reason =
             "only part of the database was read, because the reader could not run on the host or ran out of time";
         data_dir.unread_reason = Some(reason.to_owned());
@@ -113,7 +113,7 @@ fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog,
 
 /// Why log, raft snapshot and database do not match.
 fn between(data_dir: &DataDirState, dir: &MemberDir<'_>, applied: u64) -> Option<String> {
-    let covered = dir.covered();
+    let covered = dir.snapshot_index();
     if covered > applied && applied > 0 && !dir.listing.received.contains_key(&covered) {
         return Some(format!("the database ends at entry {applied}, before the raft snapshot at {covered}"));
     }

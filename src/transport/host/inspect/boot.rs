@@ -6,8 +6,8 @@ use crate::host::service::boot::{BootFault, StorageFault};
 use crate::host::service::{ServiceState, titled};
 
 pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
-    service.boot.extend(frame.non_empty_text("not_at_boot").map(BootFault::UnitDisabled));
-    service.boot.extend(frame.is_yes("no_restart_policy").then_some(BootFault::NoRestartPolicy));
+    service.boot_faults.extend(frame.non_empty_text("not_at_boot").map(BootFault::UnitDisabled));
+    service.boot_faults.extend(frame.is_yes("no_restart_policy").then_some(BootFault::NoRestartPolicy));
     // The data files of such a unit are reported as not checked.
     if frame.is_yes("private_paths") {
         return;
@@ -23,13 +23,13 @@ pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
             "hidden" => StorageFault::Hidden,
             _ => {
                 service
-                    .ground
+                    .start_environment
                     .needs
                     .unchecked
                     .push((Check::DataFiles, Gap::Unavailable(format!("the mount of {directory} is unknown"))));
                 continue;
             }
         };
-        service.boot.push(BootFault::Storage { directory, mount_point: mount_point.to_owned(), fault });
+        service.boot_faults.push(BootFault::Storage { directory, mount_point: mount_point.to_owned(), fault });
     }
 }

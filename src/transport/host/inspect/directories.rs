@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::super::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
-use crate::host::service::{Directories, DirectoryObstacle, NewDirectory, ServiceState, inside, titled};
+use crate::host::service::{Directories, DirectoryObstacle, NewDirectory, ServiceState, strip_dir_prefix, titled};
 use crate::host::settings::ConfigKind;
 use crate::host::settings::unit_paths::UnitPaths;
 use crate::host::systemd::specifier::Specifiers;
@@ -34,7 +34,8 @@ pub(super) fn working_directory(host: &Host, service: &ServiceState, frame: &Fra
     });
     let starts_etcd = config.arguments.first().is_some_and(|program| program.rsplit('/').next() == Some("etcd"));
     let is_binary = service.installed.iter().any(|(path, size)| path.ends_with("/etcd") && *size >= MIN_BINARY);
-    let is_understood = config.container.is_none() && config.doubt_about_start().is_none() && config.lacks.is_empty();
+    let is_understood =
+        config.container.is_none() && config.doubt_about_start().is_none() && config.missing_files.is_empty();
     if changes_directory || !(starts_etcd && is_binary && is_understood) {
         return None;
     }
@@ -64,7 +65,7 @@ fn places(frame: &Frame) -> BTreeMap<String, Place> {
 }
 
 fn is_within(path: &str, directory: &str) -> bool {
-    path == directory || inside(path, directory).is_some()
+    path == directory || strip_dir_prefix(path, directory).is_some()
 }
 
 /// The directories that one stopped unit needs.

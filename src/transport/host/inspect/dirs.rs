@@ -68,13 +68,13 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
     service.data_size = data_size(service, frame);
     service.data_disk = service.data_dir.as_ref().and_then(|path| disk(path, frame));
     service.wal_disk = service.wal_dir.as_ref().and_then(|path| disk(path, frame));
-    service.defrag_left = defrag_left(service, frame);
+    service.defrag_leftovers = defrag_left(service, frame);
     if let Some(path) = &service.wal_dir {
         service.wal_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
     let log = log.filter(|_| service.wal_dir.is_some());
     service.directories = directories::read(host, service, frame);
-    service.cannot_begin = cannot_begin(service, frame, log.as_ref());
+    service.create_data_error = cannot_begin(service, frame, log.as_ref());
     let ours = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
     let holders = titled(frame, "holder").into_iter().filter(|(path, _)| ours.contains(&Some(path)));
     let holders: BTreeSet<String> = holders.map(|(_, holder)| holder.trim().to_owned()).collect();
@@ -85,7 +85,7 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
         (service.data_dir.as_ref() == Some(&dir)).then_some(index)
     });
     service.ids = member_ids(service, frame);
-    service.ground = ground(host, service, frame, working);
+    service.start_environment = ground(host, service, frame, working);
 }
 
 fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
@@ -115,7 +115,7 @@ fn ground(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&s
     let usual = data.as_ref().map(|data| format!("{}/member/wal", data.path));
     let log = dir("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != usual.as_ref());
     // k3s runs etcd in its own process.
-    let runs = (service.main_pid.is_some() || frame.bytes("held").is_some()) && service.process_unread.is_none();
+    let runs = (service.main_pid.is_some() || frame.bytes("held").is_some()) && service.process_read_error.is_none();
     // The script also reports the host's unrelated directory at the path that the data has in a container.
     let named = |path: &String| {
         let outside = service.config.mounts().and_then(|mounts| mounts.outside(path));

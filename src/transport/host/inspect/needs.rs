@@ -170,7 +170,7 @@ fn full(service: &ServiceState, frame: &Frame) -> Option<String> {
 fn data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'static str> {
     let data = service.data_dir.as_deref().filter(|path| path.starts_with('/'));
     let data = data.ok_or("the data directory is unknown")?;
-    let on_disk = frame.text("on_disk").filter(|_| service.process_unread.is_none()).ok_or(NEEDS_ROOT)?;
+    let on_disk = frame.text("on_disk").filter(|_| service.process_read_error.is_none()).ok_or(NEEDS_ROOT)?;
     let wal_dir = service.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
     if !wal_dir.starts_with('/') {
         return Err("wal-dir is a relative path");

@@ -20,7 +20,7 @@ pub(super) fn read(service: &mut ServiceState, next: &ConfigState, frame: &Frame
             service.settings = running::read(&environment, &command, service.version, &file, next);
         }
         None => {
-            service.process_unread = Some(format!(
+            service.process_read_error = Some(format!(
                 "what etcd (process {pid}) was started with cannot be read from /proc/{pid}: that takes the rights of root or of etcd's own user (`become: sudo` in the inventory)"
             ));
         }
@@ -48,7 +48,7 @@ mod tests {
             ConfigState { settings: BTreeMap::from([("log-level".to_owned(), setting)]), ..ConfigState::default() };
         let mut service = ServiceState { main_pid: Some(41), ..ServiceState::default() };
         read(&mut service, &unit, &frame);
-        service.at_next_start = settings::changes(&service.settings, &unit.settings);
+        service.at_next_start = settings::diff_settings(&service.settings, &unit.settings);
         service
     }
 
@@ -56,13 +56,13 @@ mod tests {
     fn an_unreadable_process_does_not_count_as_up_to_date() {
         let whole = service_state("environ:21\nETCD_LOG_LEVEL=debug\0\ncmdline:5\netcd\0\n");
         assert_eq!(whole.settings["log-level"].value, "debug");
-        assert_eq!((whole.process_unread.as_ref(), whole.outdated("log-level")), (None, Some(true)));
+        assert_eq!((whole.process_read_error.as_ref(), whole.is_outdated("log-level")), (None, Some(true)));
         for records in ["", "cmdline:5\netcd\0\n", "environ:21\nETCD_LOG_LEVEL=debug\0\n", "environ:0\n\ncmdline:0\n\n"]
         {
             let unread = service_state(records);
-            let reason = unread.process_unread.clone().unwrap();
+            let reason = unread.process_read_error.clone().unwrap();
             assert!(reason.contains("(process 41)") && reason.contains("become: sudo"), "{reason}");
-            assert_eq!(unread.outdated("log-level"), None, "{records}");
+            assert_eq!(unread.is_outdated("log-level"), None, "{records}");
         }
     }
 }

@@ -2,13 +2,13 @@
 
 use crate::cluster::observed::Symptom;
 use crate::op::Fault;
-use crate::transport::causes;
+use crate::transport::error_chain;
 use crate::transport::target::DialError;
 
 /// The error with all its causes, without repetitions.
 pub(super) fn chain(error: &openssh::Error) -> String {
     let mut text = String::new();
-    for cause in causes(error).skip(1) {
+    for cause in error_chain(error).skip(1) {
         let line = cause.to_string().trim().replace("\r\n", "; ").replace('\n', "; ");
         if !text.contains(&line) {
             if !text.is_empty() {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use openssh::Session;
 
-use crate::transport::SUSPICIOUS;
+use crate::transport::SILENCE_THRESHOLD;
 use crate::transport::silence::{Silence, SilenceLimits};
 
 /// ssh makes a connection in much less than a second, a busy host in a few.
@@ -48,7 +48,7 @@ enum PortState {
     #[default]
     NotYet,
     Reachable,
-    Unanswered(Instant),
+    Unreachable(Instant),
 }
 
 impl Availability {
@@ -63,8 +63,8 @@ impl Availability {
     /// Neither etcd's port nor, a moment ago, the ssh port has responded: callers stop waiting. `etcd_silence`: for how long etcd's port on the
     /// host has not responded.
     pub(super) fn is_unreachable(&self, etcd_silence: Duration) -> bool {
-        let unanswered = matches!(self.probe, PortState::Unanswered(at) if at.elapsed() < FRESH);
-        unanswered && etcd_silence >= SUSPICIOUS
+        let unanswered = matches!(self.probe, PortState::Unreachable(at) if at.elapsed() < FRESH);
+        unanswered && etcd_silence >= SILENCE_THRESHOLD
     }
 
     /// How long to probe the ssh port; `None`: no probe is needed.
@@ -74,13 +74,13 @@ impl Availability {
         }
         match self.probe {
             PortState::NotYet => Some(PROBE),
-            PortState::Unanswered(_) => Some(PROBE_AGAIN),
+            PortState::Unreachable(_) => Some(PROBE_AGAIN),
             PortState::Reachable => None,
         }
     }
 
     pub(super) fn probed(&mut self, answered: bool) {
-        self.probe = if answered { PortState::Reachable } else { PortState::Unanswered(Instant::now()) };
+        self.probe = if answered { PortState::Reachable } else { PortState::Unreachable(Instant::now()) };
     }
 
     /// A connection is being made.
@@ -118,12 +118,14 @@ mod tests {
         assert_eq!(availability.probe_time(PROBE_AFTER), Some(PROBE));
         availability.probed(false);
         assert!(!availability.is_unreachable(PROBE_AFTER), "etcd's port may still answer");
-        assert!(availability.is_unreachable(SUSPICIOUS) && availability.probe_time(SUSPICIOUS).is_none());
+        assert!(availability.is_unreachable(SILENCE_THRESHOLD) && availability.probe_time(SILENCE_THRESHOLD).is_none());
         assert!(!availability.is_unreachable(Duration::ZERO), "its etcd has answered");
-        availability.probe = PortState::Unanswered(Instant::now().checked_sub(FRESH).unwrap());
-        assert!(!availability.is_unreachable(SUSPICIOUS), "it may have come back");
-        assert_eq!(availability.probe_time(SUSPICIOUS), Some(PROBE_AGAIN));
+        availability.probe = PortState::Unreachable(Instant::now().checked_sub(FRESH).unwrap());
+        assert!(!availability.is_unreachable(SILENCE_THRESHOLD), "it may have come back");
+        assert_eq!(availability.probe_time(SILENCE_THRESHOLD), Some(PROBE_AGAIN));
         availability.probed(true);
-        assert!(!availability.is_unreachable(SUSPICIOUS) && availability.probe_time(SUSPICIOUS).is_none());
+        assert!(
+            !availability.is_unreachable(SILENCE_THRESHOLD) && availability.probe_time(SILENCE_THRESHOLD).is_none()
+        );
     }
 }

@@ -10,7 +10,7 @@ use super::sessions::Slot;
 use super::{Connection, GLANCE, PROXIED_CONTACT, not_sent_error};
 use crate::cluster::observed::Symptom;
 use crate::op::{CallError, Fault};
-use crate::transport::host::AT_ONCE;
+use crate::transport::host::MAX_CONCURRENT_CALLS;
 use crate::transport::host::wire::Pipes;
 use crate::transport::lock;
 
@@ -64,7 +64,7 @@ impl Connection {
         if let Some(connection) = login.as_ref().and_then(Login::connection) {
             sessions.add(&connection);
             *login = None;
-        } else if sessions.connections() < AT_ONCE {
+        } else if sessions.connections() < MAX_CONCURRENT_CALLS {
             *login = Some(Login::current(login.take(), || self.log_in(settings, PROXIED_CONTACT)));
         }
     }

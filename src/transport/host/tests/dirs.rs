@@ -38,7 +38,7 @@ async fn a_log_configured_at_its_default_place_is_part_of_the_data() {
     for (log, inside) in [("member/wal", None), ("wal", Some("wal"))] {
         let flags = [format!("--data-dir={data}"), format!("--wal-dir={data}/{log}")];
         let found = inspect_service(&world, &flags).await;
-        assert_eq!(found.log_inside(), inside);
+        assert_eq!(found.nested_wal_dir(), inside);
         assert_eq!(found.wal_dir.is_some(), inside.is_some());
         // After a change the service is inspected again.
         world.change(run("true"), log.rsplit('/').next().unwrap()).await.unwrap();
@@ -54,7 +54,7 @@ async fn what_a_failed_defragmentation_has_left_is_found_and_one_that_runs_is_no
     write(&left, "half a database");
     let open = fs::File::create(&written).unwrap();
     let found = inspect_service(&world, &[format!("--data-dir={}", world.path("data"))]).await;
-    assert_eq!(found.defrag_left, [(left, 15)].into());
+    assert_eq!(found.defrag_leftovers, [(left, 15)].into());
     let disk = found.data_disk.unwrap();
     assert!(disk.free <= disk.total && disk.total > 1 << 20, "{disk:?}");
     drop(open);
@@ -69,7 +69,7 @@ async fn a_link_to_the_data_is_followed_and_leads_to_a_dir_when_the_data_is_move
     let flags = [format!("--data-dir={link}/"), format!("--wal-dir={link}/wal")];
     let found = inspect_service(&world, &flags).await;
     assert!(found.data_dir_exists && !found.data_dir_empty, "{found:?}");
-    assert_eq!(found.log_inside(), Some("wal"));
+    assert_eq!(found.nested_wal_dir(), Some("wal"));
     assert_eq!((found.data_dir.as_ref(), found.data_dir_link.as_ref()), (Some(&data), Some(&link)));
 
     let to = format!("{data}.old");
@@ -79,7 +79,7 @@ async fn a_link_to_the_data_is_followed_and_leads_to_a_dir_when_the_data_is_move
     assert_eq!(fs::read_dir(&link).unwrap().count(), 0, "etcd begins in what the link leads to");
 
     fs::remove_dir(&data).unwrap();
-    let reason = inspect_service(&world, &flags).await.cannot_begin.unwrap();
+    let reason = inspect_service(&world, &flags).await.create_data_error.unwrap();
     assert!(reason.contains("which does not exist"), "{reason}");
 }
 
@@ -130,7 +130,11 @@ async fn the_log_is_searched_only_for_a_start_or_an_upgrade() {
         write(format!("{data}/member/wal/0-0.wal"), request);
         write(world.path("argv"), format!("{etcd}\n--data-dir={data}\n"));
         let HostResponse::Service(service) = world.ask(query).await.unwrap() else { panic!("no service") };
-        assert_eq!([service.ground.v2_request, service.ground.v2_before_upgrade], expected, "{version}");
+        assert_eq!(
+            [service.start_environment.v2_request, service.start_environment.v2_before_upgrade],
+            expected,
+            "{version}"
+        );
     }
 }
 
@@ -144,7 +148,7 @@ fn a_masked_unit_is_neither_missing_nor_without_data() {
     assert!(!service.exists);
     let (fault, hidden) = service.unknown_data_reason().unwrap();
     assert_eq!(fault, Fault::Masked);
-    for reason in [service.lacks_unit().unwrap(), hidden] {
+    for reason in [service.missing_unit_error().unwrap(), hidden] {
         assert!(reason.ends_with("systemctl unmask etcd.service"), "{reason}");
     }
     // The inventory names its data directory, which does not exist.

@@ -18,7 +18,7 @@ use crate::transport::process;
 
 /// Accounts that do not exist on this machine.
 const ETCD: u32 = 54_321;
-const STRANGER: u32 = 54_322;
+const OTHER_UID: u32 = 54_322;
 
 /// A data directory under `v2/` with one entry of every unsafe kind. The links point to `outside`.
 fn unsafe_archive(outside: &str) -> Vec<u8> {
@@ -36,7 +36,7 @@ fn unsafe_archive(outside: &str) -> Vec<u8> {
         let mut header = Header::from_byte_slice(&head(name, Some(content.len() as u64), 7).unwrap()).clone();
         header.set_entry_type(kind);
         header.set_mode(0o6777);
-        header.set_uid(STRANGER.into());
+        header.set_uid(OTHER_UID.into());
         if matches!(kind, EntryType::Symlink | EntryType::Link) {
             header.set_link_name(outside).unwrap();
         }
@@ -75,7 +75,7 @@ async fn an_archive_creates_only_private_regular_files() {
         files.sort_unstable();
         assert_eq!(files, ["member/snap/db f 600 1", "member/wal/0.wal f 600 1"]);
         assert_eq!(fs::read_to_string(format!("{into}/member/snap/db")).unwrap(), "keys");
-        assert_ne!(fs::metadata(format!("{into}/member/snap/db")).unwrap().uid(), STRANGER);
+        assert_ne!(fs::metadata(format!("{into}/member/snap/db")).unwrap().uid(), OTHER_UID);
     }
     assert!(!fs::exists(&outside).unwrap() && !fs::exists(world.path("escaped")).unwrap());
 }
@@ -109,14 +109,15 @@ async fn old_data_counts_only_if_root_or_etcds_account_owns_it() {
         return;
     }
     let world = World::new();
-    for (name, owner) in [("etcd/of-root", 0), ("etcd/of-etcd", ETCD), ("etcd/planted", STRANGER), ("home/below", ETCD)]
+    for (name, owner) in
+        [("etcd/of-root", 0), ("etcd/of-etcd", ETCD), ("etcd/planted", OTHER_UID), ("home/below", ETCD)]
     {
         data_directory(&world, &format!("lib/{name}"), owner);
     }
     let mixed = data_directory(&world, "lib/etcd/mixed", ETCD);
-    chown(format!("{mixed}/member/snap/db"), Some(STRANGER), None).unwrap();
-    chown(world.path("lib/home"), Some(STRANGER), None).unwrap();
-    for (name, owner) in [("wal.old", ETCD), ("wal.planted", STRANGER)] {
+    chown(format!("{mixed}/member/snap/db"), Some(OTHER_UID), None).unwrap();
+    chown(world.path("lib/home"), Some(OTHER_UID), None).unwrap();
+    for (name, owner) in [("wal.old", ETCD), ("wal.planted", OTHER_UID)] {
         fs::create_dir(world.path(&format!("lib/etcd/{name}"))).unwrap();
         let segment = world.path(&format!("lib/etcd/{name}/0.wal"));
         write(&segment, "log");
@@ -143,7 +144,7 @@ async fn a_directory_of_another_user_is_neither_offered_nor_cleaned() {
     let world = World::new();
     let data = data_directory(&world, "lib/etcd/data", ETCD);
     let own = data_directory(&world, "lib/etcd/data.etcdops-2026-11-20-1304-k3f9.old", ETCD);
-    let planted = data_directory(&world, "lib/etcd/data.etcdops-2026-11-21-1304-k3f9.old", STRANGER);
+    let planted = data_directory(&world, "lib/etcd/data.etcdops-2026-11-21-1304-k3f9.old", OTHER_UID);
     for run in ["2026-11-20-1304-k3f9", "2026-11-21-1304-k3f9"] {
         fs::create_dir_all(world.path(&format!("state/{run}"))).unwrap();
     }
@@ -161,6 +162,6 @@ async fn a_directory_of_another_user_is_neither_offered_nor_cleaned() {
     let HostResponse::DataDir(data_dir) = world.ask(op::ReadDataDir.into()).await.unwrap() else {
         panic!("unexpected answer");
     };
-    let note = format!("Ignored {planted}: it contains data owned by UID {STRANGER}, not by root or etcd's account.");
+    let note = format!("Ignored {planted}: it contains data owned by UID {OTHER_UID}, not by root or etcd's account.");
     assert!(data_dir.notes.contains(&note), "{:?}", data_dir.notes);
 }

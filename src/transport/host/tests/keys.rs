@@ -17,7 +17,7 @@ async fn a_key_is_matched_with_its_certificate_and_is_not_sent() {
     let HostResponse::Service(service) = world.ask(op::InspectService.into()).await.unwrap() else {
         panic!("the reply is not a service");
     };
-    let files = &service.ground.needs.pem;
+    let files = &service.start_environment.needs.pem;
     assert_eq!(files[&both].key_of, Some(vec![both.clone()]));
     assert_eq!(files[&foreign].key_of, Some(Vec::new()));
     assert_eq!(files[&both].certificates.replace('\n', ""), certificate.replace('\n', ""));

@@ -243,13 +243,13 @@ async fn a_directory_that_may_not_be_etcds_is_left_alone() {
             panic!("another answer");
         };
         assert!(state.refusal.as_ref().is_some_and(|reason| reason.contains(expected)), "{expected}: {state:?}");
-        let kept = world.path("archive");
-        write(&kept, "");
+        let archive_path = world.path("archive");
+        write(&archive_path, "");
         let delete = op::DeleteData {
             data_dir,
             wal_dir,
             archive_host: "other".to_owned(),
-            archive_path: kept,
+            archive_path,
             sha256: sha256_hex(b""),
             size: 0,
         };

@@ -114,7 +114,7 @@ async fn a_fence_holds_under_every_name_of_the_cluster() {
     write(&fence, "");
     write(&conf, format!("[Unit]\nAssertPathExists=!{}\n", fence.display()));
     let ask = async |call: &str| {
-        let script = service::of_kind(ServiceKind::Systemd).script().replace("/etc/systemd/system", "$units");
+        let script = service::manager_for_kind(ServiceKind::Systemd).script().replace("/etc/systemd/system", "$units");
         let quoted = crate::base::quote::quote(&dir.display().to_string());
         let values = format!("units={quoted}; root=$units unit=etcd cluster=prod enable=no unfence=no");
         let stubs = "systemctl() { [ \"$1\" != show ] || echo LoadState=loaded; }; as_judged() { :; }; disarm_again() { :; }; patient() { :; }\n\

@@ -54,9 +54,9 @@ async fn a_temporary_stop_ends_with_a_start_unless_a_permanent_one_follows() {
     let start = op::Start { enable: false, unfence: false };
     for ends_it in [stop(None), start.into()] {
         world.ask(stop(Some(3600))).await.unwrap();
-        assert!(service().await.starts_again, "before {ends_it:?}");
+        assert!(service().await.restart_timer_armed, "before {ends_it:?}");
         world.ask(ends_it).await.unwrap();
-        assert!(!service().await.starts_again);
+        assert!(!service().await.restart_timer_armed);
     }
     world.change(stop(Some(1)), "while").await.unwrap();
     let deadline = std::time::Instant::now() + TIMEOUT;

@@ -28,7 +28,7 @@ impl Files {
     fn read_config(&self) -> ConfigState {
         let file = |path: &str, kind| ConfigText::new(path, kind, self.0.get(path).cloned());
         let parts = [file(UNIT, ConfigKind::Unit), file(&TO.drop_in(), ConfigKind::DropIn)];
-        let parts = parts.into_iter().filter(|part| part.there).collect();
+        let parts = parts.into_iter().filter(|part| part.exists).collect();
         let volume = |_: &str| None;
         reader::read(&Sources {
             unit: "etcd",
@@ -64,7 +64,7 @@ impl Files {
         for (key, value) in settings {
             assert_eq!(config.known(key), Known::Value(value), "{key}: {:#?}", self.0);
             let is_flag = config.arguments.iter().any(|word| word.starts_with(&format!("--{key}")));
-            let is_variable = config.variables.contains_key(&crate::host::settings::variable_of(key));
+            let is_variable = config.variables.contains_key(&crate::host::settings::env_var_name(key));
             assert!(is_flag != is_variable, "etcd rejects {key} as both a flag and a variable");
         }
     }

@@ -3,7 +3,7 @@
 use super::SettingsDraft;
 use crate::base::yaml;
 use crate::host::settings::container::Container;
-use crate::host::settings::{ConfigKind, SettingFrom, container, unclear, variable_of};
+use crate::host::settings::{ConfigKind, SettingFrom, container, env_var_name, unsupported_syntax_error};
 use crate::host::systemd::{env_file, flags, unit_file};
 
 impl SettingsDraft<'_> {
@@ -14,7 +14,7 @@ impl SettingsDraft<'_> {
             return self
                 .change(&path, &message, |text| yaml::edit::comment_out(text, &yaml::edit::pointer(key.split('.'))));
         }
-        let name = variable_of(key);
+        let name = env_var_name(key);
         let from = self.config.settings.get(key).map(|setting| setting.from.clone());
         let container = self.config.container.as_ref();
         if let Some(wrapper) = container.and_then(Container::wrapper) {
@@ -99,7 +99,7 @@ impl SettingsDraft<'_> {
                 Some(changed)
             });
         }
-        let now = without(&text).ok_or_else(|| unclear(format!("{variable} in {path}")))?;
+        let now = without(&text).ok_or_else(|| unsupported_syntax_error(format!("{variable} in {path}")))?;
         self.set_in_own_drop_in(message, variable, &now)
     }
 }

@@ -4,12 +4,12 @@ use std::error::Error;
 
 use crate::op::Fault;
 use crate::procedures::backup::store::aws::Access;
-use crate::transport::causes;
+use crate::transport::error_chain;
 
 /// The fault and the message for a failure: the server's response, or why there is none, with advice.
 pub(super) fn explain(error: &(dyn Error + 'static), access: &Access) -> (Fault, String) {
-    let root = causes(error).last().unwrap_or(error);
-    let text = causes(error).map(ToString::to_string).collect::<Vec<_>>().join(": ");
+    let root = error_chain(error).last().unwrap_or(error);
+    let text = error_chain(error).map(ToString::to_string).collect::<Vec<_>>().join(": ");
     let between = |tag: &str| {
         let (_, rest) = text.split_once(&format!("<{tag}>"))?;
         Some(rest.split_once(&format!("</{tag}>"))?.0.to_owned())

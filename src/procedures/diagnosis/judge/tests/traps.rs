@@ -79,7 +79,7 @@ fn a_hung_disk_is_found_although_no_histogram_shows_it() {
 }
 
 #[test]
-fn the_round_trip_histogram_alone_proves_no_slow_link() {
+fn round_trip_histogram_alone_does_not_indicate_a_slow_link() {
     let name = "etcd_network_peer_round_trip_time_seconds";
     let scene = Scene::with(FOLLOWER, |node| {
         node.set(&format!("{name}_sum{{To=\"0\"}}"), 0.0, 0.4).set(&format!("{name}_count{{To=\"0\"}}"), 0.0, 2.0)

@@ -98,7 +98,7 @@ fn certificates_that_end_on_one_day_are_one_warning() {
 #[test]
 fn shared_fault_is_reported_once() {
     let denied = |number| MemberState {
-        standing: Standing::Healthy,
+        standing: MemberHealth::Healthy,
         ..gone(number, CauseKind::Auth, "etcdserver: user name is empty")
     };
     let health = judge(&evidence(true, vec![row(1), denied(2), denied(3)]));
@@ -273,7 +273,7 @@ fn hosts_that_the_inventory_lacks_are_one_line() {
 
 #[test]
 fn unstarted_member_is_not_reported_on_an_unknown_host() {
-    let mut unstarted = MemberState { host: None, standing: Standing::Unreachable, ..row(4) };
+    let mut unstarted = MemberState { host: None, standing: MemberHealth::Unreachable, ..row(4) };
     let member = unstarted.member.as_mut().unwrap();
     (member.name, member.client_urls) = (String::new(), Vec::new());
     let mut cluster = cluster();

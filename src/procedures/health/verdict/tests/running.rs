@@ -8,7 +8,8 @@ fn running(active: &str) -> ServiceState {
 
 #[test]
 fn a_member_that_ignores_clients_may_still_vote_and_its_cause_is_unknown() {
-    let mute = MemberState { standing: Standing::Unhealthy, ..gone(3, CauseKind::Etcd, "the client port is silent") };
+    let mute =
+        MemberState { standing: MemberHealth::Unhealthy, ..gone(3, CauseKind::Etcd, "the client port is silent") };
     let mut evidence = evidence(true, vec![row(1), row(2), mute]);
     evidence.stalled_endpoints = vec!["http://10.0.0.3:2379".to_owned()];
     evidence.services.insert("h3".to_owned(), Ok(running("active")));

@@ -31,7 +31,7 @@ fn member(id: u64, host: u64) -> Member {
 }
 
 /// The response of member `id` of a cluster on a host, with this number of keys.
-fn answering(host: u64, (cluster_id, id): (u64, u64), members: &[Member], keys: u64) -> EndpointResponses {
+fn member_responses(host: u64, (cluster_id, id): (u64, u64), members: &[Member], keys: u64) -> EndpointResponses {
     let status = EndpointStatus {
         member_id: id,
         cluster_id,
@@ -74,8 +74,8 @@ fn three() -> Vec<Member> {
 #[test]
 fn a_member_that_was_restored_alone_is_one_line_with_its_cure() {
     let members = three();
-    let ours = |host| answering(host, (7, host), &members, 20);
-    let alone = answering(3, (9, 30), &[member(30, 3)], 21);
+    let ours = |host| member_responses(host, (7, host), &members, 20);
+    let alone = member_responses(3, (9, 30), &[member(30, 3)], 21);
     let health = judged(&cluster(3), vec![ours(1), ours(2), alone]);
     let (text, hint) = only(&health);
     assert_contains(text, "etcd-3 has become a separate cluster (21 keys, revision 22)");
@@ -88,8 +88,8 @@ fn a_member_that_was_restored_alone_is_one_line_with_its_cure() {
 #[test]
 fn an_empty_cluster_started_by_a_package_on_a_spare_host_is_a_warning() {
     let members = three();
-    let ours = |host| answering(host, (7, host), &members, 20);
-    let spare = EndpointResponses { configured: false, ..answering(4, (9, 40), &[member(40, 4)], 0) };
+    let ours = |host| member_responses(host, (7, host), &members, 20);
+    let spare = EndpointResponses { configured: false, ..member_responses(4, (9, 40), &[member(40, 4)], 0) };
     let health = judged(&cluster(4), vec![ours(1), ours(2), ours(3), spare]);
     let (text, hint) = only(&health);
     assert!(text.contains("etcd-4 runs a separate cluster (0 keys"), "{text}");
@@ -99,7 +99,7 @@ fn an_empty_cluster_started_by_a_package_on_a_spare_host_is_a_warning() {
 
 #[test]
 fn three_clusters_of_one_with_the_same_ids_are_three() {
-    let one = |host: u64, keys| answering(host, (7, 1), &[member(1, host)], keys);
+    let one = |host: u64, keys| member_responses(host, (7, 1), &[member(1, host)], keys);
     let health = judged(&cluster(3), vec![one(1, 1), one(2, 5), one(3, 1)]);
     let (text, hint) = only(&health);
     assert!(text.starts_with("The cluster is split into 3 single-member clusters: etcd-2 (5 keys"), "{text}");
@@ -119,8 +119,10 @@ fn three_clusters_of_one_with_the_same_ids_are_three() {
 fn member_with_two_endpoints_counts_once() {
     let mut cluster = cluster(1);
     cluster.hosts[0].client_url = Some(url(1));
-    let started =
-        |host, started| EndpointResponses { started: Some(started), ..answering(host, (7, 1), &[member(1, 1)], 5) };
+    let started = |host, started| EndpointResponses {
+        started: Some(started),
+        ..member_responses(host, (7, 1), &[member(1, 1)], 5)
+    };
     let balanced = judged(&cluster, vec![started(1, 1000.0), started(2, 1000.01)]);
     assert_ne!(balanced.state(), "split into 2 clusters of one");
     // The same name and URLs, as installed by a package, and yet another process.

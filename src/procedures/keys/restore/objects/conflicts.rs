@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::list::KeyChangeList;
 use super::super::live::LiveKeys;
-use super::super::{AskedMember, MAX_TXN_OPS};
+use super::super::{MAX_TXN_OPS, MemberClient};
 use super::survey::{Survey, addresses_of};
-use super::{EXAMPLES, some_of};
+use super::{MAX_EXAMPLES, abbreviate_list};
 use crate::etcd_files::keys::Selection;
 use crate::etcd_files::kubernetes::{Encryption, Object, REGISTRY};
 use crate::op::CallError;
@@ -16,7 +16,7 @@ use crate::procedures::keys::role::{Role, containers_of, describe, is_default, i
 /// The limit on reported conflicts of one kind.
 const MAX_CONFLICTS: usize = 20;
 
-pub(super) async fn find(survey: &Survey, member: AskedMember<'_>) -> Result<ObjectFindings, CallError> {
+pub(super) async fn find(survey: &Survey, member: MemberClient<'_>) -> Result<ObjectFindings, CallError> {
     let mut warnings = Vec::new();
     if survey.has_plain_secrets && encrypts_all_secrets(member).await? {
         warnings.push(
@@ -45,7 +45,7 @@ pub(super) async fn find(survey: &Survey, member: AskedMember<'_>) -> Result<Obj
 
 /// Passes the live keys under `prefix` and their values to `visit`. Returns true as soon as `visit` does.
 async fn any_live(
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
     prefix: &str,
     mut visit: impl FnMut(&[u8], &[u8]) -> bool + Send,
 ) -> Result<bool, CallError> {
@@ -71,7 +71,7 @@ async fn any_live(
 
 async fn terminating(
     survey: &Survey,
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<String>, CallError> {
     let (mut found, mut encrypted) = (BTreeSet::new(), BTreeSet::new());
@@ -86,13 +86,13 @@ async fn terminating(
         })
         .await?;
     if !encrypted.is_empty() {
-        let names = some_of(encrypted.into_iter());
+        let names = abbreviate_list(encrypted.into_iter());
         warnings.push(format!("Encrypted objects may be terminating. Check {names} with kubectl."));
     }
     Ok(found.into_iter().take(MAX_CONFLICTS).collect())
 }
 
-async fn unused_encryption_keys(survey: &Survey, member: AskedMember<'_>) -> Result<Vec<String>, CallError> {
+async fn unused_encryption_keys(survey: &Survey, member: MemberClient<'_>) -> Result<Vec<String>, CallError> {
     let mut unused = Vec::new();
     for (wanted, resource) in &survey.encryptions {
         let uses_key = |_: &[u8], value: &[u8]| Encryption::of(value).as_ref() == Some(wanted);
@@ -107,7 +107,7 @@ async fn unused_encryption_keys(survey: &Survey, member: AskedMember<'_>) -> Res
     Ok(unused)
 }
 
-async fn encrypts_all_secrets(member: AskedMember<'_>) -> Result<bool, CallError> {
+async fn encrypts_all_secrets(member: MemberClient<'_>) -> Result<bool, CallError> {
     let mut has_secrets = false;
     let has_plain = any_live(member, "/registry/secrets/", |_, value| {
         has_secrets = true;
@@ -117,7 +117,7 @@ async fn encrypts_all_secrets(member: AskedMember<'_>) -> Result<bool, CallError
     Ok(has_secrets && !has_plain)
 }
 
-async fn taken_addresses(survey: &Survey, member: AskedMember<'_>) -> Result<Vec<String>, CallError> {
+async fn taken_addresses(survey: &Survey, member: MemberClient<'_>) -> Result<Vec<String>, CallError> {
     let mut taken = BTreeSet::new();
     if !survey.addresses.is_empty() {
         any_live(member, "/registry/services/specs/", |key, value| {
@@ -135,7 +135,7 @@ async fn taken_addresses(survey: &Survey, member: AskedMember<'_>) -> Result<Vec
 }
 
 /// The warning about volumes that Kubernetes erases because their claims are deleted.
-async fn erased_volumes(survey: &Survey, member: AskedMember<'_>) -> Result<Option<String>, CallError> {
+async fn erased_volumes(survey: &Survey, member: MemberClient<'_>) -> Result<Option<String>, CallError> {
     if !survey.deleted.iter().any(|key| Role::of(key) == Role::Claim) {
         return Ok(None);
     }
@@ -150,8 +150,9 @@ async fn erased_volumes(survey: &Survey, member: AskedMember<'_>) -> Result<Opti
         false
     })
     .await?;
-    Ok((!erased.is_empty())
-        .then(|| format!("Deleting the claims makes Kubernetes erase the data on {}.", some_of(erased.into_iter()))))
+    Ok((!erased.is_empty()).then(|| {
+        format!("Deleting the claims makes Kubernetes erase the data on {}.", abbreviate_list(erased.into_iter()))
+    }))
 }
 
 /// The deleted namespaces and CRDs that still have objects afterwards, each with the key of such an object.
@@ -160,7 +161,7 @@ async fn erased_volumes(survey: &Survey, member: AskedMember<'_>) -> Result<Opti
 pub(super) async fn occupied(
     survey: &Survey,
     mut list: KeyChangeList,
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
 ) -> Result<BTreeMap<Vec<u8>, Vec<u8>>, CallError> {
     let mut found = BTreeMap::new();
     if !survey.deleted.iter().any(|key| matches!(Role::of(key), Role::Namespace | Role::Definition)) {
@@ -198,5 +199,5 @@ pub(super) fn occupied_warnings(occupied: &BTreeMap<Vec<u8>, Vec<u8>>) -> Vec<St
         let name = kubectl_name(container);
         format!("{name} is kept because it has other objects, such as {}.", describe(object))
     };
-    occupied.iter().take(EXAMPLES).map(warning).collect()
+    occupied.iter().take(MAX_EXAMPLES).map(warning).collect()
 }

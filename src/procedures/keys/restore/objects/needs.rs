@@ -6,11 +6,11 @@ use tokio::task::block_in_place;
 
 use super::super::handling::uid_of;
 use super::super::list::Difference;
-use super::super::{AskedMember, refused};
+use super::super::{MemberClient, refused};
 use super::owners::{Owners, State};
 use super::survey::Survey;
-use super::{EXAMPLES, WHAT, some_of};
-use crate::etcd_files::keys::{DatabasePart, entries};
+use super::{MAX_EXAMPLES, OPERATION, abbreviate_list};
+use crate::etcd_files::keys::{DatabasePart, for_each_entry};
 use crate::etcd_files::kubernetes::{Object, Value};
 use crate::op::CallError;
 use crate::op::keys::CompareKeys;
@@ -29,7 +29,7 @@ pub(super) async fn find(
     survey: &mut Survey,
     stored: &DatabasePart,
     compare: &CompareKeys,
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
 ) -> Result<Needs, CallError> {
     let mut absent: BTreeSet<Vec<u8>> = survey.definitions.iter().chain(survey.volumes.keys()).cloned().collect();
     absent.retain(|key| !survey.listed.contains(key));
@@ -52,7 +52,7 @@ pub(super) async fn find(
 
     let mut warnings = Vec::new();
     if !found.is_empty() {
-        let names = some_of(found.keys().map(|key| kubectl_name(key)));
+        let names = abbreviate_list(found.keys().map(|key| kubectl_name(key)));
         warnings.push(format!("The objects need {names}, which will be restored too."));
     }
     if found.keys().any(|key| Role::of(key) == Role::Volume) {
@@ -60,11 +60,11 @@ pub(super) async fn find(
             .push("A backup does not contain the data on volumes. Check that their storage still exists.".to_owned());
     }
     let lost = absent.iter().filter(|key| Role::of(key) == Role::Volume && !found.contains_key(*key));
-    for key in lost.take(EXAMPLES) {
+    for key in lost.take(MAX_EXAMPLES) {
         warnings
             .push(format!("{} is in neither the cluster nor the backup. Its claim will be Lost.", kubectl_name(key)));
     }
-    for (key, (claim, _)) in survey.volumes.iter().filter(|(key, _)| taken.contains(*key)).take(EXAMPLES) {
+    for (key, (claim, _)) in survey.volumes.iter().filter(|(key, _)| taken.contains(*key)).take(MAX_EXAMPLES) {
         warnings.push(format!(
             "{} is now bound to another claim, so {} will be Lost. To take the volume back: {}",
             kubectl_name(key),
@@ -87,7 +87,7 @@ fn search_backup(
         return Ok(found);
     }
     let mut owner_keys = HashMap::new();
-    entries(stored, |revision, deleted, entry, _| {
+    for_each_entry(stored, |revision, deleted, entry, _| {
         if deleted {
             found.remove(entry.key);
         } else if wanted.contains(entry.key) {
@@ -101,7 +101,7 @@ fn search_backup(
         }
         Ok(())
     })
-    .map_err(|damage| refused(WHAT, damage))?;
+    .map_err(|damage| refused(OPERATION, damage))?;
     for (key, index) in owner_keys {
         owners.all[index].key = Some(key);
     }
@@ -112,7 +112,7 @@ fn search_backup(
 pub(super) async fn missing_owners(
     owners: &mut Owners,
     compare: &CompareKeys,
-    member: AskedMember<'_>,
+    member: MemberClient<'_>,
 ) -> Result<Vec<String>, CallError> {
     let mut absent = HashMap::new();
     for (index, owner) in owners.all.iter().enumerate() {
@@ -141,7 +141,7 @@ pub(super) async fn missing_owners(
             continue;
         }
         count += 1;
-        if let Some(dependent) = owner.dependent.as_ref().filter(|_| warnings.len() < EXAMPLES) {
+        if let Some(dependent) = owner.dependent.as_ref().filter(|_| warnings.len() < MAX_EXAMPLES) {
             warnings.push(format!(
                 "Kubernetes will delete {} because {} is missing or was recreated. Restore that object first: {}",
                 describe(dependent),
@@ -150,7 +150,7 @@ pub(super) async fn missing_owners(
             ));
         }
     }
-    if count > EXAMPLES {
+    if count > MAX_EXAMPLES {
         warnings.push(format!("{count} owners are missing in total. --namespace restores them together."));
     }
     Ok(warnings)

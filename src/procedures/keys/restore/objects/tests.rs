@@ -54,7 +54,7 @@ fn surveyed(objects: &[(String, Vec<u8>)]) -> (Survey, Vec<(Difference, Value)>)
 }
 
 fn writes(survey: &Survey, changes: Vec<(Difference, Value)>) -> Vec<Difference> {
-    let mut order = order_of(survey, true);
+    let mut order = build_order(survey, true);
     let depths = changes.iter().map(|(difference, value)| custom_depth(survey, difference, value));
     order.custom_depth = depths.max().unwrap();
     let placed = changes.into_iter().flat_map(|(difference, value)| order.place(difference, &value));

@@ -116,7 +116,7 @@ fn the_last_level_since_the_start_counts() {
     assert_eq!(level_set_since(&service_then, Some(&before), &same), None, "it was there before");
     assert_eq!(level_set_since(&other, Some(&before), &later), None, "another process was asked");
     assert_eq!(level_set_since(&service_then, None, &later), None, "no member was asked");
-    let unread = ServiceState { process_unread: Some("cannot be read".to_owned()), ..service };
+    let unread = ServiceState { process_read_error: Some("cannot be read".to_owned()), ..service };
     let doubtful = Level::Unknown("cannot be read".to_owned());
     assert_eq!(current(&unread, &logged(&[])), doubtful);
 }

@@ -37,10 +37,10 @@ fn the_fullest_disk_decides() {
         assert_eq!(disk.queries(context).len(), 2);
         assert!(disk.evaluate_with(context, &[has(4096), has(2048)]).is_ok());
         let not = disk.evaluate_with(context, &[has(4096), has(1000)]);
-        assert!(matches!(not, Err(Unmet::Failed { detail: saw, .. }) if saw.contains("etcd-2")));
+        assert!(matches!(not, Err(Unmet::Failed { detail, .. }) if detail.contains("etcd-2")));
         let not = disk.evaluate_with(context, &[has(40), has(1000)]);
         assert!(
-            matches!(not, Err(Unmet::Failed { detail: saw, .. }) if saw.contains("etcd-1") && saw.contains("etcd-2"))
+            matches!(not, Err(Unmet::Failed { detail, .. }) if detail.contains("etcd-1") && detail.contains("etcd-2"))
         );
         assert!(matches!(disk.evaluate_with(context, &[]), Err(Unmet::Unknown(_))));
     });
@@ -60,7 +60,7 @@ fn bastion_needs_space_for_backups() {
             disk.evaluate_with(context, &observations)
         };
         assert!(judged(5000).is_ok());
-        assert!(matches!(judged(4999), Err(Unmet::Failed { detail: saw, .. }) if saw.contains("this machine")));
+        assert!(matches!(judged(4999), Err(Unmet::Failed { detail, .. }) if detail.contains("this machine")));
     });
 }
 
@@ -91,10 +91,10 @@ fn needs_on_the_same_file_system_are_summed() {
         let apart = [has(1000, Some("1")), has(500, Some("2")), has(300, Some("3"))];
         assert!(disk.evaluate_with(context, &apart).is_ok());
         let together = [has(1499, Some("1")), has(1499, Some("1")), has(300, Some("3"))];
-        let Err(Unmet::Failed { detail: saw, .. }) = disk.evaluate_with(context, &together) else {
+        let Err(Unmet::Failed { detail, .. }) = disk.evaluate_with(context, &together) else {
             panic!("1500 are needed");
         };
-        assert_eq!(saw, "etcd-1 has only 1.5 KiB free for /srv/data and /srv/log, 1.5 KiB needed");
+        assert_eq!(detail, "etcd-1 has only 1.5 KiB free for /srv/data and /srv/log, 1.5 KiB needed");
         let beside = DiskSpace { found: Vec::new(), ..disk };
         let beside = beside.paths(context, "etcd-1", &Leaving::new());
         assert!(beside.len() == 2 && (beside[0].bytes - 1500.0).abs() < 1.0, "no log of its own: {}", beside[0].bytes);
@@ -119,10 +119,10 @@ fn binaries_need_space_where_they_are_installed() {
             disk.evaluate_with(context, &observations)
         };
         assert!(judge([100, 200, 300], ["1", "2", "3"]).is_ok());
-        let Err(Unmet::Failed { detail: saw, .. }) = judge([100, 199, 300], ["1", "2", "3"]) else {
+        let Err(Unmet::Failed { detail, .. }) = judge([100, 199, 300], ["1", "2", "3"]) else {
             panic!("200 are needed");
         };
-        assert_eq!(saw, "etcd-1 has only 199 B free for /opt/bin, 200 B needed");
+        assert_eq!(detail, "etcd-1 has only 199 B free for /opt/bin, 200 B needed");
         assert!(judge([600; 3], ["1"; 3]).is_ok());
         assert!(judge([599; 3], ["1"; 3]).is_err(), "etcd's own disk has to keep its margin");
     });
@@ -138,10 +138,10 @@ fn helper_host_needs_additional_space() {
             disk.evaluate_with(context, &free.iter().map(|free| on(*free)).collect::<Vec<_>>())
         };
         assert!(judge(&disk, &[1300, 1300, 1800, 1800]).is_ok());
-        let Err(Unmet::Failed { detail: saw, .. }) = judge(&disk, &[1300, 1300, 1799, 1799]) else {
+        let Err(Unmet::Failed { detail, .. }) = judge(&disk, &[1300, 1300, 1799, 1799]) else {
             panic!("each would fit, and both do not");
         };
-        assert!(saw.starts_with("etcd-2 has only"), "{saw}");
+        assert!(detail.starts_with("etcd-2 has only"), "{detail}");
         // A helper that is not among the hosts needs space only for uploads and for what it restores.
         let apart = DiskSpace { of: vec!["etcd-1".to_owned()], ..disk };
         assert_eq!(apart.queries(context).len(), 3);
@@ -152,10 +152,10 @@ fn helper_host_needs_additional_space() {
 
 #[test]
 fn moved_data_frees_its_source_and_needs_space_at_its_destination() {
-    let old = |packed: u64, data_used: u64| {
+    let old = |archive_size: u64, data_used: u64| {
         Observation::Host(HostResponse::OldData(OldDataState {
             has_data: true,
-            archive_size: packed,
+            archive_size,
             data_used,
             ..OldDataState::default()
         }))
@@ -183,10 +183,10 @@ fn moved_data_frees_its_source_and_needs_space_at_its_destination() {
         for (one, free_space, fragment) in
             [(399, 1400, "etcd-1 has only 399 B free"), (400, 1399, "etcd-3 has only 1.4 KiB free for /srv/old")]
         {
-            let Err(Unmet::Failed { detail: saw, hint }) = judge(&disk, one, free_space) else {
+            let Err(Unmet::Failed { detail, hint }) = judge(&disk, one, free_space) else {
                 panic!("{fragment}: it passed");
             };
-            assert!(saw.contains(fragment) && hint.is_some_and(|hint| hint.ends_with("or so")), "{saw}");
+            assert!(detail.contains(fragment) && hint.is_some_and(|hint| hint.ends_with("or so")), "{detail}");
         }
         // A host that keeps the old data and is restored itself needs space for both.
         let both = DiskSpace {

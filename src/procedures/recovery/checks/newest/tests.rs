@@ -115,8 +115,8 @@ fn judge(context: &StepContext<'_>, condition: &Newest, data_dirs: Vec<Observati
 #[track_caller]
 fn refused(verdict: Verdict, word: &str) -> String {
     match verdict {
-        Err(Unmet::Failed { detail: saw, hint }) => {
-            let text = format!("{saw} -> {}", hint.unwrap_or_default());
+        Err(Unmet::Failed { detail, hint }) => {
+            let text = format!("{detail} -> {}", hint.unwrap_or_default());
             assert!(text.contains(word), "{text}");
             text
         }
@@ -338,7 +338,7 @@ fn a_cluster_that_began_again_is_not_started_and_gets_its_old_data_back() {
         let back = |data_dirs: &[DataDirState]| {
             let hosts = names(&[1, 2, 3, 4, 5]);
             let read = hosts.iter().map(String::as_str).zip(data_dirs.iter().map(Ok));
-            let assessment = Assessment::of(context.cluster, read, History::default());
+            let assessment = Assessment::new(context.cluster, read, History::default());
             assessment.old_data(None, |_| true).first().map(|found| found.directories.len())
         };
         assert_eq!(back(&with_old(&[1, 2, 3, 4, 5])), Some(5));

@@ -126,7 +126,7 @@ fn a_backup_under_another_id_needs_acceptance_unless_it_is_in_the_lineage() {
     let mut kept = crate::etcd_files::manifest::tests::sample("old", Timestamp::UNIX_EPOCH);
     kept.manifest.cluster = cluster().name;
     let backup_list = BackupList { backups: vec![kept], broken: Vec::new() };
-    let known = Remembered { cluster_id: Some(Id(0x2b)), ..Remembered::default() };
+    let known = LastKnownState { cluster_id: Some(Id(0x2b)), ..LastKnownState::default() };
     let backups = BackupFound::of(&backup_list, &cluster(), &known, Timestamp::UNIX_EPOCH);
     let empty = found(&[Some(DataDirState::default()), Some(DataDirState::default()), Some(DataDirState::default())]);
     let choice = from_backup(&empty, &backups).remove(0);
@@ -151,7 +151,7 @@ fn the_backup_from_before_a_cluster_began_again_is_offered() {
     };
     let backups = vec![taken("empty-2", 30, 2, 1), taken("empty-1", 20, 2, 1), taken("whole", 10, 43, 1263)];
     let backup_list = BackupList { backups, broken: Vec::new() };
-    let known = Remembered { cluster_id: Some(Id(0x1a)), ..Remembered::default() };
+    let known = LastKnownState { cluster_id: Some(Id(0x1a)), ..LastKnownState::default() };
     let backups = BackupFound::of(&backup_list, &cluster(), &known, Timestamp::from_second(2400).unwrap());
     let names: Vec<&str> = backups.iter().map(|backup| backup.name.as_str()).collect();
     assert_eq!(names, ["empty-2", "whole"]);

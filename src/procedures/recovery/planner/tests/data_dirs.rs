@@ -1,7 +1,7 @@
 //! Tests recovery from data on which etcd cannot start as it is.
 
 use super::*;
-use crate::cluster::observed::{MemberState, Observed, Standing};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::host::service::ServiceState;
 use crate::op::data_dir::SetAsideData;
 
@@ -25,10 +25,10 @@ fn old(number: u64, revision: u64) -> SetAsideData {
 /// After a power cut: a page here, the log there, and one whose database is old.
 #[test]
 fn damaged_data_dir_with_intact_database_is_restored() {
-    let broken = |number, reason: &str, sound_database| {
+    let broken = |number, reason: &str, database_intact| {
         Some(DataDirState {
             damage: vec![reason.to_owned()],
-            database_intact: sound_database,
+            database_intact,
             consistent_index: 1000,
             ..member_data(number, 1000, 1000)
         })
@@ -224,7 +224,7 @@ fn a_cluster_that_began_again_is_offered_its_old_data() {
     let serving = |number: u64| MemberState {
         member: member_data(1, 6, 6).members.into_iter().find(|member| member.id == Id(number)),
         host: Some(format!("etcd-{number}")),
-        standing: Standing::Healthy,
+        standing: MemberHealth::Healthy,
         revision: Some(1),
         raft_index: Some(7),
         ..MemberState::unreachable(&format!("http://etcd-{number}:2379"))
@@ -275,7 +275,7 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
         };
         let serving = |(number, revision)| MemberState {
             host: Some(format!("etcd-{number}")),
-            standing: Standing::Healthy,
+            standing: MemberHealth::Healthy,
             revision: Some(revision),
             raft_index: Some(29),
             member: Some(member(number)),
@@ -300,8 +300,8 @@ fn followers_that_serve_the_old_data_are_offered_as_sources() {
 #[test]
 fn after_a_restore_that_was_given_up_the_data_from_before_is_put_back() {
     let restored = |number| {
-        let beside = vec![old(number, 191)];
-        Some(DataDirState { cluster: Some(Id(8)), last_term: 1, set_aside: beside, ..sound(number, 3, 151) })
+        let set_aside = vec![old(number, 191)];
+        Some(DataDirState { cluster: Some(Id(8)), last_term: 1, set_aside, ..sound(number, 3, 151) })
     };
     let record = LastKnown { cluster_id: Some(Id(9)), revision: Some(191), ..LastKnown::default() };
     let choices = found(&[restored(1), restored(2), restored(3)]).choices(&cluster(), &[backup(151)], Some(&record));
@@ -388,7 +388,7 @@ fn nothing_is_recommended_if_a_manual_choice_loses_less() {
 fn old_data_of_the_newest_cluster_is_put_back_and_older_data_is_never_recommended() {
     let before = |number| SetAsideData { cluster: Some(Id(8)), modified: 10, commit: 900, ..old(number, 50) };
     let after = |number| SetAsideData { path: "/srv/after".to_owned(), modified: 20, commit: 7, ..old(number, 41) };
-    let aside = |beside: Vec<SetAsideData>| Some(DataDirState { set_aside: beside, ..empty() });
+    let aside = |set_aside: Vec<SetAsideData>| Some(DataDirState { set_aside, ..empty() });
     let record = |cluster, revision| LastKnown {
         cluster_id: Some(Id(cluster)),
         revision: Some(revision),

@@ -6,7 +6,7 @@ use crate::op::host::upgrade_backups::UpgradeBackup;
 
 const PATH: &str = "/etc/kubernetes/tmp/kubeadm-backup-etcd-2026-03-01-10-00-00";
 
-fn with_upgrade_backup(findings: &Findings, known: &Remembered) -> Choices {
+fn with_upgrade_backup(findings: &Findings, known: &LastKnownState) -> Choices {
     let (taken, data_dir) =
         ("2026-03-01T10:00:00Z".parse().unwrap(), DataDirState { database_intact: true, ..member_data(1, 5, 5) });
     let backup =
@@ -22,13 +22,13 @@ fn the_backup_of_an_upgrade_is_offered_next_to_a_salvage_and_never_recommended()
     let damaged =
         |number| Some(DataDirState { damage: vec!["database: page 7".to_owned()], ..member_data(number, 90, 90) });
     let findings = found(&[damaged(1), damaged(2), damaged(3)]);
-    let choices = with_upgrade_backup(&findings, &Remembered::default());
+    let choices = with_upgrade_backup(&findings, &LastKnownState::default());
     let open: Vec<&Choice> = choices.possible().collect();
     assert_eq!(open.iter().map(|choice| choice.method.name()).collect::<Vec<_>>(), ["from-backup", "salvage"]);
     assert_eq!(open[0].command, format!("etcdops recover --from-backup etcd-1:{PATH}"));
     assert_eq!((open[0].loss.revisions, choices.recommended), (85, None));
 
-    let other = Remembered { cluster_id: Some(Id(10)), ..Remembered::default() };
+    let other = LastKnownState { cluster_id: Some(Id(10)), ..LastKnownState::default() };
     let choices = with_upgrade_backup(&findings, &other);
     let refused = choices.all.iter().find(|choice| choice.method.name() == "from-backup").unwrap();
     assert!(refused.refused.is_some() && refused.anyway.as_ref().unwrap().contains("--accept backup"), "{refused:?}");

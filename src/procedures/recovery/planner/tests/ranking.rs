@@ -50,7 +50,7 @@ fn check(data_dirs: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
     let mut backups = [backup(backed_up)];
     backups[0].data.recent_writes = (2..=backed_up).map(|revision| (revision, 0, 0)).collect();
     let planner =
-        Planner { cluster: &cluster, found: &findings, backups: &backups, record: Some(&record), goal: &goal };
+        Planner { cluster: &cluster, findings: &findings, backups: &backups, record: Some(&record), goal: &goal };
     let (choices, sequence) = (planner.list_choices(), planner.plan_full());
     let context = || {
         let data: Vec<_> = data_dirs

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 use super::{Basis, Gap, HostFault, Impasse, Method, Sequence};
-use crate::cluster::model::needed;
+use crate::cluster::model::quorum_size;
 use crate::procedures::recovery::planner::states::{Data, MemberCondition, Process, Reach, Role, Service, Situation};
 use crate::procedures::recovery::source::RestoreSource;
 
@@ -59,7 +59,7 @@ fn situation(states: &[State], spares: usize) -> Option<Situation> {
     let has_all = |member: &MemberCondition| member.reach == Reach::Unmanaged || member.data != Data::Stale;
     let service = match serving().filter(|member| member.votes()).count() {
         _ if serving().next().is_none() => Service::Down,
-        count if count < needed(voters) => return None,
+        count if count < quorum_size(voters) => return None,
         _ if serving().any(has_all) => Service::Up,
         _ => Service::RolledBack,
     };
@@ -129,7 +129,7 @@ fn keeps_the_newest_data(situation: &Situation, sequence: &Sequence) {
             let stale = sequence.start.iter().filter(|host| data(host) == Data::Stale).count();
             let amnesiac = |member: &MemberCondition| member.votes() && member.is_managed() && !member.is_intact();
             data(sequence.source.as_ref().unwrap()) != Data::Stale
-                && stale < needed(voters)
+                && stale < quorum_size(voters)
                 && others().filter(|member| amnesiac(member)).all(|member| sequence.overrule.contains(&member.name))
         }
         Some(Method::Survivor(Some(host))) => {
@@ -163,7 +163,7 @@ fn keeps_quorum(situation: &Situation, sequence: &Sequence) {
     assert!(sequence.start.iter().all(|host| member(situation, host).unwrap().can_start()), "{sequence:#?}");
     up.extend(&sequence.start);
     for host in &sequence.remove {
-        assert!(voters.intersection(&up).count() >= needed(voters.len()), "{situation:#?}\n{sequence:#?}");
+        assert!(voters.intersection(&up).count() >= quorum_size(voters.len()), "{situation:#?}\n{sequence:#?}");
         assert!(!up.contains(host), "{situation:#?}\n{sequence:#?}");
         voters.remove(host);
         learners.remove(host);
@@ -178,7 +178,7 @@ fn keeps_quorum(situation: &Situation, sequence: &Sequence) {
     voters.retain(|host| !sequence.retire.contains(host));
     assert!(sequence.replace.is_empty() || voters.len() > 1 && voters.is_subset(&up), "{situation:#?}\n{sequence:#?}");
     let serving: Vec<&String> = voters.intersection(&up).copied().collect();
-    assert!(serving.len() >= needed(voters.len()), "{situation:#?}\n{sequence:#?}");
+    assert!(serving.len() >= quorum_size(voters.len()), "{situation:#?}\n{sequence:#?}");
     assert_eq!(serving, sequence.voters.iter().collect::<Vec<_>>(), "{situation:#?}");
 }
 
@@ -271,7 +271,7 @@ fn mixed_faults_get_the_sequence_that_an_operator_would_choose() {
 }
 
 #[test]
-fn one_of_two_sites_without_a_link_continues() {
+fn one_side_of_a_partition_continues() {
     let mut situation = situation(&[voter(Process::Waits, Data::Current); 4], 0).unwrap();
     assert!(matches!(plan(&situation, None), Err(Impasse::NoLeader(_))));
     situation.cuts = [(1, 3), (1, 4), (2, 3), (2, 4)].map(|(from, to)| (host(from), host(to))).into();

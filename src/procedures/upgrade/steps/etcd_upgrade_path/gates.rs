@@ -207,7 +207,7 @@ impl VersionPath<'_> {
     /// Whether the log has entries after the last raft snapshot that this version cannot read.
     fn has_unreadable_log(&self, next: Version, hosts: &[PlannedHost<'_>]) -> bool {
         let has_v2_requests = |planned: &PlannedHost<'_>| {
-            planned.service.ground.v2_before_upgrade.is_some() || next < V3_7 && planned.serves_v2()
+            planned.service.start_environment.v2_before_upgrade.is_some() || next < V3_7 && planned.serves_v2()
         };
         match next {
             next if next < V3_5 => false,
@@ -260,8 +260,12 @@ impl<'a> PlannedHost<'a> {
             let program = self.service.wrapper().unwrap_or("something");
             return vec![format!("{}: its unit starts {program}, which does not report its version", self.host)];
         }
-        let ground =
-            Ground { version: Some(next), v2_request: None, v2_before_upgrade: None, ..self.service.ground.clone() };
+        let ground = Ground {
+            version: Some(next),
+            v2_request: None,
+            v2_before_upgrade: None,
+            ..self.service.start_environment.clone()
+        };
         let start = next_start::judge(&self.config, &ground, &KnownCluster::default());
         let fatal = |fault: &StartFault| matches!(fault.outcome, StartOutcome::Fails | StartOutcome::Forces);
         let faults = start.faults.into_iter().filter(fatal);

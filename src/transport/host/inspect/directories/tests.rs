@@ -49,7 +49,7 @@ fn the_default_data_directory_is_in_the_working_directory() {
     ] {
         let service = service_state(lines, &[]);
         assert_eq!(service.data_dir.as_deref(), data, "{lines}");
-        assert_eq!(service.ground.data.map(|next| next.path).as_deref(), data, "{lines}");
+        assert_eq!(service.start_environment.data.map(|next| next.path).as_deref(), data, "{lines}");
     }
     let host = Host { data_dir: Some("/listed".to_owned()), ..Host::named("h") };
     assert_eq!(service_state_on(&host, "ExecStart=/usr/bin/etcd", &[]).0.data_dir.as_deref(), Some("/listed"));
@@ -70,7 +70,7 @@ fn a_directory_is_created_only_if_the_unit_cannot_start_without_it() {
         let records = if lines == "User=etcd" { &closed[..] } else { &closed[..1] };
         let service = service_state(&format!("{start}\n{lines}"), records);
         assert_eq!(created(&service), Vec::from_iter(is_created.then_some(("/var/lib/etcd", true))), "{lines}");
-        assert_eq!(service.cannot_begin, None, "{lines}");
+        assert_eq!(service.create_data_error, None, "{lines}");
     }
 }
 
@@ -91,7 +91,7 @@ fn only_the_directories_of_etcd_belong_to_its_user() {
     let expected =
         [("/data", false), ("/data/etcd", true), ("/data/etcd/default", true), ("/fast", false), ("/fast/a", true)];
     assert_eq!(created(&service), expected);
-    assert_eq!(service.cannot_begin, None);
+    assert_eq!(service.create_data_error, None);
 }
 
 #[test]

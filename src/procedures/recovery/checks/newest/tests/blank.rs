@@ -60,12 +60,12 @@ fn old_data_returns_only_where_it_makes_a_quorum_with_what_the_others_have() {
 #[test]
 fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
     on_five(|context| {
-        let of = |path: &str, cluster, changed, commit| {
+        let of = |path: &str, cluster, modified, commit| {
             let path = path.to_owned();
             move |number| SetAsideData {
                 path: path.clone(),
                 cluster: Some(Id(cluster)),
-                modified: changed,
+                modified,
                 commit,
                 ..old(number)
             }
@@ -75,8 +75,7 @@ fn old_data_that_may_not_be_the_newest_returns_only_if_its_cluster_is_named() {
         let copied_by_hand = of("/srv/before", 0xc0, 30, 900);
         let judged =
             |beside: [Vec<SetAsideData>; 3], of_cluster: Option<&str>, last: Option<&str>, in_use: DataDirState| {
-                let aside =
-                    |beside| read(DataDirState { has_unit: true, set_aside: beside, ..DataDirState::default() });
+                let aside = |set_aside| read(DataDirState { has_unit: true, set_aside, ..DataDirState::default() });
                 let condition = OldDataDirsUsable {
                     on: names(&[1, 2, 3]),
                     among: names(&[1, 2, 3, 4]),

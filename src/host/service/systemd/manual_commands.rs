@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::super::{Intent, ServiceState, override_target};
 use crate::base::quote::{join, quote};
 use crate::cluster::host::Host;
+use crate::host::settings::env_var_name;
 use crate::host::settings::overriding::draft;
-use crate::host::settings::variable_of;
 
 /// One command on each line.
 pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, service: Option<&ServiceState>) -> Vec<String> {
@@ -53,7 +53,7 @@ pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, service: Op
                 return override_of(host, name, settings, service);
             }
             let variables =
-                settings.iter().map(|(key, value)| quote(&format!("Environment={}={value}", variable_of(key))));
+                settings.iter().map(|(key, value)| quote(&format!("Environment={}={value}", env_var_name(key))));
             let variables: Vec<String> = variables.collect();
             vec![
                 format!("mkdir -p {}", quote(&format!("/run/systemd/system/{unit}.service.d"))),

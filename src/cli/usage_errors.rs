@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn the_hint_for_a_typo_is_a_help_command() {
-        let root = crate::cli::built();
+        let root = crate::cli::build_command();
         for (typed, meant) in
             [("statr", "start"), ("stpo", "stop"), ("recovr", "recover"), ("backu", "backup"), ("helth", "health")]
         {

@@ -1,7 +1,7 @@
 //! Problems of the cluster as a whole: it has no quorum, or its state is unknown.
 
 use super::chains::prevents_connection;
-use super::groups::TroubledMembers;
+use super::groups::UnhealthyGroup;
 use super::limits::has_expired;
 use super::names::host_or_name;
 use super::no_quorum::no_quorum;
@@ -16,18 +16,18 @@ use crate::step::explain::Reason;
 
 /// The problem of the cluster as a whole. If all unhealthy members share one reason, it is moved from `unhealthy` into
 /// this problem.
-pub(super) fn whole(
+pub(super) fn find_cluster_problem(
     evidence: &Evidence,
     cluster: &ClusterConfig,
     (verdict, quorum): (ClusterVerdict, Quorum),
-    ill: &mut Vec<TroubledMembers>,
+    unhealthy: &mut Vec<UnhealthyGroup>,
 ) -> Option<Problem> {
     let members = &evidence.observed.members;
     match verdict {
-        ClusterVerdict::NoQuorum => Some(no_quorum(evidence, cluster, quorum, ill)),
+        ClusterVerdict::NoQuorum => Some(no_quorum(evidence, cluster, quorum, unhealthy)),
         // The chains have a problem of their own.
         ClusterVerdict::Unknown if !members.is_empty() && members.iter().all(prevents_connection) => None,
-        ClusterVerdict::Unknown => Some(unknown(evidence, cluster, ill)),
+        ClusterVerdict::Unknown => Some(unknown(evidence, cluster, unhealthy)),
         ClusterVerdict::Degraded if !evidence.observed.quorum_verified && !evidence.read_denied => Some(critical(
             Code::QuorumReadFailed,
             "The cluster has a leader, but linearizable reads from here fail. The cause is unknown.",
@@ -43,7 +43,7 @@ pub(super) fn whole(
     }
 }
 
-fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledMembers>) -> Problem {
+fn unknown(evidence: &Evidence, cluster: &ClusterConfig, unhealthy: &mut Vec<UnhealthyGroup>) -> Problem {
     if evidence.observed.members.is_empty() && cluster.endpoints.is_empty() {
         return critical(
             Code::NoEndpoints,
@@ -68,7 +68,7 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
         );
     }
     if evidence.observed.members.iter().all(has_expired) {
-        ill.clear();
+        unhealthy.clear();
         let hosts: Vec<String> = evidence.observed.members.iter().map(host_or_name).collect();
         return critical(
             Code::CertificateExpired,
@@ -83,12 +83,12 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, ill: &mut Vec<TroubledM
     }
     let mut hint = Hint::text("The cluster may only be unreachable from here. Check from another machine.")
         .line(Hint::when("To test every connection", etcdops("config check")));
-    if let [only] = ill.as_slice() {
+    if let [only] = unhealthy.as_slice() {
         text.push_str(&format!(" {}", only.text()));
         // Further lines are for clusters that still have a quorum.
         let first = only.hint().lines().next().unwrap_or_default();
         hint = if only.reason() == Some(Reason::EndpointWrong) { first } else { first.line(hint) };
-        ill.clear();
+        unhealthy.clear();
     }
     critical(Code::ClusterUnreachable, text, hint)
 }
