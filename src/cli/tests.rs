@@ -1,6 +1,6 @@
 //! Checks the definition of the command line.
 
-use crate::session::marked_runs::locking_commands;
+use crate::session::runs::locking_commands;
 use crate::ui::cluster_flags::ClusterFlags;
 
 #[test]

@@ -13,7 +13,7 @@ use crate::procedures::health::unfenced;
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, choose, new_host, shared_runs};
+use crate::session::{Context, Exit, Failure, choose, new_host, runs};
 use crate::ui::prompt::Prompt;
 
 const HOST_QUESTION: &str = "Host for the new member";
@@ -214,8 +214,7 @@ impl<'a> ConnectedCluster<'a> {
             let there = |state: &MemberState| state.member.is_some() && state.host.as_deref() == Some(name);
             observed.members.iter().any(there)
         };
-        let runs =
-            shared_runs::load_known_runs(self.context, (&self.settings.cluster, observed), &[], &self.transport).await;
+        let runs = runs::load_known_runs(self.context, (&self.settings.cluster, observed), &[], &self.transport).await;
         let dead = unfenced::dead_hosts(&runs);
         let free = self.settings.cluster.hosts.iter().filter(|host| !carries(&host.name) && !dead.contains(&host.name));
         free.map(|host| (host.name.clone(), "spare".to_owned())).collect()

@@ -14,7 +14,7 @@ use crate::base::files::write_private;
 use crate::engine::event::Renderer;
 use crate::engine::run::left_behind;
 use crate::engine::run::store::{Store, StoreError, StoredRun};
-use crate::session::{Context, Exit, Failure, adopt, shared_runs};
+use crate::session::{Context, Exit, Failure, adopt, runs};
 use crate::ui::Ui;
 use crate::ui::json_events::JsonEvents;
 use crate::ui::lines::Lines;
@@ -75,7 +75,7 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
             if *follow && can_follow(context, &stored) {
                 return follow::until_its_end(context, stored, *plan).await;
             }
-            show(context, &crate::session::current_run::fetch_latest_record(context, stored).await, *plan);
+            show(context, &runs::fetch_latest_record(context, stored).await, *plan);
             Ok(Exit::Done)
         }
         RunsCommand::Report { run, form, to } => report(context, run.as_deref(), *form, to.as_deref()).await,
@@ -89,14 +89,13 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     // Hosts may know more about these runs.
     let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
     let open: Vec<Option<StoredRun>> =
-        rows.iter().map(|row| crate::session::current_run::may_be_outdated(row).then(|| load(row)).flatten()).collect();
-    let connections = crate::session::current_run::Connections::for_runs(context, open.iter().flatten()).await;
+        rows.iter().map(|row| runs::may_be_outdated(row).then(|| load(row)).flatten()).collect();
+    let connections = runs::Connections::for_runs(context, open.iter().flatten()).await;
     let rows = rows.into_iter().zip(&open).map(async |(row, stored)| match stored {
         Some(stored) => connections.row(stored).await,
         None => row,
     });
-    let (mut rows, known): (Vec<RunRow>, _) =
-        tokio::join!(join_all(rows), shared_runs::load_selected_cluster_runs(context));
+    let (mut rows, known): (Vec<RunRow>, _) = tokio::join!(join_all(rows), runs::load_selected_cluster_runs(context));
     for run in known.all().iter().filter(|run| run.source_host.is_some()) {
         let row = RunRow { from: run.source_host.clone(), ..runs_view::summarized(&run.summary) };
         if rows.iter().all(|own| own.id != row.id) {
@@ -127,7 +126,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
 
 /// Without `to`, the report goes to a file if stdout is a terminal, otherwise to stdout.
 async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Option<&Path>) -> Result<Exit, Failure> {
-    let stored = crate::session::current_run::fetch_latest_record(context, find_anywhere(context, run).await?).await;
+    let stored = runs::fetch_latest_record(context, find_anywhere(context, run).await?).await;
     let page = report::render(&stored, form);
     if to.is_none() && !context.ui.is_stdout_terminal() {
         context.ui.raw(page.as_bytes());
@@ -197,8 +196,8 @@ async fn find_anywhere(context: &Context, name: Option<&str>) -> Result<StoredRu
         Ok(stored) => return Ok(stored),
         Err(missing) => missing,
     };
-    let runs = shared_runs::load_selected_cluster_runs(context).await;
-    let found = name.map_or_else(|| runs.all().first(), |name| shared_runs::find_remote_run(&runs, name));
+    let runs = runs::load_selected_cluster_runs(context).await;
+    let found = name.map_or_else(|| runs.all().first(), |name| runs::find_remote_run(&runs, name));
     let Some((run, host)) = found.and_then(|run| Some((&run.summary.run, run.source_host.as_ref()?))) else {
         return Err(missing);
     };

@@ -2,7 +2,7 @@
 
 use futures_util::future::join_all;
 
-use super::{Context, Exit, Failure, shared_runs};
+use super::{Context, Exit, Failure, runs};
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
 use crate::engine::event::{Event, EventKind};
@@ -40,7 +40,7 @@ pub(crate) async fn record_abandonment(
         text,
         summary: summary.into(),
     };
-    shared_runs::copy_to_hosts(&stored.plan, op, dead, transport).await;
+    runs::copy_to_hosts(&stored.plan, op, dead, transport).await;
     Ok(())
 }
 

@@ -16,7 +16,7 @@ use super::refusal::{check_names, failure_from_refusals};
 use super::remembered::last_known;
 use super::settings::Settings;
 use super::takeover::Takeover;
-use super::{Context, Exit, Failure, catch_up, dirs, marked_runs, run_retention, secrets, shared_runs};
+use super::{Context, Exit, Failure, catch_up, dirs, run_retention, runs, secrets};
 use crate::base::files::write_private;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
@@ -76,8 +76,7 @@ pub(crate) async fn plan_and_run_on(
     let plan = make_plan(context, options, settings, transport, invocation).await?;
     // With `--yes` there is no prompt, so acquiring the lock fails soon enough.
     let is_asked = options.is_dry_run() || !options.yes && !options.is_confirmed;
-    let lock =
-        if is_asked { marked_runs::check_lock(context, &plan, options.takes_over, transport).await } else { Ok(()) };
+    let lock = if is_asked { runs::check_lock(context, &plan, options.takes_over, transport).await } else { Ok(()) };
     context.ui.status(None);
     if !options.is_dry_run() {
         lock.clone()?;
@@ -111,7 +110,7 @@ pub(crate) async fn run_plan(
         confirm_plan(context, options.yes || is_confirmed, plan).await?;
         is_confirmed = true;
         // Somebody may have resumed the run while the operator was reading the plan.
-        marked_runs::check_lock(context, plan, true, transport).await?;
+        runs::check_lock(context, plan, true, transport).await?;
         Box::pin(find_takeover(context, options, plan, transport).await?.complete(context, plan, transport)).await?;
     }
     let mode = if is_confirmed && !options.yes {
@@ -233,7 +232,7 @@ pub(crate) async fn make_plan(
         let unknown = (&settings.cluster, &Observed::default());
         failure
             .causes
-            .extend(backup_elsewhere(&shared_runs::load_known_runs(context, unknown, &options.dead, transport).await));
+            .extend(backup_elsewhere(&runs::load_known_runs(context, unknown, &options.dead, transport).await));
     }
     Err(failure)
 }

@@ -4,7 +4,7 @@
 use super::act_options::ActOptions;
 use super::remembered::{self, last_known, last_record};
 use super::settings::Settings;
-use super::{Context, Failure, misplaced, shared_runs};
+use super::{Context, Failure, misplaced, runs};
 use crate::base::hint::etcdops;
 use crate::cluster::member_lookup::spare_hosts_serving;
 use crate::cluster::runs::placement::Placement;
@@ -37,7 +37,7 @@ pub(super) async fn refresh_state(
     let (mut is_changed, mut placement) = (false, Placement::default());
     let is_unclear = !observed.quorum_verified || !spare_hosts_serving(cluster, observed).is_empty();
     if (is_outdated || is_unclear) && settings.knows_hosts {
-        let runs = shared_runs::load_known_runs(context, (cluster, observed), dead, transport).await;
+        let runs = runs::load_known_runs(context, (cluster, observed), dead, transport).await;
         is_changed = remembered::apply_known_runs(context, settings, &current, &runs);
         placement = runs.placement();
         let footprint = Footprint { cluster, known: &last_known(&cluster.name) };

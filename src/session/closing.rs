@@ -1,8 +1,8 @@
 //! Reports the end of a run: its result and next steps, or its error and the state of the cluster.
 
 use super::accepted::IntendedLosses;
+use super::runs::LocalRuns;
 use super::settings::Settings;
-use super::shared_runs::LocalRuns;
 use super::{Context, Exit, Failure, inventory_change};
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberHealth, Observed};
@@ -65,7 +65,7 @@ pub(crate) async fn report_outcome(
             observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed)),
         ));
     }
-    super::shared_runs::share_settled_hosts(context, plan, transport).await;
+    super::runs::share_settled_hosts(context, plan, transport).await;
     if let Some(observed) = &observed {
         super::remembered::save_after_run(context, plan, observed, transport).await;
     }

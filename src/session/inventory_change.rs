@@ -5,7 +5,7 @@ use std::path::Path;
 use futures_util::future::join_all;
 
 use super::settings::Settings;
-use super::{Context, Exit, Failure, shared_runs};
+use super::{Context, Exit, Failure, runs};
 use crate::base::duration::Span;
 use crate::base::files::{can_replace, replace};
 use crate::base::hint::etcdops;
@@ -97,7 +97,7 @@ pub(crate) async fn update_after_run(
     }
     let (observed, left) = tokio::join!(
         observe(cluster, transport, cluster.call_timeout, Depth::Brief),
-        shared_runs::query_leftovers(cluster, &plan.dead, transport)
+        runs::query_leftovers(cluster, &plan.dead, transport)
     );
     let Some(file) = &settings.file else {
         return if write {
@@ -115,7 +115,7 @@ pub(crate) async fn update_after_run(
     };
     let after = observed.model();
     let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
-    let runs = shared_runs::LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &observed, &left);
+    let runs = runs::LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &observed, &left);
     let mut unfenced: Vec<String> = unfenced::recorded(&runs).iter().map(|open| open.entry.host.clone()).collect();
     unfenced.retain(|host| after.on_host(host).is_none());
     let change = InventoryChange {

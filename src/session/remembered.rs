@@ -1,8 +1,8 @@
 //! The last known state of each cluster, which commands save on this machine.
 
 use super::accepted::{self, IntendedLosses};
+use super::runs::LocalRuns;
 use super::settings::Settings;
-use super::shared_runs::LocalRuns;
 use super::{Context, dirs};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{LastKnownState, Observed};

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::adopt::{self, AdoptedRun};
 use super::failed_starts::{RETRY_AFTER, START_RUNBOOKS};
-use super::shared_runs::{self, LocalRuns};
+use super::runs::{self, LocalRuns};
 use super::{Context, Exit, Failure, abandon, pins};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
@@ -81,7 +81,7 @@ pub(super) struct Takeover(Vec<AdoptedRun>);
 
 impl Takeover {
     pub(super) async fn find(context: &Context, plan: &Plan, transport: &dyn Transport) -> Result<Self, Failure> {
-        let left = shared_runs::query_leftovers(&plan.cluster, &plan.dead, transport).await;
+        let left = runs::query_leftovers(&plan.cluster, &plan.dead, transport).await;
         let runs = LocalRuns::read(context).for_cluster(&plan.cluster).with_leftovers(
             &plan.cluster,
             &Observed::default(),

@@ -15,10 +15,10 @@ use crate::findings::{Check, CheckResult, Gap, Outcome, Report};
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::verdict::Health;
 use crate::procedures::health::writes::Writes;
+use crate::session::runs::LocalRuns;
 use crate::session::settings::{
     GlobalOptions, LoadedInventory, ProcessEnv, control_plane, load, resolve_with_inventory,
 };
-use crate::session::shared_runs::LocalRuns;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::process;
 use crate::ui::Format;

@@ -22,9 +22,9 @@ use crate::procedures::maintenance::old_data_dirs;
 use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::session::accepted::IntendedLosses;
 use crate::session::remembered::{self, last_record};
+use crate::session::runs::LocalRuns;
 use crate::session::settings::Settings;
-use crate::session::shared_runs::LocalRuns;
-use crate::session::{Context, dirs, failed_starts, marked_runs, stopped_run};
+use crate::session::{Context, dirs, failed_starts, runs};
 use crate::transport::Transport;
 
 /// `--watch` inspects the hosts of a healthy cluster at most this often, because each inspection runs a script as root.
@@ -56,7 +56,7 @@ impl Rounds {
 
     /// The notes about runs.
     pub(super) fn run_notes(&self, now: jiff::Timestamp) -> impl Iterator<Item = Note> {
-        notes::recovery_elsewhere(&self.runs, now).into_iter().chain(stopped_run::stopped_run_note(&self.runs))
+        notes::recovery_elsewhere(&self.runs, now).into_iter().chain(runs::stopped_run_note(&self.runs))
     }
 }
 
@@ -248,10 +248,10 @@ async fn add_runs(
             left.departed |= runs.has_departed(host);
         }
     }
-    let marked = marked_runs::find_marked_runs(context, &left, runs, transport).await;
-    health.add(leftovers::problems(&left, &|run| marked_runs::hint_for_run(&marked, run)));
+    let marked = runs::find_marked_runs(context, &left, runs, transport).await;
+    health.add(leftovers::problems(&left, &|run| runs::hint_for_run(&marked, run)));
     unfenced::add(health, runs, (&settings.cluster, &evidence.observed), &left);
     failed_starts::replace_advice(runs, context.now(), health);
-    marked_runs::prioritize_unfinished_runs(health, evidence, &marked);
-    health.add(stopped_run::stopped_run_problem(runs, &marked).into_iter().collect());
+    runs::prioritize_unfinished_runs(health, evidence, &marked);
+    health.add(runs::stopped_run_problem(runs, &marked).into_iter().collect());
 }

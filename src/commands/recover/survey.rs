@@ -19,9 +19,9 @@ use crate::procedures::recovery::planner::{self, BackupFound, Findings, Goal, Pl
 use crate::session::calls::fetch_backup_list;
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
 use crate::session::remembered::{self, last_record};
-use crate::session::shared_runs::{self, LocalRuns};
+use crate::session::runs::{self, LocalRuns};
 use crate::session::takeover::{self, FailedRecoveries};
-use crate::session::{Failure, marked_runs, other_stores};
+use crate::session::{Failure, other_stores};
 use crate::ui::recover_view;
 
 pub(super) struct Survey {
@@ -110,8 +110,8 @@ impl Survey {
 
     /// A run that has not ended blocks the recovery, unless it is a recovery that can be taken over.
     pub(super) async fn refuse_unfinished_run(&self, restorer: &Restorer<'_>) -> Result<(), Failure> {
-        marked_runs::refuse_if_unfinished(
-            &marked_runs::find_marked_runs(restorer.context, &self.left, &self.runs, restorer.transport).await,
+        runs::refuse_if_unfinished(
+            &runs::find_marked_runs(restorer.context, &self.left, &self.runs, restorer.transport).await,
             restorer.options.takes_over,
         )
     }
@@ -137,7 +137,7 @@ pub(super) async fn read_data_dirs(restorer: &Restorer<'_>) -> Result<Findings, 
     let cluster = &settings.cluster;
     let (mut found, left) = join(
         planner::find(cluster, transport, settings.query_timeout()),
-        shared_runs::query_leftovers(cluster, &options.dead, transport),
+        runs::query_leftovers(cluster, &options.dead, transport),
     )
     .await;
     let runs = LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &found.evidence.observed, &left);

@@ -6,7 +6,7 @@ use crate::engine::run::store::StoredRun;
 use crate::engine::run::{left_behind, lock};
 use crate::observe::known_runs::KnownRun;
 use crate::session::adopt::{self, AdoptedRun};
-use crate::session::{Context, Exit, Failure, shared_runs};
+use crate::session::{Context, Exit, Failure, runs};
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
 
@@ -23,12 +23,12 @@ pub(super) async fn find(
             Ok(stored) => return Ok((AdoptedRun::from_local(stored), None)),
             Err(missing) => missing,
         };
-        let runs = shared_runs::load_selected_cluster_runs(context).await;
+        let runs = runs::load_selected_cluster_runs(context).await;
         let is_resumable =
             |run: &&KnownRun| run.source_host.is_some() && run.summary.progress.ended != Some(RunOutcome::Refused);
         let found =
-            name.map_or_else(|| runs.unfinished().find(is_resumable), |name| shared_runs::find_remote_run(&runs, name));
-        let (name, from) = shared_runs::check_takeover(found.ok_or(missing)?)?;
+            name.map_or_else(|| runs.unfinished().find(is_resumable), |name| runs::find_remote_run(&runs, name));
+        let (name, from) = runs::check_takeover(found.ok_or(missing)?)?;
         (Some(name), from)
     };
     let host = from.as_deref().unwrap_or_default();

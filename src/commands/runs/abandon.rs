@@ -25,15 +25,14 @@ use crate::session::adopt::{self, AdoptedRun};
 use crate::session::confirm::confirm;
 use crate::session::manual::{ServiceStates, manual_commands};
 use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, pins, shared_runs};
+use crate::session::{Context, Exit, Failure, pins, runs};
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunStanding};
 
 pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, yes: bool) -> Result<Exit, Failure> {
     let (name, from) = if from.is_none() && context.runs().find(run).is_err() {
-        let runs = shared_runs::load_selected_cluster_runs(context).await;
-        shared_runs::find_remote_run(&runs, run)
-            .map_or_else(|| Ok((run.to_owned(), None)), shared_runs::check_takeover)?
+        let runs = runs::load_selected_cluster_runs(context).await;
+        runs::find_remote_run(&runs, run).map_or_else(|| Ok((run.to_owned(), None)), runs::check_takeover)?
     } else {
         (run.to_owned(), from.map(str::to_owned))
     };

@@ -1,12 +1,21 @@
-//! The runs of all accounts and machines: those in this account's records, and those that the hosts know.
+//! Reads runs from the local records and from the hosts.
+//!
+//! | To get | Use |
+//! |---|---|
+//! | The runs of all accounts | [`load_known_runs`], or [`load_selected_cluster_runs`] without a connection |
+//! | The runs of this account, without SSH | [`LocalRuns`] |
+//! | The latest journal of one run | [`fetch_latest_record`] |
+//! | The runs that lock the cluster | [`find_marked_runs`] |
+
+mod publish;
+mod refresh;
+mod unfinished;
 
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 
-use super::calls::host_call;
 use super::settings::Settings;
 use super::{Context, Failure};
 use crate::base::duration::Span;
@@ -15,12 +24,20 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::Observed;
 use crate::cluster::runs::summary::RunSummary;
 use crate::connect::RealTransport;
-use crate::engine::plan::types::{CALL_TIMEOUT, Plan};
 use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::findings::Gap;
 use crate::observe::known_runs::{HostLeftovers, KnownRun, KnownRuns};
-use crate::op::{self, NoProgress};
+use crate::op;
 use crate::transport::{Transport, query_host};
+
+pub(crate) use publish::{copy_to_hosts, share_settled_hosts};
+pub(crate) use refresh::{Connections, fetch_latest_record, may_be_outdated};
+#[cfg(test)]
+pub(crate) use unfinished::locking_commands;
+pub(crate) use unfinished::{
+    check_lock, find_marked_runs, hint_for_run, prioritize_unfinished_runs, refuse_if_unfinished, stopped_run_note,
+    stopped_run_problem,
+};
 
 /// The time limit of each host.
 const LEFTOVERS_TIMEOUT: Span = Span::seconds(4);
@@ -135,28 +152,4 @@ pub(crate) fn check_takeover(run: &KnownRun) -> Result<(String, Option<String>),
     Err(Failure::refused(format!("run {} of {} {}", other.run, run.summary.operator.who, other.describe_state()))
         .cause("nothing was changed")
         .hint(other.hint().to_string()))
-}
-
-/// Copies the end of a journal to the hosts. A host that cannot be reached keeps its old copy.
-pub(crate) async fn copy_to_hosts(plan: &Plan, op: op::AppendJournal, skipped: &[String], transport: &dyn Transport) {
-    let hosts = plan.cluster.hosts.iter().filter(|host| !skipped.contains(&host.name));
-    let copies =
-        hosts.map(async |host| transport.perform(&host_call(&host.name, op.clone(), CALL_TIMEOUT), &NoProgress).await);
-    let _best_effort = join_all(copies).await;
-}
-
-/// Copies the journal to the hosts if the run confirmed that a host is gone. Runs that lock hosts have already copied
-/// it.
-pub(super) async fn share_settled_hosts(context: &Context, plan: &Plan, transport: &dyn Transport) {
-    let store = context.runs();
-    if plan.locks_hosts() || !plan.parameters.contains_key("member") {
-        return;
-    }
-    let (Ok(stored), Ok(Some(text))) = (store.load(&plan.run), store.read_journal(&plan.run)) else { return };
-    let summary = stored.summary();
-    if !summary.changes.settled.is_empty() {
-        let (run, summary) = (plan.run.clone(), summary.into());
-        let op = op::AppendJournal { run, attempt: None, requires_marker: false, from_seq: 1, text, summary };
-        copy_to_hosts(plan, op, &plan.dead, transport).await;
-    }
 }

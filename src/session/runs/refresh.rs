@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use futures_util::future::{join, join_all};
 
-use super::adopt::fetch_newer_record;
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::connect::RealTransport;
@@ -14,6 +13,7 @@ use crate::engine::run::store::StoredRun;
 use crate::observe;
 use crate::op::Observations;
 use crate::session::Context;
+use crate::session::adopt::fetch_newer_record;
 use crate::step::NotDone;
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunRow, RunStanding};

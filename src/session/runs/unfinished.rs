@@ -1,21 +1,24 @@
-//! Runs that have a marker on a host. An unfinished one blocks all changes, so it is reported before other problems.
+//! Reports unfinished runs, and refuses changes while one of them locks the cluster.
+//!
+//! A run that stopped without active holds has no marker and blocks nothing. Only its summary shows that it can be resumed.
 
-use super::shared_runs::{self, LocalRuns};
-use super::{Context, Failure, takeover};
+use super::{LocalRuns, query_leftovers};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::id::RunId;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::engine::plan::types::Plan;
 use crate::engine::run::other_run::{OtherRun, RunProgress};
 use crate::engine::runbook::command::COMMANDS;
-use crate::findings::problem::{Code, Problem, Severity};
+use crate::findings::problem::{Code, Problem, Severity, notice};
 use crate::findings::{Check, CheckResult, Outcome};
 use crate::observe::Evidence;
 use crate::observe::known_runs::KnownRuns;
 use crate::op::host::Marker;
 use crate::procedures::health::leftovers::{self, HostLeftovers};
+use crate::procedures::health::notes::Note;
 use crate::procedures::health::problems::and_list;
 use crate::procedures::health::verdict::Health;
+use crate::session::{Context, Failure, takeover};
 use crate::transport::Transport;
 
 /// The locking commands that are not generated from a runbook header.
@@ -91,7 +94,7 @@ pub(crate) async fn find_marked_runs(
 }
 
 /// Fails before the confirmation prompt if another run locks the hosts.
-pub(super) async fn check_lock(
+pub(crate) async fn check_lock(
     context: &Context,
     plan: &Plan,
     takes_over: bool,
@@ -100,7 +103,7 @@ pub(super) async fn check_lock(
     if !plan.locks_hosts() {
         return Ok(());
     }
-    let left = shared_runs::query_leftovers(&plan.cluster, &plan.dead, transport).await;
+    let left = query_leftovers(&plan.cluster, &plan.dead, transport).await;
     if leftovers::markers(&left).is_empty() {
         return Ok(());
     }
@@ -116,7 +119,7 @@ pub(crate) fn hint_for_run(runs: &[MarkedRun], run: &RunId) -> Hint {
 }
 
 impl MarkedRun {
-    pub(super) fn run(&self) -> &RunId {
+    fn run(&self) -> &RunId {
         &self.marker.run
     }
 
@@ -191,6 +194,26 @@ pub(crate) fn refuse_if_unfinished(runs: &[MarkedRun], takes_over: bool) -> Resu
         .cause(format!("That run {}.", other.describe_state()))
         .cause("nothing was changed")
         .hint(other.hint().to_string()))
+}
+
+/// Reports the newest stopped run, unless it is already in `marked`.
+pub(crate) fn stopped_run_problem(runs: &KnownRuns, marked: &[MarkedRun]) -> Option<Problem> {
+    let (other, text) = newest_stopped_run(runs, true)?;
+    (!marked.iter().any(|marked| *marked.run() == other.run)).then(|| notice(Code::RunUnfinished, text, other.hint()))
+}
+
+/// Reports a stopped run that only writes to the backup store. Other accounts cannot see it, so it is a note rather
+/// than a cluster problem.
+pub(crate) fn stopped_run_note(runs: &KnownRuns) -> Option<Note> {
+    newest_stopped_run(runs, false).map(|(other, text)| Note { text, hint: other.hint() })
+}
+
+fn newest_stopped_run(runs: &KnownRuns, locks_hosts: bool) -> Option<(OtherRun, String)> {
+    runs.unfinished().filter(|run| run.summary.locks_hosts == locks_hosts).find_map(|run| {
+        let other = OtherRun::from_summary(&run.summary, run.source_host.clone());
+        let text = format!("Run {} ({}) {}.", other.run, run.summary.title, other.describe_state());
+        matches!(other.progress, RunProgress::Resumable | RunProgress::Unfinished(_)).then_some((other, text))
+    })
 }
 
 #[cfg(test)]
