@@ -8,7 +8,7 @@ use clap_complete::engine::{ArgValueCompleter, CompletionCandidate};
 
 use super::candidates::{CompletionSource, ValueKind};
 use crate::base::printable::is_hidden;
-use crate::commands::completions::{CompletedShell, VARIABLE};
+use crate::ui::completion_scripts::{CompletedShell, VARIABLE};
 use crate::ui::{OutputOptions, Ui};
 
 /// The shell that asks, if this is a question for completions.

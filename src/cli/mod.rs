@@ -4,6 +4,7 @@ mod candidates;
 mod complete;
 mod examples;
 mod help;
+mod home;
 mod missing;
 mod nagios;
 mod no_ssh;
@@ -20,10 +21,9 @@ use std::sync::Once;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser};
 
+use self::home::FollowUp;
 use crate::base::quote;
-use crate::commands;
 use crate::commands::backups::BackupsCommand;
-use crate::commands::home::FollowUp;
 use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::error_view::ErrorView;
@@ -188,7 +188,7 @@ fn execute(context: &Context, command: Option<&CliCommand>) -> Result<FollowUp, 
         })?;
     let result = match command {
         Some(command) => runtime.block_on(dispatch(context, command)).map(FollowUp::End),
-        None => runtime.block_on(commands::home::run(context)),
+        None => runtime.block_on(home::run(context)),
     };
     // Do not wait for blocking calls that may hang, such as DNS lookups.
     runtime.shutdown_background();

@@ -156,7 +156,10 @@ pub(super) async fn dispatch(context: &Context, command: &CliCommand) -> Result<
         CliCommand::Health(args) => commands::health::run(context, args).await,
         CliCommand::Diagnose(args) => commands::diagnose::run(context, args).await,
         CliCommand::Members => commands::members::run(context).await,
-        CliCommand::Init(args) => commands::init::run(context, args).await,
+        CliCommand::Init(args) => {
+            let context = commands::init::run(context, args).await?;
+            commands::health::run(&context, &commands::health::HealthArgs::default()).await
+        }
         CliCommand::Logs(args) => commands::logs::run(context, args).await,
         CliCommand::Plain(typed) => commands::plain::run(context, typed).await,
         CliCommand::Upgrade(args) => commands::upgrade::run(context, args, false).await,

@@ -2,7 +2,6 @@
 
 use serde_json::json;
 
-use super::backups;
 use crate::base::duration::Span;
 use crate::base::quote::quote;
 use crate::cluster::observed::MemberHealth;
@@ -11,6 +10,7 @@ use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
+use crate::session::backups;
 use crate::session::remembered::save_observed;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};

@@ -1,33 +1,31 @@
 //! `etcdops backups list|show|verify|prune|remove|copy|sync|fetch|add|extract|salvage`: the backup store. It is on this
 //! machine; no member is asked for anything.
 
-pub(super) mod add;
+mod add;
 mod changes;
 mod derived;
-pub(super) mod get;
-pub(super) mod keys;
+mod get;
+mod keys;
 mod off_site;
-pub(super) mod reader;
 mod removal;
-pub(super) mod revision;
 mod verify;
 
 use std::path::{Path, PathBuf};
 
 use crate::base::duration::Span;
-use crate::base::suggest::closest_match;
-use crate::cluster::host::{ClusterConfig, TlsFiles};
+use crate::cluster::host::TlsFiles;
 use crate::connect::RealTransport;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::procedures::backup::store::list;
+use crate::session::backups::selection::SelectionArgs;
+use crate::session::backups::{newest_or_named, revision};
 use crate::session::calls::{self, call_backup_store};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, other_stores};
-use crate::ui::{Ui, backups_view};
+use crate::ui::backups_view;
 
 pub use get::GetArgs;
-pub(super) use off_site::TransferProgress;
 
 /// The time limit for operations on this machine.
 const TIMEOUT: Span = Span::seconds(60);
@@ -118,7 +116,7 @@ pub enum BackupsCommand {
         #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
         revision: Option<u64>,
         #[command(flatten)]
-        keys: keys::SelectionArgs,
+        keys: SelectionArgs,
     },
     /// Print the value of a key in a backup
     Get(GetArgs),
@@ -134,7 +132,7 @@ pub enum BackupsCommand {
         #[arg(long, value_name = "REVISION", value_parser = revision::parser())]
         revision: Option<u64>,
         #[command(flatten)]
-        keys: keys::SelectionArgs,
+        keys: SelectionArgs,
     },
     /// Make a backup from the readable parts of a corrupt database
     Salvage {
@@ -164,49 +162,6 @@ pub struct AddBackupArgs {
     /// Import v2 data written by 'etcdctl backup'
     #[arg(long)]
     pub v2_backup: bool,
-}
-
-/// All backups in the backup store of a cluster; none if it has no backup store.
-pub(super) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Failure> {
-    let found = cluster.backup_store_dir().map_or_else(|| Ok(BackupList::default()), |dir| list(&dir));
-    found.map_err(|error| Failure::from_error(Exit::Refused, &error))
-}
-
-/// The backup with this name, or with this unique beginning.
-pub(super) fn find<'s>(cluster: &str, backup_store: &'s BackupList, name: &str) -> Result<&'s StoredBackup, Failure> {
-    let mut begin = backup_store.backups.iter().filter(|kept| kept.manifest.name.starts_with(name));
-    let only = begin.next().filter(|_| begin.next().is_none());
-    backup_store.find(name).or(only).ok_or_else(|| no_such_backup(cluster, backup_store, name))
-}
-
-fn no_such_backup(cluster: &str, backup_store: &BackupList, name: &str) -> Failure {
-    let failure = Failure::usage(format!("backup `{name}` not found in cluster {cluster}"));
-    match closest_match(name, backup_store.backups.iter().map(|kept| kept.manifest.name.as_str())) {
-        Some(close) => failure.hint(format!("did you mean `{close}`?")),
-        None => failure.hint("etcdops backups list"),
-    }
-}
-
-/// The named backup, or the newest if none is named.
-fn newest_or_named<'s>(
-    ui: &Ui,
-    cluster: &str,
-    backup_store: &'s BackupList,
-    name: Option<&str>,
-) -> Result<&'s StoredBackup, Failure> {
-    let kept = match name {
-        Some(name) => find(cluster, backup_store, name)?,
-        None => backup_store.regular().next().or(backup_store.backups.first()).ok_or_else(|| no_backups(cluster))?,
-    };
-    if let Some(warning) = kept.manifest.suspicion() {
-        ui.warn(&warning);
-    }
-    Ok(kept)
-}
-
-fn no_backups(cluster: &str) -> Failure {
-    Failure::usage(format!("no backups found for cluster {cluster}"))
-        .hint("take a backup: etcdops backup\nor import a snapshot: etcdops backups add FILE")
 }
 
 /// The subcommands of `backups` that need the backup store of a cluster.

@@ -8,7 +8,6 @@ use futures_util::future::join_all;
 use jiff::SignedDuration;
 use serde_json::json;
 
-use super::logs::select_hosts;
 use crate::base::duration::Span;
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::quote::quote;
@@ -20,11 +19,10 @@ use crate::op::{self, Query};
 use crate::procedures::certs::listing::{HERE, Overview};
 use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::cert_args::{DEFAULT_VALIDITY, read_text_file, resolve_key_location};
+use crate::session::hosts::select_hosts;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::certs_view;
-
-/// A year, as most CAs issue certificates.
-pub(super) const YEAR: &str = "365d";
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -67,7 +65,7 @@ pub struct RenewArgs {
     #[arg(long, value_name = "COMMAND")]
     pub command: Option<String>,
     /// Set the lifetime of the new certificates
-    #[arg(long, value_name = "DURATION", default_value = YEAR)]
+    #[arg(long, value_name = "DURATION", default_value = DEFAULT_VALIDITY)]
     pub valid_for: Span,
     /// Renew only certificates that expire within DURATION
     #[arg(long, value_name = "DURATION")]
@@ -85,7 +83,7 @@ pub struct ReplaceCaArgs {
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
     pub ca_key: String,
     /// Set the lifetime of the new certificates
-    #[arg(long, value_name = "DURATION", default_value = YEAR)]
+    #[arg(long, value_name = "DURATION", default_value = DEFAULT_VALIDITY)]
     pub valid_for: Span,
     #[command(flatten)]
     pub act: ActOptions,
@@ -104,7 +102,7 @@ pub async fn run(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
 }
 
 fn renewal_parameters(args: &RenewArgs) -> Result<Parameters, Failure> {
-    let ca_key = args.ca_key.as_deref().map(key_location).transpose()?;
+    let ca_key = args.ca_key.as_deref().map(resolve_key_location).transpose()?;
     Ok(non_empty_parameters([
         ("hosts", json!(args.hosts)),
         ("ca_key", json!(ca_key)),
@@ -112,23 +110,6 @@ fn renewal_parameters(args: &RenewArgs) -> Result<Parameters, Failure> {
         ("ending_in", json!(args.ending_in)),
         ("valid_for", json!(args.valid_for)),
     ]))
-}
-
-/// HOST:FILE unchanged; a file of this machine by its absolute path: a run may be resumed in another directory.
-pub(super) fn key_location(given: &str) -> Result<String, Failure> {
-    if given.split_once(':').is_some_and(|(host, path)| !host.contains('/') && path.starts_with('/')) {
-        return Ok(given.to_owned());
-    }
-    let absolute = std::fs::canonicalize(given);
-    let absolute = absolute.map_err(|error| Failure::usage(format!("cannot read the CA key {given}: {error}")))?;
-    Ok(absolute.display().to_string())
-}
-
-/// The text of a file that the operator has named.
-pub(super) fn read(path: &Path) -> Result<String, Failure> {
-    let text = read_limited(path, MAX_TEXT_FILE_SIZE)
-        .and_then(|bytes| String::from_utf8(bytes).map_err(std::io::Error::other));
-    text.map_err(|error| Failure::usage(format!("cannot read {}: {error}", path.display())))
 }
 
 async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
@@ -197,7 +178,7 @@ fn client_certificates(tls: &TlsFiles) -> CertificatesState {
 
 async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
-    let (name, text) = (args.ca.display(), read(&args.ca)?);
+    let (name, text) = (args.ca.display(), read_text_file(&args.ca)?);
     let found = Certificate::all_from_pem(&text);
     let [new] = found.as_slice() else {
         return Err(Failure::usage(format!("cannot use {name}: it contains {} certificates, expected 1", found.len())));
@@ -205,7 +186,7 @@ async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failur
     if !new.is_ca {
         return Err(Failure::usage(format!("cannot use {name}: {} is not a CA", new.subject)));
     }
-    let ca_key = key_location(&args.ca_key)?;
+    let ca_key = resolve_key_location(&args.ca_key)?;
     require_key(&ca_key, &text, &args.ca)?;
     require_trust(&settings.cluster.tls, &text, &args.ca)?;
     let parameters = non_empty_parameters([
@@ -232,7 +213,7 @@ fn require_key(key: &str, new: &str, file: &Path) -> Result<(), Failure> {
 /// Refuses a CA that this machine does not trust: it could not talk to the first host with a new certificate.
 fn require_trust(tls: &TlsFiles, new: &str, file: &Path) -> Result<(), Failure> {
     let Some(own) = &tls.ca else { return Ok(()) };
-    let trusted = read(own)?;
+    let trusted = read_text_file(own)?;
     if decode_pem(new).iter().all(|new| decode_pem(&trusted).contains(new)) {
         return Ok(());
     }

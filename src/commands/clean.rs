@@ -1,35 +1,10 @@
 //! `etcdops clean`: deletes old data that earlier runs left on hosts.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
-
-use futures_util::future::join_all;
-
-use super::logs::select_hosts;
-use crate::base::duration::Span;
-use crate::base::humanize::format_count;
-use crate::base::id::RunId;
-use crate::base::quote::join;
-use crate::base::size::format_bytes;
-use crate::cluster::host::Host;
-use crate::connect::RealTransport;
-use crate::engine::run::confirmation::{Question, QuestionKind};
-use crate::observe::{Depth, observe};
-use crate::op::{self, NoProgress};
-use crate::procedures::maintenance::old_data_dirs::{
-    CleanupDecision, ask, decide, find_put_back, mark_other_histories,
-};
-use crate::session::calls::{fetch_backup_list, host_call};
-use crate::session::confirm::confirm;
-use crate::session::settings::Settings;
-use crate::session::{Context, Exit, Failure, misplaced};
-use crate::transport::Transport;
-use crate::ui::{can_prompt, clean_view};
-
-/// Long enough to read some pages of each data directory, and the digest of each file.
-const QUERY_TIMEOUT: Span = Span(Duration::from_secs(300));
-/// The time limit for the removal on a host.
-const REMOVAL: Span = Span(Duration::from_secs(600));
+use crate::procedures::maintenance::old_data_dirs::CleanupDecision;
+use crate::session::cleanup::{confirm_and_delete, decide_cleanup};
+use crate::session::hosts::select_hosts;
+use crate::session::{Context, Exit, Failure};
+use crate::ui::clean_view;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct CleanArgs {
@@ -55,7 +30,7 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
-    let decisions = examine(context, &settings, &transport, &hosts, true).await?;
+    let decisions = decide_cleanup(context, &settings, &transport, &hosts, true).await?;
     let ui = &context.ui;
     if ui.is_json() {
         ui.json(&clean_view::json(&settings.cluster, &decisions));
@@ -70,150 +45,5 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
     if args.plan {
         return Ok(Exit::Done);
     }
-    remove(context, &settings, &transport, (&hosts, &removable), args.yes).await
-}
-
-/// Lists what a given-up run has left on hosts, and offers to remove what is not needed. `yes` agreed to giving up the run, not to this: then
-/// nothing is removed.
-pub(super) async fn offer(
-    context: &Context,
-    settings: &Settings,
-    transport: &RealTransport,
-    run: &RunId,
-    yes: bool,
-) -> Result<(), Failure> {
-    let hosts = &settings.cluster.hosts;
-    if hosts.is_empty() {
-        return Ok(());
-    }
-    let mut decisions = examine(context, settings, transport, hosts, true).await?;
-    decisions.retain(|decision| decision.data_dir.run.as_deref() == Some(run.as_str()));
-    let ui = &context.ui;
-    for decision in &decisions {
-        let (host, data_dir) = (&decision.host, &decision.data_dir);
-        ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, format_bytes(data_dir.size), decision.reason));
-    }
-    let removable: Vec<&CleanupDecision> = decisions.iter().filter(|decision| decision.is_removable).collect();
-    if removable.is_empty() {
-        return Ok(());
-    }
-    if yes || !can_prompt() {
-        let named: BTreeSet<&str> = removable.iter().map(|decision| decision.host.as_str()).collect();
-        let named = join(["etcdops", "clean"].into_iter().chain(named));
-        ui.hint(&format!("to delete data that is no longer needed: {named}"));
-        return Ok(());
-    }
-    match remove(context, settings, transport, (hosts, &removable), false).await {
-        Err(failure) if failure.exit == Exit::Declined => {
-            ui.info("Nothing was removed.");
-            Ok(())
-        }
-        ended => ended.map(drop),
-    }
-}
-
-/// Prompts, checks again, and deletes. With `yes`, data directories that a recovery could use are kept.
-async fn remove(
-    context: &Context,
-    settings: &Settings,
-    transport: &RealTransport,
-    (hosts, removable): (&[Host], &[&CleanupDecision]),
-    yes: bool,
-) -> Result<Exit, Failure> {
-    for decision in removable.iter().filter(|decision| decision.put_back) {
-        let place = format!("{}:{}", decision.host, decision.data_dir.path);
-        let then = if yes { "--yes keeps it." } else { "Deleting it removes that option." };
-        context.ui.warn(&format!("`etcdops recover --put-back` could start etcd from {place}. {then}"));
-    }
-    let removable: Vec<&CleanupDecision> =
-        removable.iter().copied().filter(|decision| !(yes && decision.put_back)).collect();
-    if removable.is_empty() {
-        context.ui.info("Nothing was removed.");
-        return Ok(Exit::Done);
-    }
-    let total = removable.iter().map(|decision| decision.data_dir.size).sum();
-    let question = Question {
-        text: format!(
-            "Permanently delete {} ({}) from the hosts of {}?",
-            format_count(removable.len() as u64, "old copy", "old copies"),
-            format_bytes(total),
-            settings.cluster.name
-        ),
-        detail: removable.iter().map(|decision| format!("{}: {}", decision.host, decision.data_dir.path)).collect(),
-        kind: QuestionKind::Typed(settings.cluster.name.clone()),
-    };
-    confirm(context, &question, yes, "nothing was removed").await?;
-    if !yes {
-        // A member or a backup may have been lost while the prompt was open.
-        let again = examine(context, settings, transport, hosts, false).await?;
-        let still = |decision: &&&CleanupDecision| {
-            again.iter().any(|now| {
-                now.is_removable && (&now.host, &now.data_dir.path) == (&decision.host, &decision.data_dir.path)
-            })
-        };
-        if let Some(changed) = removable.iter().find(|decision| !still(decision)) {
-            let place = format!("{}:{}", changed.host, changed.data_dir.path);
-            return Err(Failure::refused(format!("cannot delete {place}: it is no longer safe to delete"))
-                .cause("nothing was removed")
-                .hint("to see why: etcdops clean --plan"));
-        }
-    }
-    delete(context, transport, &removable).await
-}
-
-/// Decides for each data directory on these hosts whether it can be removed. Asks all hosts of the cluster: one may
-/// have entries that another one lacks.
-async fn examine(
-    context: &Context,
-    settings: &Settings,
-    transport: &RealTransport,
-    hosts: &[Host],
-    aloud: bool,
-) -> Result<Vec<CleanupDecision>, Failure> {
-    let cluster = &settings.cluster;
-    let all: Vec<&Host> = cluster.hosts.iter().collect();
-    let (mut found, observed, listed, units) = tokio::join!(
-        ask(&all, transport, QUERY_TIMEOUT, true),
-        observe(cluster, transport, settings.query_timeout(), Depth::Thorough),
-        fetch_backup_list(transport, QUERY_TIMEOUT),
-        misplaced::inspect_services(settings, &cluster.hosts, transport)
-    );
-    // If two names lead to one host, its only data directory would count as two.
-    if let Some(found) = misplaced::filter_misplaced(settings, &cluster.hosts, &observed, &units).first() {
-        return Err(misplaced::misplaced_error(&cluster.name, found));
-    }
-    let backup_list = listed.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
-    for (host, error) in found.iter().filter_map(|(host, state)| Some((host, state.as_ref().err()?))) {
-        if aloud {
-            context.ui.warn(&format!("cannot check {host}: {}", error.message));
-        }
-    }
-    if found.iter().all(|(_, state)| state.is_err()) {
-        return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint("etcdops config check"));
-    }
-    mark_other_histories(&mut found, &observed, transport, QUERY_TIMEOUT).await;
-    let mut decisions = decide(&found, &observed, &backup_list);
-    decisions.retain(|decision| hosts.iter().any(|host| host.name == decision.host));
-    find_put_back(&mut decisions, &observed, transport, QUERY_TIMEOUT).await;
-    Ok(decisions)
-}
-
-async fn delete(context: &Context, transport: &RealTransport, removable: &[&CleanupDecision]) -> Result<Exit, Failure> {
-    let mut on: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for decision in removable {
-        on.entry(&decision.host).or_default().push(decision.data_dir.path.clone());
-    }
-    let removals = on.into_iter().map(async |(host, paths)| {
-        let call = host_call(host, op::RemoveOldDataDirs { paths }, REMOVAL);
-        transport.perform(&call, &NoProgress).await
-    });
-    let failures: Vec<String> =
-        join_all(removals).await.into_iter().filter_map(|ended| Some(ended.err()?.to_string())).collect();
-    if failures.is_empty() {
-        context.ui.info(&format!("Deleted {}.", format_count(removable.len() as u64, "old copy", "old copies")));
-        return Ok(Exit::Done);
-    }
-    let failure = Failure::new(Exit::Failed, "failed to delete some of the old data")
-        .hint("to see what is left: etcdops clean --plan");
-    Err(failures.into_iter().fold(failure, Failure::cause))
+    confirm_and_delete(context, &settings, &transport, (&hosts, &removable), args.yes).await
 }

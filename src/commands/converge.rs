@@ -2,7 +2,6 @@
 
 use serde_json::json;
 
-use super::upgrade::InstallOptions;
 use crate::base::humanize::format_count;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::cluster::upgrade::WantedVersion;
@@ -10,6 +9,7 @@ use crate::cluster::version::Version;
 use crate::observe::{Depth, observe};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
+use crate::session::install_options::InstallOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, choose};
 use crate::transport::Transport;

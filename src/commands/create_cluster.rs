@@ -28,7 +28,7 @@ pub struct CreateClusterArgs {
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, requires = "tls")]
     pub ca_key: Option<String>,
     /// Set the lifetime of the certificates
-    #[arg(long, value_name = "DURATION", default_value = super::certs::YEAR, requires = "tls")]
+    #[arg(long, value_name = "DURATION", default_value = crate::session::cert_args::DEFAULT_VALIDITY, requires = "tls")]
     pub valid_for: Span,
     /// Bootstrap with DNS discovery, after checking the SRV records of DOMAIN
     #[arg(long, value_name = "DOMAIN")]

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 
-use super::completions::{CompletedShell, script};
 use crate::base::files::write_public;
 use crate::session::{Exit, Failure};
+use crate::ui::completion_scripts::{CompletedShell, script};
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum GenerateCommand {

@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use self::round::{Rounds, examine};
 use crate::base::duration::Span;
+use crate::base::humanize::and_list;
 use crate::base::humanize::format_count;
 use crate::findings::problem::{Code, Problem, Severity};
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
 use crate::playground::layout::CLUSTER as PLAYGROUND;
 use crate::procedures::health::notes::{self, Note};
-use crate::procedures::health::problems::and_list;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::{unchecked, unfenced};
 use crate::session::settings::Settings;
@@ -105,7 +105,7 @@ enum Mode {
 }
 
 /// The same as `health`, and the problems that it shows.
-pub(super) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<Problem>), Failure> {
+pub(crate) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec<Problem>), Failure> {
     let (settings, transport) = context.load_and_connect().await?;
     let timeout = settings.query_timeout();
     let mut rounds = Rounds::default();

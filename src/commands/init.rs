@@ -8,7 +8,6 @@ mod write;
 
 use self::ask::Questions;
 use self::reach::Reach;
-use super::health;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::inventory::address::{self, host_name};
 use crate::cluster::observed::{Observed, Symptom};
@@ -72,7 +71,8 @@ fn refused(reason: String) -> Failure {
     Failure::refused("cannot create the inventory").cause(reason)
 }
 
-pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
+/// Writes the inventory, and returns a context that selects the new cluster.
+pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure> {
     let place = write::InventoryFile::of(context, args.yes)?;
     let questions = Questions::new(context, args);
     let (mut borrowed, mut seed) = (Borrowed::default(), None);
@@ -141,7 +141,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Exit, Failure> {
     borrowed.write()?;
     place.write(&draft)?;
     context.ui.info(&format!("Wrote {}\n", place.file.display()));
-    show_health(context, &place, &draft).await
+    Ok(select_new_cluster(context, &place, &draft))
 }
 
 /// Names the cluster after its members, unless `--cluster` is given.
@@ -255,8 +255,7 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
     }
 }
 
-/// Runs the first check with the new inventory.
-async fn show_health(context: &Context, place: &write::InventoryFile, draft: &ClusterDraft) -> Result<Exit, Failure> {
+fn select_new_cluster(context: &Context, place: &write::InventoryFile, draft: &ClusterDraft) -> Context {
     let global = GlobalOptions {
         config: place.is_named.then(|| place.file.clone()),
         cluster: place.has_others().then(|| draft.name.clone()),
@@ -267,5 +266,5 @@ async fn show_health(context: &Context, place: &write::InventoryFile, draft: &Cl
         subcommands: context.global.subcommands.clone(),
         ..GlobalOptions::default()
     };
-    health::run(&Context::new(global), &health::HealthArgs::default()).await
+    Context::new(global)
 }

@@ -14,7 +14,6 @@ pub mod diagnose;
 pub mod generate;
 pub mod health;
 pub mod history;
-pub mod home;
 pub mod init;
 pub mod logs;
 pub mod members;

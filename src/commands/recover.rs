@@ -46,7 +46,7 @@ pub struct RecoverArgs {
     #[arg(help_heading = "Recovery methods")]
     pub from_backup: Option<String>,
     /// Restore the keys as of this revision, and raise the revision (default backup: the newest that has it)
-    #[arg(long, value_name = "REVISION", value_parser = super::backups::revision::parser())]
+    #[arg(long, value_name = "REVISION", value_parser = crate::session::backups::revision::parser())]
     #[arg(help_heading = "Flags for restores")]
     pub revision: Option<u64>,
     /// Copy the keys into a new database, so that an older etcd can restore them. Drops key history

@@ -3,10 +3,6 @@
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
-use super::backups::keys::{Lines, SelectionArgs, key_parser};
-use super::backups::reader::{path_of, unusable};
-use super::backups::revision;
-use super::{backups, history};
 use crate::base::hint::etcdops;
 use crate::base::id::{RunId, RunIdError, resolve};
 use crate::base::printable::escape_key;
@@ -19,10 +15,15 @@ use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::session::act::{ConfirmMode, confirm_and_execute, make_plan, non_empty_parameters, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::backups::reader::{path_of, unusable};
+use crate::session::backups::revision;
+use crate::session::backups::selection::{SelectionArgs, key_parser};
+use crate::session::backups::{self, history_snapshot};
 use crate::session::closing::InventoryUpdate;
 use crate::session::inventory_change::UpdateMode;
 use crate::session::restored_keys::find_restore_action;
 use crate::session::{Context, Exit, Failure, run_retention};
+use crate::ui::line_buffer::LineBuffer;
 use crate::ui::text;
 
 /// Keys that are shown without `-v`.
@@ -85,7 +86,7 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         None => {
             let name = match &args.from {
                 Some(name) => name.clone(),
-                None => history::save(context, &settings, &transport).await?,
+                None => history_snapshot::save(context, &settings, &transport).await?,
             };
             // The transport keeps an unpacked file for the run.
             let (name, source) =
@@ -208,7 +209,7 @@ fn differences(context: &Context, restorer: KeyRestorer<'_>, plan: &Plan, is_res
         return Ok(());
     };
     let most = if ui.options.verbose > 0 { usize::MAX } else { FEW };
-    let mut lines = Lines::new(|lines| if is_result { ui.data(lines) } else { ui.eprint(lines) });
+    let mut lines = LineBuffer::new(|lines| if is_result { ui.data(lines) } else { ui.eprint(lines) });
     let mut count = 0;
     while let Some(difference) = listed.next_difference()? {
         if !difference.is_final() {

@@ -4,7 +4,6 @@ mod choice;
 mod meanwhile;
 
 use self::meanwhile::query_again;
-use super::runs;
 use crate::engine::event::{CallEnd, RunOutcome};
 use crate::engine::run::begin::{self, RunContext};
 use crate::engine::run::driver::find_undone_service_calls;
@@ -12,6 +11,7 @@ use crate::engine::run::journal::Record;
 use crate::engine::run::state::State;
 use crate::engine::run::store::StoredRun;
 use crate::engine::run::{left_behind, operator};
+use crate::session::abandon::clear_old_markers;
 use crate::session::adopt;
 use crate::session::closing::{InventoryUpdate, report_outcome};
 use crate::session::inventory_change::UpdateMode;
@@ -37,7 +37,7 @@ pub async fn run(context: &Context, args: &ResumeArgs) -> Result<Exit, Failure> 
     let stored = &mut run.stored;
     if matches!(stored.state.ended, Some(RunOutcome::Done)) {
         pins::release(context, &stored.plan).await;
-        if !runs::abandon::clear_old_markers(context, stored).await? {
+        if !clear_old_markers(context, stored).await? {
             context.ui.info(&format!("Run {} is already done. Nothing to resume.", stored.id));
         }
         if args.write_inventory {

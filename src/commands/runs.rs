@@ -1,6 +1,6 @@
 //! `etcdops runs list|show|abandon`: what happened, from the records.
 
-pub(super) mod abandon;
+mod abandon;
 mod changed_settings;
 mod follow;
 mod unrecorded;

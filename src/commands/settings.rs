@@ -3,7 +3,6 @@
 use futures_util::future::join_all;
 use serde_json::json;
 
-use super::logs::select_hosts;
 use crate::base::duration::Span;
 use crate::base::suggest::closest_match;
 use crate::cluster::observed::Observed;
@@ -14,6 +13,7 @@ use crate::procedures::settings::change::{Change, flag_name};
 use crate::procedures::settings::effective::{self, Effective, Inspected};
 use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::ActOptions;
+use crate::session::hosts::select_hosts;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::query_host;
 use crate::ui::health_view::not_checked_lines;

@@ -2,8 +2,6 @@
 
 use serde_json::{Value, json};
 
-use super::backups::keys::SelectionArgs;
-use super::backups::reader::{BackupReader, unreadable};
 use crate::base::draft::{self, DirDraft};
 use crate::base::duration::Span;
 use crate::base::id::RunId;
@@ -11,6 +9,8 @@ use crate::base::printable::escape_key;
 use crate::etcd_files::keys::{DatabasePart, Selection, SpaceUsage, Weight, Weights, weigh};
 use crate::op::{Call, CallTarget, EtcdOp, NoProgress};
 use crate::procedures::keys::lookup::Among;
+use crate::session::backups::reader::{BackupReader, unreadable};
+use crate::session::backups::selection::SelectionArgs;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;

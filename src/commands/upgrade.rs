@@ -1,11 +1,10 @@
 //! `upgrade`, `downgrade`: run the runbook `upgrade`.
 
-use std::path::PathBuf;
-
 use serde_json::json;
 
 use crate::session::act::{non_empty_parameters, plan_and_run};
-use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::act_options::ActOptions;
+use crate::session::install_options::InstallOptions;
 use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -20,34 +19,6 @@ pub struct UpgradeArgs {
     pub no_backup: bool,
     #[command(flatten)]
     pub act: ActOptions,
-}
-
-/// How another version gets onto the hosts.
-#[derive(Clone, Debug, Default, clap::Args)]
-pub struct InstallOptions {
-    /// Install from a local directory that has the etcd binaries, or one subdirectory per version
-    #[arg(long, value_name = "DIR", group = "how")]
-    pub binaries: Option<PathBuf>,
-    /// Install this apt package, such as etcd-server
-    #[arg(long, value_name = "NAME", group = "how")]
-    pub package: Option<String>,
-    /// Install by running COMMAND on each host, with $VERSION set
-    #[arg(long, value_name = "COMMAND", group = "how")]
-    pub command: Option<String>,
-}
-
-impl InstallOptions {
-    /// The parameters of the runbook `upgrade`; empty: the inventory says how.
-    pub(super) fn parameters(&self) -> Result<Parameters, Failure> {
-        // Hosts and records know no current directory.
-        let binaries = self.binaries.as_ref().map(std::path::absolute).transpose();
-        let binaries = binaries.map_err(|error| Failure::usage(error.to_string()))?;
-        Ok(non_empty_parameters([
-            ("binaries", json!(binaries)),
-            ("package", json!(self.package)),
-            ("command", json!(self.command)),
-        ]))
-    }
 }
 
 /// `down`: to an older version.

@@ -69,3 +69,34 @@ pub(crate) async fn clear_markers(
     let failure = uncleared.into_iter().fold(failure, Failure::cause);
     Err(failure.hint(format!("once they are reachable: etcdops runs abandon {run}{from}")))
 }
+
+/// Clears the markers of a finished run on hosts that could not be reached when it ended. `false`: there are none.
+pub(crate) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> Result<bool, Failure> {
+    let plan = &stored.plan;
+    let settings = context.settings_for_run(&plan.cluster).await?;
+    let transport = context.connect(&settings).await?;
+    let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());
+    let queries = hosts.map(async |host| (host, lock::read_marker(&transport, host).await));
+    let found = join_all(queries).await;
+    let ours = found.into_iter().filter_map(|(host, marker)| {
+        let marker = marker.ok()??;
+        (marker.run == plan.run).then(|| (host.to_owned(), None))
+    });
+    let markers: Vec<lock::MarkerRef> = ours.collect();
+    if markers.is_empty() {
+        return Ok(false);
+    }
+    let left = lock::clear_markers(&plan.run, &transport, &markers).await;
+    if !left.is_empty() {
+        return Err(Failure::new(Exit::Failed, format!("failed to remove the lock of run {}", stored.id))
+            .cause(format!("Still locked: {}", left.join(", ")))
+            .hint("test the connections, then try again: etcdops config check"));
+    }
+    let hosts: Vec<&str> = markers.iter().map(|(host, _)| host.as_str()).collect();
+    context.ui.info(&format!(
+        "Run {} has already finished. Removed its stale lock from {}.",
+        stored.id,
+        hosts.join(", ")
+    ));
+    Ok(true)
+}

@@ -14,12 +14,13 @@ use super::table::{Cell, Column, Table};
 use super::text;
 use crate::base::clock;
 use crate::base::hint::Hint;
+use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::metrics::milliseconds;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::findings::problem::{Problem, Severity};
 use crate::procedures::health::notes::Note;
-use crate::procedures::health::problems::{and_list, name};
+use crate::procedures::health::problems::name;
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::health::{risk, summary, unchecked};
 

@@ -90,6 +90,10 @@ fn violation(module: &str, path: &str) -> Option<&'static str> {
     if Some(named) > layer(module) {
         return Some("is in a higher layer");
     }
+    let command = |path: &str| Some(path.strip_prefix("commands/")?.split('/').next()?.to_owned());
+    if command(module).zip(command(path)).is_some_and(|(own, other)| own != other) {
+        return Some("is another command");
+    }
     (is_pure(module) && !is_pure(path) && Some(named) >= layer("transport")).then_some("is not pure")
 }
 
@@ -122,6 +126,8 @@ fn each_kind_of_violation_is_found() {
         ("procedures/certs/steps/a", "transport/Transport", Some("is not pure")),
         ("procedures/backup/steps/a", "procedures/backup/store/Library", Some("is not pure")),
         ("step/checks/a", "observe/Evidence", Some("is not pure")),
+        ("commands/a/part", "commands/b/find", Some("is another command")),
+        ("commands/a/part", "commands/a/find", None),
         ("commands/a", "procedures", Some("is not in a layer")),
         ("procedures/recovery/checks/a", "procedures/recovery/assess/Assessment", None),
         ("procedures/recovery/planner", "transport/Transport", None),

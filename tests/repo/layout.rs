@@ -50,11 +50,10 @@ fn the_procedures_name_all_their_steps_and_all_runbooks() {
 
 #[test]
 fn every_module_of_commands_is_a_command() {
-    let dispatch = sources::below("src/cli").into_iter().find(|source| source.module == "program").unwrap().text;
+    let dispatch = sources::below("src/cli").into_iter().find(|source| source.module == "subcommands").unwrap().text;
     for source in sources::below("src/commands") {
         let name = source.module.split('/').next().unwrap();
-        // `home` runs when no command is given.
-        assert!(name == "home" || dispatch.contains(&format!("commands::{name}")), "{name} belongs in session/");
+        assert!(dispatch.contains(&format!("commands::{name}")), "{name} belongs in session/");
     }
 }
 

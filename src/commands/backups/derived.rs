@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use super::add::own_name;
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::sanitize_file_name;
 use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
+use crate::session::backups::import::own_name;
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 

@@ -2,16 +2,17 @@
 
 use serde_json::json;
 
-use super::keys::{KEYS, key_parser, resolve_key};
-use super::reader::{BackupReader, unreadable};
-use super::revision::{self, described};
+use super::keys::KEYS;
 use crate::base::hint::{Command, etcdops};
 use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{DatabasePart, read_value};
-use crate::etcd_files::kubernetes::{KeyPath, Object, ObjectName, Value, to_yaml};
+use crate::etcd_files::kubernetes::{KeyPath, Object, Value, to_yaml};
 use crate::procedures::keys::command::{for_key, source_flags};
 use crate::procedures::keys::lookup::{Among, Found, find};
+use crate::session::backups::reader::{BackupReader, unreadable};
+use crate::session::backups::revision::{self, described};
+use crate::session::backups::selection::{ambiguous, check_namespace, key_parser, resolve_key, suggestions};
 use crate::session::{Context, Exit, Failure};
 use crate::ui::text::{escape_invalid_utf8, escape_line};
 use crate::ui::{Format, Ui, object_view};
@@ -71,19 +72,6 @@ pub(super) async fn run(context: &Context, args: &GetArgs) -> Result<Exit, Failu
     Ok(Exit::Done)
 }
 
-/// Refuses a namespace for a key that is not `TYPE/NAME`.
-pub(in crate::commands) fn check_namespace(key: &str, namespace: Option<&str>) -> Result<(), Failure> {
-    if namespace.is_some() && ObjectName::parse(key, None).is_none() {
-        return Err(Failure::usage(format!("cannot use --namespace with key {key}"))
-            .hint("omit --namespace, or name the object as TYPE/NAME, such as configmap/conf"));
-    }
-    Ok(())
-}
-
-pub(in crate::commands) fn ambiguous(name: &str, place: &str, keys: &[Vec<u8>]) -> Failure {
-    Failure::usage(format!("{name} matches more than one object in {place}")).hint(suggestions(keys).join("\n"))
-}
-
 fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) -> Result<Entry<'b>, Failure> {
     let damaged = |damage: Damage| unreadable(backup, &damage);
     let place = described(backup, args.revision);
@@ -108,10 +96,6 @@ fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) 
     let mut hints = suggestions(&similar);
     hints.push(list.to_string());
     Err(Failure::refused(what).hint(hints.join("\n")))
-}
-
-fn suggestions(keys: &[Vec<u8>]) -> Vec<String> {
-    keys.iter().map(|key| format!("did you mean `{}`?", escape_key(key))).collect()
 }
 
 impl Entry<'_> {

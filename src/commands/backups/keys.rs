@@ -1,110 +1,26 @@
 //! `etcdops backups keys|diff`: single keys of backups, read without any etcd.
 
 use std::cell::RefCell;
-use std::os::unix::ffi::OsStrExt;
 
-use clap::builder::{OsStringValueParser, TypedValueParser};
 use serde_json::json;
 
 use super::changes::ResourceChanges;
-use super::reader::{BackupReader, unreadable};
-use super::revision::described;
 use crate::base::hint::etcdops;
 use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
-use crate::etcd_files::keys::{
-    DatabasePart, KeyDifference, Keys, Mark, Selection, Sorted, Sorter, difference, sort_error,
-};
-use crate::procedures::keys::argument::{Resolved, resolve};
+use crate::etcd_files::keys::{KeyDifference, Keys, Mark, Sorted, Sorter, difference, sort_error};
 use crate::procedures::keys::lookup::Among;
+use crate::session::backups::reader::{BackupReader, unreadable};
+use crate::session::backups::revision::described;
+use crate::session::backups::selection::SelectionArgs;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::Ui;
+use crate::ui::line_buffer::LineBuffer;
 use crate::ui::text::{self, escape_invalid_utf8};
 
 /// The schema of `backups keys -o json`.
 pub(super) const KEYS: &str = "etcdops/keys/v1";
 const DIFFERENCE: &str = "etcdops/key-difference/v1";
-/// The number of lines that are printed at once.
-const AT_ONCE: usize = 1000;
-
-/// Which keys are meant, for every command that reads them.
-#[derive(Clone, Debug, Default, clap::Args)]
-pub struct SelectionArgs {
-    /// Select keys with this prefix
-    #[arg(long, value_name = "PREFIX", value_parser = key_parser())]
-    pub prefix: Option<String>,
-    /// Select the keys of this Kubernetes namespace
-    #[arg(long, value_name = "NAMESPACE")]
-    pub namespace: Option<String>,
-    /// Always read \xNN in a key or prefix as an escape
-    #[arg(long)]
-    pub escaped: bool,
-}
-
-/// Accepts a key that is not UTF-8. Its escapes are interpreted later, by [`resolve`].
-pub(in crate::commands) fn key_parser() -> impl TypedValueParser<Value = String> {
-    OsStringValueParser::new().map(|given| escape_invalid_utf8(given.as_bytes()))
-}
-
-impl SelectionArgs {
-    /// The keys that the flags mean in these databases.
-    pub fn resolve(&self, ui: &Ui, sources: &[&DatabasePart], among: Among) -> Result<Selection, Damage> {
-        let given = Selection { prefix: self.prefix.clone(), namespace: self.namespace.clone(), key: None };
-        resolve(&given, self.escaped, sources, among).map(|resolved| show_warning(ui, resolved))
-    }
-}
-
-/// The key that an argument means in this database, in the form of [`key_text`].
-pub(in crate::commands) fn resolve_key(
-    ui: &Ui,
-    key: &str,
-    escaped: bool,
-    source: &DatabasePart,
-    among: Among,
-) -> Result<String, Damage> {
-    let given = Selection { key: Some(key.to_owned()), ..Selection::default() };
-    Ok(show_warning(ui, resolve(&given, escaped, &[source], among)?).key.unwrap_or_default())
-}
-
-fn show_warning(ui: &Ui, resolved: Resolved) -> Selection {
-    if let Some(warning) = &resolved.warning {
-        ui.warn(warning);
-    }
-    resolved.selection
-}
-
-/// Prints many lines, a part at a time.
-pub(in crate::commands) struct Lines<'u> {
-    waiting: Vec<String>,
-    print: Box<dyn Fn(&str) + 'u>,
-}
-
-impl<'u> Lines<'u> {
-    pub(in crate::commands) fn new(print: impl Fn(&str) + 'u) -> Self {
-        Self { waiting: Vec::new(), print: Box::new(print) }
-    }
-
-    pub(in crate::commands) fn push(&mut self, line: String) {
-        self.waiting.push(line);
-        if self.waiting.len() == AT_ONCE {
-            self.flush();
-        }
-    }
-
-    fn flush(&mut self) {
-        if !self.waiting.is_empty() {
-            (self.print)(&self.waiting.join("\n"));
-            self.waiting.clear();
-        }
-    }
-}
-
-impl Drop for Lines<'_> {
-    fn drop(&mut self) {
-        self.flush();
-    }
-}
-
 type ListedKeys<'k> = Box<dyn Iterator<Item = Result<Vec<u8>, Damage>> + 'k>;
 
 /// A JSON document with lists of keys that need not fit into memory. Each list has its name and its keys, of which each may fail.
@@ -113,7 +29,7 @@ fn json_lists<'k>(
     head: &[(&str, &str)],
     lists: impl IntoIterator<Item = (&'k str, ListedKeys<'k>)>,
 ) -> Result<(), Damage> {
-    let mut lines = Lines::new(|lines| ui.json_data(lines));
+    let mut lines = LineBuffer::new(|lines| ui.json_data(lines));
     lines.push("{".to_owned());
     for (name, value) in head {
         lines.push(format!("  {}: {},", json!(name), json!(value)));
@@ -154,7 +70,7 @@ pub(super) async fn list(
         json_lists(ui, &head, [("keys", Box::new(keys) as ListedKeys<'_>)]).map_err(damaged)?;
         return Ok(Exit::Done);
     }
-    let (mut lines, mut count) = (Lines::new(|lines| ui.data(lines)), 0);
+    let (mut lines, mut count) = (LineBuffer::new(|lines| ui.data(lines)), 0);
     while let Some((key, _)) = keys.next_present().map_err(damaged)? {
         lines.push(escape_key(&key));
         count += 1;
@@ -183,7 +99,7 @@ pub(super) async fn diff(
     };
     let selection = selection.resolve(ui, &[&one, &other], Among::Present).map_err(damaged)?;
     let (mut counts, mut by_kind) = ([0; KINDS.len()], Sorter::default());
-    let mut lines = Lines::new(|lines| ui.data(lines));
+    let mut lines = LineBuffer::new(|lines| ui.data(lines));
     // A program that reads the list gets every key.
     let mut resources =
         ResourceChanges::new(ui.is_stdout_terminal() && selection.prefix.is_none() && !ui.options.quiet);

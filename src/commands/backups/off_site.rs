@@ -1,19 +1,17 @@
 //! `etcdops backups sync` and `fetch`, and the off-site section of `list`.
 
-use std::sync::{Mutex, PoisonError};
-
 use super::BackupCommands;
 use crate::base::duration::Span;
 use crate::base::humanize::format_count;
-use crate::base::size::format_bytes;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies};
 use crate::etcd_files::{BackupList, StoredBackup};
-use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, ProgressSink};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
 use crate::procedures::backup::off_site_retention::due;
 use crate::session::calls::call_backup_store_with_progress;
 use crate::session::confirm::confirm_yes_no;
 use crate::session::{Exit, Failure, other_stores};
-use crate::ui::{Ui, backups_view, text};
+use crate::ui::transfer_progress::TransferProgress;
+use crate::ui::{backups_view, text};
 
 /// Transfers end when they make no progress, not after this time.
 const LONGEST: Span = Span::seconds(7 * 86_400);
@@ -157,30 +155,5 @@ impl BackupCommands<'_> {
         let response = call_backup_store_with_progress(&self.transport, op, timeout, &TransferProgress::new(ui)).await;
         ui.status(None);
         response
-    }
-}
-
-/// Shows on the status line how far a transfer is.
-pub(in crate::commands) struct TransferProgress<'a> {
-    ui: &'a Ui,
-    doing: Mutex<String>,
-}
-
-impl<'a> TransferProgress<'a> {
-    pub(in crate::commands) fn new(ui: &'a Ui) -> Self {
-        Self { ui, doing: Mutex::default() }
-    }
-}
-
-impl ProgressSink for TransferProgress<'_> {
-    fn bytes(&self, done: u64, total: Option<u64>) {
-        let doing = self.doing.lock().unwrap_or_else(PoisonError::into_inner);
-        let of = total.map_or_else(String::new, |total| format!(" of {}", format_bytes(total)));
-        self.ui.status(Some(&format!("{}: {}{of}", *doing, format_bytes(done))));
-    }
-
-    fn line(&self, text: &str) {
-        text.clone_into(&mut self.doing.lock().unwrap_or_else(PoisonError::into_inner));
-        self.ui.status(Some(text));
     }
 }

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 
-use super::{BackupCommands, no_such_backup};
+use super::BackupCommands;
 use crate::base::clock::rfc3339;
 use crate::base::ownership::{self, Kind};
 use crate::base::quote::quote;
@@ -10,6 +10,7 @@ use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::etcd_files::{BackupList, Manifest, StoredBackup};
 use crate::op::BackupStoreOp;
 use crate::procedures::backup::retention;
+use crate::session::backups::no_such_backup;
 use crate::session::confirm::{confirm, confirm_yes_no};
 use crate::session::{Exit, Failure};
 use crate::ui::{backups_view, text};

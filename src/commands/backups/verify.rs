@@ -4,13 +4,13 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::add::import_hint;
-use super::reader::{BackupReader, path_of, unusable};
-use super::{backup_list_of, no_backups};
 use crate::base::hint::etcdops;
 use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE};
 use crate::procedures::backup::store::is_path;
+use crate::session::backups::import::import_hint;
+use crate::session::backups::reader::{BackupReader, path_of, unusable};
+use crate::session::backups::{backup_list_of, no_backups};
 use crate::session::{Context, Exit, Failure, signals};
 use crate::ui::{backups_view, text};
 

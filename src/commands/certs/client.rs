@@ -1,7 +1,7 @@
 //! `certs renew --client`: the certificate with which this machine is a client of etcd. There is no run record: nothing of it needs to be
 //! resumed.
 
-use super::{RenewArgs, key_location, read};
+use super::RenewArgs;
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
 use crate::base::files::{replace, write_public};
@@ -9,6 +9,7 @@ use crate::cluster::certificate::Certificate;
 use crate::op::host::{CaKey, CaState};
 use crate::op::{self};
 use crate::procedures::certs::expiry::Expiry;
+use crate::session::cert_args::{read_text_file, resolve_key_location};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -21,7 +22,7 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     let Some(path) = settings.cluster.tls.cert.clone() else {
         return Err(Failure::usage("this machine uses no client certificate").hint("etcdops config show"));
     };
-    let (name, old) = (path.display().to_string(), read(&path)?);
+    let (name, old) = (path.display().to_string(), read_text_file(&path)?);
     if old.contains("PRIVATE KEY") {
         return Err(Failure::refused(format!("cannot renew {name}: the file also contains the private key"))
             .hint("move the key to a separate file"));
@@ -59,7 +60,7 @@ async fn issue(
     args: &RenewArgs,
     old: &str,
 ) -> Result<CaState, Failure> {
-    let key = args.ca_key.as_deref().map(key_location).transpose()?;
+    let key = args.ca_key.as_deref().map(resolve_key_location).transpose()?;
     let mut failure = Failure::usage("the inventory names no hosts of this cluster").hint("etcdops config show");
     for host in &settings.cluster.hosts {
         let issue = op::IssueCertificate {

@@ -5,7 +5,7 @@ use std::path::Path;
 use super::CreateClusterArgs;
 use crate::base::files::{write_private, write_public};
 use crate::cluster::certificate::{CertificateAuthority, Terms, decode_pem, new_ca};
-use crate::commands::certs::{key_location, read};
+use crate::session::cert_args::{read_text_file, resolve_key_location};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -41,7 +41,7 @@ pub(super) async fn prepare(
     let own = ca.with_extension("key");
     let ca_key = args.ca_key.clone().unwrap_or_else(|| own.display().to_string());
     if ca.exists() && cert.exists() {
-        return Ok(ClusterCa { certificate: read(ca)?, key: key_location(&ca_key)?, written: true });
+        return Ok(ClusterCa { certificate: read_text_file(ca)?, key: resolve_key_location(&ca_key)?, written: true });
     }
     if ca.exists() || args.ca_key.is_some() {
         let missing = if ca.exists() { cert } else { ca };
@@ -96,7 +96,7 @@ async fn write(
     context.ui.info(&format!("Created the CA {}.", places[0].display()));
     Ok(ClusterCa {
         certificate: contents[0].1.clone(),
-        key: key_location(&places[1].display().to_string())?,
+        key: resolve_key_location(&places[1].display().to_string())?,
         written: true,
     })
 }

@@ -1,10 +1,10 @@
 //! `etcdops debug-log status` as a table. It only reads, so it records no run.
 
 use crate::base::hint::{Hint, etcdops};
-use crate::commands::logs::select_hosts;
 use crate::observe::{Depth, observe};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::procedures::health::log_levels::{self, Until};
+use crate::session::hosts::select_hosts;
 use crate::session::{Context, Exit, Failure, misplaced};
 use crate::ui::health_view;
 

@@ -5,7 +5,6 @@ use serde_json::json;
 use super::from_backup::Chosen;
 use super::{RecoverArgs, Restorer};
 use crate::base::quote::join;
-use crate::commands::backups::backup_list_of;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
 use crate::procedures::backup::store::PreviewTransport;
@@ -13,6 +12,7 @@ use crate::procedures::recovery::assess::LossLimit;
 use crate::procedures::recovery::source::Conversion;
 use crate::session::act::{confirm_plan, make_plan, plan_and_run_on, run_plan, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
+use crate::session::backups::backup_list_of;
 use crate::session::{Exit, Failure};
 
 /// How far the operator has agreed to the restore.

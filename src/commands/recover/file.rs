@@ -5,9 +5,9 @@ use std::path::Path;
 use super::from_backup::Chosen;
 use super::{ADDING, Restorer};
 use crate::base::quote::quote;
-use crate::commands::backups::add::{import_hint, own_name};
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
+use crate::session::backups::import::{import_hint, own_name};
 use crate::session::calls::call_backup_store;
 use crate::session::{Exit, Failure};
 

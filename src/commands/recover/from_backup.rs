@@ -3,7 +3,6 @@
 use serde_json::json;
 
 use super::{ADDING, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
-use crate::commands::backups::{backup_list_of, find, revision};
 use crate::etcd_files::lineage::Whose;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::BackupStoreOp;
@@ -11,6 +10,7 @@ use crate::procedures::backup::store::{BackupStore, PreviewTransport};
 use crate::procedures::recovery::source::{Conversion, RestoreSource};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::Parameters;
+use crate::session::backups::{backup_list_of, find, revision};
 use crate::session::calls::call_backup_store;
 use crate::session::remembered::lineage;
 use crate::session::settings::Settings;

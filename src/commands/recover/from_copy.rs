@@ -5,7 +5,6 @@ use serde_json::json;
 use super::chain::{Agreement, Restore};
 use super::disable_auth::STOPPED;
 use super::{RecoverArgs, Restorer, survey};
-use crate::commands::logs::select_hosts;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
 use crate::op::data_dir::DataDirState;
@@ -14,6 +13,7 @@ use crate::procedures::recovery::assess::{Loss, LossLimit, ReplayBase, Restorabl
 use crate::procedures::recovery::planner::Findings;
 use crate::session::act::non_empty_parameters;
 use crate::session::act_options::Parameters;
+use crate::session::hosts::select_hosts;
 use crate::session::remembered::last_known;
 use crate::session::{Exit, Failure};
 

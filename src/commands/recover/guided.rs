@@ -2,7 +2,6 @@
 
 use super::survey::{self, Survey};
 use super::{RecoverArgs, Restorer, carry_out, full};
-use crate::commands::backups::backup_list_of;
 use crate::findings::login::lost_password_hint;
 use crate::findings::problem::Severity;
 use crate::procedures::health::summary::predicate;
@@ -10,6 +9,7 @@ use crate::procedures::health::verdict::{ClusterVerdict, Health};
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::{Choice, Choices, Findings, RevisionDrop};
 use crate::session::act_options::ActOptions;
+use crate::session::backups::backup_list_of;
 use crate::session::refusal::check_names;
 use crate::session::{Context, Exit, Failure, other_stores};
 use crate::ui::can_prompt;

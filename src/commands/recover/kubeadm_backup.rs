@@ -2,11 +2,11 @@
 
 use super::from_backup::Chosen;
 use super::{ADDING, Restorer};
-use crate::commands::backups::backup_list_of;
 use crate::etcd_files::{BackupSource, Form};
 use crate::op::backup_store::Fetch;
 use crate::op::{self, BackupStoreOp};
 use crate::session::Failure;
+use crate::session::backups::backup_list_of;
 use crate::transport::query_host;
 
 /// Fetches the backup in the directory `path`, unless the backup store has it or the plan is only shown.

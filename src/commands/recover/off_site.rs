@@ -2,14 +2,15 @@
 
 use super::from_backup::Chosen;
 use super::{ADDING, Restorer};
-use crate::commands::backups::{TransferProgress, backup_list_of};
 use crate::etcd_files::off_site::newest_first;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::procedures::recovery::source::is_url;
+use crate::session::backups::backup_list_of;
 use crate::session::calls::{call_backup_store, call_backup_store_with_progress};
 use crate::session::remembered::lineage;
 use crate::session::{Exit, Failure};
+use crate::ui::transfer_progress::TransferProgress;
 
 /// Fetches the backup with this name or URL, or else the newest. `None`: no off-site copy is involved.
 pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Result<Option<Chosen>, Failure> {

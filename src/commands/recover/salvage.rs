@@ -8,10 +8,10 @@ use super::chain::{Agreement, Restore};
 use super::{RecoverArgs, Restorer, survey};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
-use crate::commands::logs::select_hosts;
 use crate::procedures::recovery::assess::LossLimit;
 use crate::procedures::recovery::assess::text::MENU_HINT;
 use crate::session::act::non_empty_parameters;
+use crate::session::hosts::select_hosts;
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 

@@ -4,24 +4,22 @@
 mod control_plane;
 mod restart;
 
-use futures_util::future::join_all;
-
 use self::restart::Restarts;
 use super::{changed_settings, find};
 use crate::base::quote::quote;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
-use crate::commands::clean;
 use crate::connect::RealTransport;
 use crate::engine::plan::types::CALL_TIMEOUT;
 use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::engine::run::journal::FileJournal;
+use crate::engine::run::left_behind;
 use crate::engine::run::store::StoredRun;
-use crate::engine::run::{left_behind, lock};
 use crate::observe::{Depth, observe};
 use crate::procedures::health::leftovers;
-use crate::session::abandon::{clear_markers, record_abandonment};
+use crate::session::abandon::{clear_markers, clear_old_markers, record_abandonment};
 use crate::session::adopt::{self, AdoptedRun};
+use crate::session::cleanup::offer_cleanup;
 use crate::session::confirm::confirm;
 use crate::session::manual::{ServiceStates, manual_commands};
 use crate::session::settings::Settings;
@@ -81,37 +79,6 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     }
     let journal = run.open_journal()?;
     give_up(context, (&settings, &transport), stored, &restarts, yes, journal).await
-}
-
-/// Clears the markers of a finished run on hosts that could not be reached when it ended. `false`: there are none.
-pub(in crate::commands) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> Result<bool, Failure> {
-    let plan = &stored.plan;
-    let settings = context.settings_for_run(&plan.cluster).await?;
-    let transport = context.connect(&settings).await?;
-    let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());
-    let queries = hosts.map(async |host| (host, lock::read_marker(&transport, host).await));
-    let found = join_all(queries).await;
-    let ours = found.into_iter().filter_map(|(host, marker)| {
-        let marker = marker.ok()??;
-        (marker.run == plan.run).then(|| (host.to_owned(), None))
-    });
-    let markers: Vec<lock::MarkerRef> = ours.collect();
-    if markers.is_empty() {
-        return Ok(false);
-    }
-    let left = lock::clear_markers(&plan.run, &transport, &markers).await;
-    if !left.is_empty() {
-        return Err(Failure::new(Exit::Failed, format!("failed to remove the lock of run {}", stored.id))
-            .cause(format!("Still locked: {}", left.join(", ")))
-            .hint("test the connections, then try again: etcdops config check"));
-    }
-    let hosts: Vec<&str> = markers.iter().map(|(host, _)| host.as_str()).collect();
-    context.ui.info(&format!(
-        "Run {} has already finished. Removed its stale lock from {}.",
-        stored.id,
-        hosts.join(", ")
-    ));
-    Ok(true)
 }
 
 /// Asks for a typed confirmation: the run can never be resumed, and what it holds stays.
@@ -176,7 +143,7 @@ async fn give_up(
     }
     started?;
     cleared?;
-    if let Err(failure) = clean::offer(context, settings, transport, &stored.id, yes).await {
+    if let Err(failure) = offer_cleanup(context, settings, transport, &stored.id, yes).await {
         for (host, path) in left_behind::find_leftover_files(&stored.plan, &stored.state) {
             ui.warn(&format!("{host} may still have {path}"));
         }

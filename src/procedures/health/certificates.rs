@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 
 use super::next_start::{UnitOnHost, own_units, results};
-use super::problems::and_list;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, find_limiting_ca};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;

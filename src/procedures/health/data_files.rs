@@ -1,8 +1,8 @@
 //! Checks that each running member has its database and WAL on disk.
 
 use super::next_start::{UnitOnHost, own_units, results};
-use super::problems::and_list;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::problem::{Code, Problem, critical};

@@ -1,9 +1,9 @@
 //! Leftovers of runs on hosts: fences, freezes, overrides, markers. Each with the command that removes it.
 
 use super::examine::HostResponse;
-use super::problems::and_list;
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::base::id::RunId;
 use crate::cluster::host::Host;
 use crate::cluster::observed::{MemberHealth, Observed};

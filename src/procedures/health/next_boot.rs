@@ -1,8 +1,8 @@
 //! Checks that each member would come back with its data after a reboot of its host.
 
 use super::next_start::UnitOnHost;
-use super::problems::and_list;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::base::quote::quote;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::CheckResult;

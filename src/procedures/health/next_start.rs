@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use super::problems::and_list;
 use super::problems::groups::without_details;
 use super::{next_boot, settings_drift};
 use crate::base::duration::Span;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::cluster::version::Version;

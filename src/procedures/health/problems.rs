@@ -41,7 +41,7 @@ use self::limits::certificates;
 use self::member::{behind, member, stray};
 use self::membership::{even, learners, unknown_to_inventory, views};
 use self::names::host_or_name;
-pub use self::names::{and_list, name, subject};
+pub use self::names::{name, subject};
 use self::versions::{stale_store, versions};
 
 /// A member this many raft entries behind the leader is behind: etcd itself refuses writes at 5000 unapplied ones.

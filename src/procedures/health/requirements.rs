@@ -1,7 +1,7 @@
 //! Reports the hosts on which a procedure would be refused for lack of a system tool.
 
 use super::next_start::UnitOnHost;
-use super::problems::and_list;
+use crate::base::humanize::and_list;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, notice, warning};
 use crate::host::service::requirements::group_by_tool;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::next_start::UnitOnHost;
-use super::problems::and_list;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::observed::Observed;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};

@@ -1,7 +1,7 @@
 //! Describes the checks that did not run.
 
-use super::problems::and_list;
 use super::verdict::{ClusterVerdict, Health};
+use crate::base::humanize::and_list;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Gap, Outcome};

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use super::problems::and_list;
 use super::problems::separate::fence;
 use super::verdict::Health;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberHealth, Observed};

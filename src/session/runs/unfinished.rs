@@ -4,6 +4,7 @@
 
 use super::{LocalRuns, query_leftovers};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::base::id::RunId;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::engine::plan::types::Plan;
@@ -16,7 +17,6 @@ use crate::observe::known_runs::KnownRuns;
 use crate::op::host::Marker;
 use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::notes::Note;
-use crate::procedures::health::problems::and_list;
 use crate::procedures::health::verdict::Health;
 use crate::session::{Context, Failure, takeover};
 use crate::transport::Transport;

@@ -1,7 +1,8 @@
 //! Alarms of etcd: one line for each kind, regardless of the member that raised it.
 
-use super::{Evidence, and_list, difference, etcdctl, name, space};
+use super::{Evidence, difference, etcdctl, name, space};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::findings::problem::{Code, Problem, critical, notice};
 use crate::observe::alarms::Alarm;

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::{and_list, name};
+use super::name;
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, critical};

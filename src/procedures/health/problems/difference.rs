@@ -1,9 +1,10 @@
 //! Members that hold different data, and the alarm CORRUPT. The majority shows which member is wrong; the alarm may name a good one.
 
 use super::space::disarm;
-use super::{Evidence, and_list, sides};
+use super::{Evidence, sides};
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::base::humanize::format_count;
 use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, critical, notice, warning};

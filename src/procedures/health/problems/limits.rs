@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use jiff::{Timestamp, ToSpan};
 
-use super::{and_list, host_or_name, name};
+use super::{host_or_name, name};
 use crate::base::clock::{format_days_left, rfc3339};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::CheckResult;

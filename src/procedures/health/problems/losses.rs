@@ -1,7 +1,8 @@
 //! Reports previously observed data that is gone, and the hosts that may still have it.
 
-use super::{Evidence, and_list, difference, from_backup, sides, subject};
+use super::{Evidence, difference, from_backup, sides, subject};
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberState;

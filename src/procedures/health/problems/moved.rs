@@ -1,7 +1,8 @@
 //! Running members whose peer URLs have addresses that their hosts no longer use.
 
-use super::{and_list, host_or_name};
+use super::host_or_name;
 use crate::base::hint::etcdops;
+use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberState, Symptom};

@@ -1,17 +1,9 @@
 //! The names of members, in texts and in commands.
 
+use crate::base::humanize::and_list;
 use crate::cluster::observed::MemberState;
 use crate::observe::Evidence;
 use crate::observe::member_lists::member_label;
-
-/// `a`, `a and b`, `a, b and c`.
-pub fn and_list(names: &[impl AsRef<str>]) -> String {
-    let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
-    match names.split_last() {
-        Some((last, rest)) if !rest.is_empty() => format!("{} and {last}", rest.join(", ")),
-        _ => names.concat(),
-    }
-}
 
 /// The names with the form of the verb that agrees with them: `a is`, `a and b are`.
 pub fn subject(names: &[impl AsRef<str>], singular: &str, plural: &str) -> String {

@@ -2,8 +2,9 @@
 
 use super::groups::UnhealthyGroup;
 use super::limits::has_expired;
-use super::{and_list, host_or_name, is_ssh_down, moved, name, subject};
+use super::{host_or_name, is_ssh_down, moved, name, subject};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberHealth, MemberState, Role, Symptom};

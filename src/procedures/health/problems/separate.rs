@@ -1,7 +1,8 @@
 //! Reports members that have formed a separate cluster, with a hint for rejoining them.
 
-use super::{Evidence, and_list};
+use super::Evidence;
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::MemberState;

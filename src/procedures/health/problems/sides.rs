@@ -1,8 +1,9 @@
 //! The advice if members may hold different data after a loss. The majority may be the side that lost its data, so every side is saved
 //! first, and the operator chooses.
 
-use super::{Evidence, and_list};
+use super::Evidence;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::observed::MemberHealth;
 use crate::etcd_files::BackupList;

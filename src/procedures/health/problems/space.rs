@@ -1,7 +1,8 @@
 //! Quota problems: the database is full, nearly full, or below its quota with the alarm still raised.
 
-use super::{and_list, name};
+use super::name;
 use crate::base::hint::{Command, Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::base::size::format_bytes;
 use crate::cluster::observed::MemberState;
 use crate::findings::problem::{Code, Problem, critical, warning};

@@ -1,7 +1,8 @@
 //! Problems that follow from the members' versions.
 
-use super::{and_list, name};
+use super::name;
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::and_list;
 use crate::cluster::observed::MemberState;
 use crate::cluster::version::Version;
 use crate::findings::problem::{Code, Problem, notice, warning};

@@ -1,8 +1,8 @@
 //! `etcdops` alone: how the cluster is, and what can be done about it.
 
-use super::health::{self, HealthArgs};
 use crate::base::hint::Suggestion;
 use crate::base::quote::join;
+use crate::commands::health::{self, HealthArgs};
 use crate::findings::problem::Problem;
 use crate::session::failure::NoCluster;
 use crate::session::{Context, Exit, Failure};
@@ -24,12 +24,12 @@ Common commands:
   etcdops --help             List all commands";
 
 /// The command line that the operator chose to run next, or the exit code.
-pub enum FollowUp {
+pub(super) enum FollowUp {
     Command(Vec<String>),
     End(Exit),
 }
 
-pub async fn run(context: &Context) -> Result<FollowUp, Failure> {
+pub(super) async fn run(context: &Context) -> Result<FollowUp, Failure> {
     let (exit, problems) = match health::run_with_suggestions(context).await {
         Ok(found) => found,
         Err(failure) if failure.no_cluster == Some(NoCluster::NoneConfigured) => {

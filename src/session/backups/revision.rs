@@ -5,7 +5,7 @@ use crate::etcd_files::{BackupList, Manifest, StoredBackup};
 use crate::session::Failure;
 
 /// Parses the value of `--revision`. etcd's first revision is 1.
-pub(in crate::commands) fn parser() -> clap::builder::RangedU64ValueParser {
+pub(crate) fn parser() -> clap::builder::RangedU64ValueParser {
     clap::value_parser!(u64).range(1..=i64::MAX.unsigned_abs())
 }
 
@@ -20,21 +20,12 @@ fn newest_with<'s>(backup_list: &'s BackupList, like: &Manifest, revision: u64) 
 }
 
 /// The backup to read if none is named: the newest with the revision, or else `newest`, the newest backup of the cluster.
-pub(in crate::commands) fn choose<'s>(
-    backup_list: &'s BackupList,
-    newest: &'s StoredBackup,
-    revision: u64,
-) -> &'s StoredBackup {
+pub(crate) fn choose<'s>(backup_list: &'s BackupList, newest: &'s StoredBackup, revision: u64) -> &'s StoredBackup {
     newest_with(backup_list, &newest.manifest, revision).unwrap_or(newest)
 }
 
 /// Refuses a revision that the backup does not have. `flag` names a backup in the current command; it is `backup` for a positional argument.
-pub(in crate::commands) fn check(
-    backup_list: &BackupList,
-    kept: &StoredBackup,
-    revision: u64,
-    flag: &str,
-) -> Result<(), Failure> {
+pub(crate) fn check(backup_list: &BackupList, kept: &StoredBackup, revision: u64, flag: &str) -> Result<(), Failure> {
     let (name, available) = (&kept.manifest.name, kept.manifest.revisions());
     if available.contains(&revision) {
         return Ok(());
@@ -59,7 +50,7 @@ pub(in crate::commands) fn check(
 }
 
 /// `backup NAME`, or `backup NAME at revision 7`.
-pub(in crate::commands) fn described(name: &str, revision: Option<u64>) -> String {
+pub(crate) fn described(name: &str, revision: Option<u64>) -> String {
     match revision {
         Some(revision) => format!("backup {name} at revision {revision}"),
         None => format!("backup {name}"),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tokio::task::block_in_place;
 
-use super::add::import_hint;
+use super::import::import_hint;
 use super::{backup_list_of, find, newest_or_named, revision};
 use crate::base::hint::etcdops;
 use crate::etcd_files::keys::DatabasePart;
@@ -14,16 +14,16 @@ use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::session::settings::{Settings, resolve};
 use crate::session::{Context, Exit, Failure, other_stores};
 
-pub(in crate::commands) struct BackupReader<'a> {
-    pub(super) context: &'a Context,
+pub(crate) struct BackupReader<'a> {
+    pub(crate) context: &'a Context,
     /// `None`: only files are read, and no cluster is selected.
-    pub(super) settings: Option<Settings>,
-    pub(in crate::commands) backup_list: BackupList,
+    pub(crate) settings: Option<Settings>,
+    pub(crate) backup_list: BackupList,
     files: BackupStore,
 }
 
 /// The name as a path, unless it names a backup in the store. A path always has a slash.
-pub(in crate::commands) fn path_of(backup_list: &BackupList, name: &str) -> Option<String> {
+pub(crate) fn path_of(backup_list: &BackupList, name: &str) -> Option<String> {
     if is_path(name) {
         return Some(name.to_owned());
     }
@@ -31,7 +31,7 @@ pub(in crate::commands) fn path_of(backup_list: &BackupList, name: &str) -> Opti
 }
 
 /// The error for a path that cannot be read as a backup.
-pub(in crate::commands) fn unusable(path: &str, error: &CallError) -> Failure {
+pub(crate) fn unusable(path: &str, error: &CallError) -> Failure {
     if !Path::new(path).exists() {
         return Failure::usage(format!("file {path} not found"))
             .hint("check the path, or list the backups: etcdops backups list");
@@ -43,14 +43,14 @@ pub(in crate::commands) fn unusable(path: &str, error: &CallError) -> Failure {
     }
 }
 
-pub(in crate::commands) fn unreadable(name: &str, damage: &Damage) -> Failure {
+pub(crate) fn unreadable(name: &str, damage: &Damage) -> Failure {
     Failure::refused(format!("cannot read backup {name}: {damage}"))
         .hint(etcdops("backups verify").arg(name).to_string())
 }
 
 impl<'a> BackupReader<'a> {
     /// `names` are the backups to read. `None` stands for the newest.
-    pub(in crate::commands) async fn new(context: &'a Context, names: &[Option<&str>]) -> Result<Self, Failure> {
+    pub(crate) async fn new(context: &'a Context, names: &[Option<&str>]) -> Result<Self, Failure> {
         let is_file = |name: Option<&str>| name.is_some_and(|name| path_of(&BackupList::default(), name).is_some());
         if !names.iter().copied().all(is_file) {
             let settings = context.settings().await?;
@@ -71,7 +71,7 @@ impl<'a> BackupReader<'a> {
         Ok(Self::with(context, settings, backup_list.unwrap_or_default()))
     }
 
-    pub(in crate::commands) fn of(context: &'a Context, settings: Settings) -> Result<Self, Failure> {
+    pub(crate) fn of(context: &'a Context, settings: Settings) -> Result<Self, Failure> {
         let backup_list = backup_list_of(&settings.cluster)?;
         Ok(Self::with(context, Some(settings), backup_list))
     }
@@ -85,22 +85,22 @@ impl<'a> BackupReader<'a> {
     }
 
     /// The cluster's settings. They exist if any name was not that of a file.
-    pub(in crate::commands) fn settings(&self) -> Result<&Settings, Failure> {
+    pub(crate) fn settings(&self) -> Result<&Settings, Failure> {
         self.settings.as_ref().ok_or_else(|| Failure::usage("no cluster is configured").hint("etcdops init"))
     }
 
-    pub(super) fn cluster_name(&self) -> &str {
+    pub(crate) fn cluster_name(&self) -> &str {
         self.settings.as_ref().map_or("", |settings| &settings.cluster.name)
     }
 
     /// The backup store that has the backup with this name or path.
-    pub(super) fn backup_store(&self, name: &str) -> BackupStore {
+    pub(crate) fn backup_store(&self, name: &str) -> BackupStore {
         let settings = self.settings.as_ref().filter(|_| !is_path(name));
         settings.and_then(|settings| BackupStore::for_cluster(&settings.cluster)).unwrap_or_else(|| self.files.clone())
     }
 
     /// The named backup, or the newest.
-    pub(in crate::commands) fn find(&self, name: Option<&str>) -> Result<StoredBackup, Failure> {
+    pub(crate) fn find(&self, name: Option<&str>) -> Result<StoredBackup, Failure> {
         let ui = &self.context.ui;
         let Some(path) = name.and_then(|name| path_of(&self.backup_list, name)) else {
             return newest_or_named(ui, self.cluster_name(), &self.backup_list, name).cloned();
@@ -116,7 +116,7 @@ impl<'a> BackupReader<'a> {
     }
 
     /// The named backup if it has the revision, or else the newest that has it. `flag` names a backup in the current command.
-    pub(super) fn find_at(&self, name: Option<&str>, wanted: Option<u64>, flag: &str) -> Result<StoredBackup, Failure> {
+    pub(crate) fn find_at(&self, name: Option<&str>, wanted: Option<u64>, flag: &str) -> Result<StoredBackup, Failure> {
         let Some(wanted) = wanted else { return self.find(name) };
         let newest = self.backup_list.backups.iter().find(|kept| !kept.manifest.is_altered());
         let chosen = newest.map(|newest| revision::choose(&self.backup_list, newest, wanted).manifest.name.as_str());
@@ -125,11 +125,7 @@ impl<'a> BackupReader<'a> {
     }
 
     /// The database of a backup as of a revision or at its last one, decrypted if need be.
-    pub(in crate::commands) fn open(
-        &self,
-        kept: &StoredBackup,
-        revision: Option<u64>,
-    ) -> Result<DatabasePart, Failure> {
+    pub(crate) fn open(&self, kept: &StoredBackup, revision: Option<u64>) -> Result<DatabasePart, Failure> {
         let name = &kept.manifest.name;
         let plain = self.backup_store(name).plain(kept).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
         let opened = DatabasePart::open(plain.path()).and_then(|database| database.as_of(revision));

@@ -1,0 +1,57 @@
+//! Finds and reads the backups that a command names.
+
+pub(crate) mod history_snapshot;
+pub(crate) mod import;
+pub(crate) mod reader;
+pub(crate) mod revision;
+pub(crate) mod selection;
+
+use crate::base::suggest::closest_match;
+use crate::cluster::host::ClusterConfig;
+use crate::etcd_files::{BackupList, StoredBackup};
+use crate::procedures::backup::store::list;
+use crate::session::{Exit, Failure};
+use crate::ui::Ui;
+
+/// All backups in the backup store of a cluster; none if it has no backup store.
+pub(crate) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Failure> {
+    let found = cluster.backup_store_dir().map_or_else(|| Ok(BackupList::default()), |dir| list(&dir));
+    found.map_err(|error| Failure::from_error(Exit::Refused, &error))
+}
+
+/// The backup with this name, or with this unique beginning.
+pub(crate) fn find<'s>(cluster: &str, backup_list: &'s BackupList, name: &str) -> Result<&'s StoredBackup, Failure> {
+    let mut begin = backup_list.backups.iter().filter(|kept| kept.manifest.name.starts_with(name));
+    let only = begin.next().filter(|_| begin.next().is_none());
+    backup_list.find(name).or(only).ok_or_else(|| no_such_backup(cluster, backup_list, name))
+}
+
+pub(crate) fn no_such_backup(cluster: &str, backup_list: &BackupList, name: &str) -> Failure {
+    let failure = Failure::usage(format!("backup `{name}` not found in cluster {cluster}"));
+    match closest_match(name, backup_list.backups.iter().map(|kept| kept.manifest.name.as_str())) {
+        Some(close) => failure.hint(format!("did you mean `{close}`?")),
+        None => failure.hint("etcdops backups list"),
+    }
+}
+
+/// The named backup, or the newest if none is named.
+pub(crate) fn newest_or_named<'s>(
+    ui: &Ui,
+    cluster: &str,
+    backup_list: &'s BackupList,
+    name: Option<&str>,
+) -> Result<&'s StoredBackup, Failure> {
+    let kept = match name {
+        Some(name) => find(cluster, backup_list, name)?,
+        None => backup_list.regular().next().or(backup_list.backups.first()).ok_or_else(|| no_backups(cluster))?,
+    };
+    if let Some(warning) = kept.manifest.suspicion() {
+        ui.warn(&warning);
+    }
+    Ok(kept)
+}
+
+pub(crate) fn no_backups(cluster: &str) -> Failure {
+    Failure::usage(format!("no backups found for cluster {cluster}"))
+        .hint("take a backup: etcdops backup\nor import a snapshot: etcdops backups add FILE")
+}

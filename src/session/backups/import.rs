@@ -1,0 +1,66 @@
+//! Names files that are imported as backups, and suggests what to do with rejected ones.
+
+use crate::base::files::sanitize_file_name;
+use crate::base::quote::quote;
+use crate::etcd_files::bolt::Database;
+use crate::etcd_files::packing::unpack_hint;
+use crate::etcd_files::source::FileSource;
+use crate::op::{CallError, Fault};
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+/// Suggests a command that makes a rejected file usable, by unpacking or salvaging it.
+pub(crate) fn import_hint(file: &Path, error: &CallError, then: &str) -> Option<String> {
+    let is_damaged = || {
+        let source = File::open(file).and_then(FileSource::new);
+        error.fault == Fault::InvalidResponse
+            && (file.is_dir() || source.is_ok_and(|source| Database::has_valid_meta(&source)))
+    };
+    let salvage =
+        || format!("to recover the readable parts: etcdops backups salvage {}", quote(&file.display().to_string()));
+    unpack_hint(file, then).or_else(|| is_damaged().then(salvage))
+}
+
+/// Endings that concern only the form of a file.
+const ENDINGS: &[&str] = &["db", "snapshot", "gz", "gzip", "tgz", "tar", "zip", "zst", "zstd", "tzst", "age"];
+
+/// The name of a file in the backup store. For a `member` directory the data directory counts, and for the file of a
+/// backup of etcdops its directory.
+pub(crate) fn own_name(file: &Path) -> String {
+    let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
+    let named = match absolute.file_name() {
+        Some(name) if name == "member" && file.is_dir() => absolute.parent().unwrap_or(&absolute),
+        _ if file.is_file() && absolute.with_file_name("manifest.json").is_file() => {
+            absolute.parent().unwrap_or(&absolute)
+        }
+        _ => &absolute,
+    };
+    let mut name = PathBuf::from(named.file_name().unwrap_or_default());
+    // A packed file has several endings.
+    while let Some(ending) = name.extension().and_then(|ending| ending.to_str())
+        && ENDINGS.contains(&ending.to_ascii_lowercase().as_str())
+    {
+        name.set_extension("");
+    }
+    sanitize_file_name(&name.to_string_lossy())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_becomes_a_name() {
+        for (file, name) in [
+            ("/x/snap-1.db", "snap-1"),
+            ("a b.db", "a_b"),
+            ("db", "db"),
+            (".hidden", "_.hidden"),
+            ("etcd-3.5.db.gz", "etcd-3.5"),
+            ("nightly.tar.GZ", "nightly"),
+            ("2026.12.21", "2026.12.21"),
+        ] {
+            assert_eq!(own_name(Path::new(file)), name);
+        }
+    }
+}
