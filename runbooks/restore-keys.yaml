@@ -11,6 +11,8 @@ parameters:
   revision: {type: number, default: none, help: "Read the backup as of this revision (default: its last)."}
   change: {type: number, default: none, help: Revert only the change that `history` lists at this revision.}
   overwrite: {type: bool, default: false, help: "With `change`, also revert the keys that were written since."}
+  single: {type: bool, default: false, help: "With `change`, revert only the transaction at that revision."}
+  partial: {type: bool, default: false, help: "With `change`, allow reverting only some keys of a transaction."}
   prefix: {type: text, default: "''", help: Restore only keys with this prefix.}
   namespace: {type: text, default: "''", help: Restore only this Kubernetes namespace and its objects.}
   key: {type: text, default: "''", help: Restore only this key.}
@@ -33,6 +35,8 @@ facts:
         revision: ${{ revision }}
         change: ${{ change }}
         overwrite: ${{ overwrite }}
+        single: ${{ single }}
+        partial: ${{ partial }}
         prefix: ${{ prefix }}
         namespace: ${{ namespace }}
         key: ${{ key }}

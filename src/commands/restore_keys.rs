@@ -35,7 +35,7 @@ pub struct RestoreKeysArgs {
     #[arg(id = "wanted_key", value_name = "KEY", value_parser = key_parser(), conflicts_with_all = ["prefix", "namespace"])]
     pub key: Option<String>,
     /// Restore from this backup or snapshot file
-    #[arg(long, value_name = "BACKUP|FILE", required_unless_present_any = ["undo", "revision", "change"])]
+    #[arg(long, alias = "backup", value_name = "BACKUP|FILE", required_unless_present_any = ["undo", "revision", "change"])]
     pub from: Option<String>,
     /// Restore the keys as of this revision. Without --from, a snapshot is saved first
     #[arg(long, value_name = "REVISION", conflicts_with = "undo", value_parser = revision::parser())]
@@ -46,6 +46,12 @@ pub struct RestoreKeysArgs {
     /// With --change, also revert the keys that were written since
     #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "delete_extra"])]
     pub overwrite: bool,
+    /// With --change, revert only the transaction at that revision
+    #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "delete_extra"])]
+    pub single: bool,
+    /// With --change, allow reverting only some keys of a transaction
+    #[arg(long, requires = "change", conflicts_with_all = ["undo", "revision", "delete_extra"])]
+    pub partial: bool,
     /// Undo an earlier run of restore-keys
     #[arg(long, value_name = "RUN", conflicts_with_all = ["wanted_key", "from", "prefix", "namespace", "escaped", "delete_extra", "leased"])]
     pub undo: Option<String>,
@@ -190,6 +196,8 @@ fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) 
         ("revision", json!(args.revision)),
         ("change", json!(args.change)),
         ("overwrite", json!(args.overwrite.then_some(true))),
+        ("single", json!(args.single.then_some(true))),
+        ("partial", json!(args.partial.then_some(true))),
         ("key", json!(args.key)),
         ("prefix", json!(args.keys.prefix)),
         ("namespace", json!(args.keys.namespace)),

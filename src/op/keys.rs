@@ -55,6 +55,8 @@ pub struct CompareKeys {
     pub change: Option<u64>,
     /// With `change`, also the keys that were written since.
     pub overwrite: bool,
+    /// With `change`, only the transaction at that revision instead of its whole row.
+    pub single: bool,
     /// The keys that the operator selected.
     pub selection: Selection,
     /// Always interpret escape sequences in the selection.
@@ -87,6 +89,8 @@ pub struct KeysCompared {
     pub leased: u64,
     /// Keys that are left out because a client has written them since the change.
     pub written_since: u64,
+    /// The revision of the first transaction that would be reverted only in part.
+    pub split_transaction: Option<u64>,
     /// Bytes of the values to write.
     pub bytes: u64,
     /// Some of the keys are Kubernetes objects.

@@ -9,7 +9,7 @@ use crate::base::clock::rfc3339;
 use crate::base::hint::Command;
 use crate::base::humanize::{and_list, format_count, format_thousands};
 use crate::base::printable::{escape_invalid_utf8, escape_key};
-use crate::procedures::keys::command::{revert, selecting};
+use crate::procedures::keys::command::{RevertFlags, revert, selecting};
 use crate::procedures::keys::history::{History, HistoryQuery, Row, Scope, State};
 
 const SCHEMA: &str = "etcdops/history/v1";
@@ -121,7 +121,8 @@ impl HistoryView<'_> {
     }
 
     fn undo(&self, row: &Row) -> Command {
-        revert(self.query.selection, self.backup, row.first, (row.leased, row.is_written_since))
+        let flags = RevertFlags { leased: row.leased, overwrite: row.is_written_since, ..RevertFlags::default() };
+        revert(self.query.selection, self.backup, row.first, flags)
     }
 
     fn json(&self, ui: &Ui) -> Value {

@@ -126,7 +126,12 @@ fn check_accident(etcds: &Etcds, cli: &Cli, seed: u64) {
     writer.put(&damaged[1]);
     writer.traffic(10);
 
-    let undone = cli.run(undo(&history["changes"][0])).code(0);
+    let mut undone = cli.run(undo(&history["changes"][0]));
+    // These accidents are one transaction with puts.
+    if matches!(seed % 5, 1 | 4) {
+        undone = cli.run(suggested(&undone.code(3), "only the other keys"));
+    }
+    let undone = undone.code(0);
     assert_eq!(state_at(USUAL, &etcds.url(0), 0), writer.intended, "seed {seed}: {history:#}");
     let message = format!("{}{}", undone.stdout, undone.stderr);
     let skipped = message.split_once("written since:").unwrap().1.split_once('.').unwrap().0;
@@ -177,6 +182,42 @@ fn later_writes_are_overwritten_only_on_request() {
     let _ = cli.run(suggested(&forced, "To undo")).code(0);
     assert_eq!(values(), ["100", "7", "250", ""]);
     let _ = cli.run(["restore-keys", "--change", "2", "--yes"]).code(3).stderr_contains(&["no change of these keys"]);
+}
+
+#[test]
+fn the_plan_counts_joined_transactions_and_one_can_be_selected() {
+    let etcds = serving(USUAL, &[]);
+    let cli = cli_for(&etcds);
+    let mut writer = Writer::new(&etcds, 0);
+    let keys = ["/acct/a", "/acct/b", "/acct/c"];
+    writer.send(&keys.map(|key| (key.to_owned(), Some("100".to_owned()))));
+    let [_, accident, _] = keys.map(|key| {
+        (0..40).for_each(|_| _ = writer.put("/heartbeat"));
+        writer.send(&[(key.to_owned(), None)]).to_string()
+    });
+    let plan = cli.run(["restore-keys", "--change", &accident, "--plan"]).code(0);
+    let _ = plan.stdout_contains(&["joins 3 transactions", "--single"]);
+    let single = cli.run(["restore-keys", "--change", &accident, "--single", "--yes"]).code(0);
+    assert!(!single.stderr.contains("joins"), "{single:?}");
+    assert_eq!(keys.map(|key| value(&etcds, key)), ["", "100", ""]);
+}
+
+#[test]
+fn half_of_a_rename_is_reverted_only_on_request() {
+    let etcds = serving(USUAL, &[]);
+    let cli = cli_for(&etcds);
+    let mut writer = Writer::new(&etcds, 0);
+    for (dir, choice, expected) in [("a", "only the other keys", "later"), ("b", "discard the later writes", "moved")] {
+        let [old, new] = ["old", "new"].map(|name| format!("/{dir}/{name}"));
+        let values = || [value(&etcds, &old), value(&etcds, &new)];
+        etcds.control(0, &["put", &old, "moved"]);
+        let rename = writer.send(&[(old.clone(), None), (new.clone(), Some("moved".to_owned()))]);
+        etcds.control(0, &["put", &old, "later"]);
+        let refused = cli.run(["restore-keys", "--change", &rename.to_string(), "--yes"]).code(3);
+        assert_eq!(values(), ["later", "moved"]);
+        let _ = cli.run(suggested(&refused, choice)).code(0);
+        assert_eq!(values(), [expected, ""]);
+    }
 }
 
 /// Pastes the first printed command into a shell.

@@ -41,8 +41,22 @@ pub fn source_flags(backup: &str, revision: Option<u64>) -> Vec<String> {
 }
 
 /// The command that reverts the selected keys of the row of `history` that has this revision.
-pub fn revert(keys: &Selection, backup: &str, change: u64, (leased, overwrite): (bool, bool)) -> Command {
+pub fn revert(keys: &Selection, backup: &str, change: u64, flags: RevertFlags) -> Command {
     let change = change.to_string();
-    let options = [leased.then_some("--leased"), overwrite.then_some("--overwrite")];
+    let options = [
+        flags.leased.then_some("--leased"),
+        flags.overwrite.then_some("--overwrite"),
+        flags.single.then_some("--single"),
+        flags.partial.then_some("--partial"),
+    ];
     selecting("restore-keys", keys, options.into_iter().flatten().chain(["--change", &change, "--from", backup]))
+}
+
+/// The optional flags of `restore-keys --change`.
+#[derive(Clone, Copy, Default)]
+pub struct RevertFlags {
+    pub leased: bool,
+    pub overwrite: bool,
+    pub single: bool,
+    pub partial: bool,
 }

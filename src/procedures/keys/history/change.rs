@@ -69,7 +69,7 @@ const HEAD: usize = 9;
 
 impl Change {
     /// Whether the deletion had not happened yet at the last revision.
-    pub(super) fn is_expected(&self) -> bool {
+    pub fn is_expected(&self) -> bool {
         self.first > self.last
     }
 

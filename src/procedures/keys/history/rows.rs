@@ -75,7 +75,7 @@ pub(super) fn assign(
             keep(change)?;
         }
     }
-    let members = Members { changes: SortedChanges::of(sorter)?, only };
+    let members = Members { changes: SortedChanges::of(sorter)?, only, transaction: None };
     Ok(Assigned { members, repetitions: bursts.finish(), oldest: *query.revisions.start() })
 }
 
@@ -84,14 +84,25 @@ pub struct Members {
     changes: SortedChanges,
     /// The only row to read.
     pub(super) only: Option<u64>,
+    /// The only revision to read.
+    transaction: Option<u64>,
 }
 
 impl Members {
+    pub fn keep_only_revision(&mut self, revision: u64) {
+        self.transaction = Some(revision);
+    }
+
     /// The next key. Several changes of one key in one row count as one change.
     pub fn next_change(&mut self) -> Result<Option<Change>, Damage> {
         while let Some(mut change) = self.changes.next_if(|_| true)? {
             let row = change.place.row;
-            while let Some(later) = self.changes.next_if(|next| next.place.row == row && next.key == change.key)? {
+            if self.transaction.is_some_and(|revision| revision != change.first) {
+                continue;
+            }
+            while self.transaction.is_none()
+                && let Some(later) = self.changes.next_if(|next| next.place.row == row && next.key == change.key)?
+            {
                 (change.last, change.after) = (later.last, later.after);
                 (change.next, change.is_undone) = (later.next, later.is_undone);
             }

@@ -77,9 +77,13 @@ impl KeyRestorer<'_> {
         };
         let damaged = |damage| refused(WHAT, damage);
         let query = HistoryQuery::for_backup(&kept.manifest, stored, &compare.selection).map_err(damaged)?;
-        let Some((row, members)) = block_in_place(|| find_row(stored, &query, change)).map_err(damaged)? else {
+        let Some((mut row, mut members)) = block_in_place(|| find_row(stored, &query, change)).map_err(damaged)? else {
             return Ok(KeysCompared::default());
         };
+        if compare.single {
+            members.keep_only_revision(change);
+            row = change;
+        }
         // The objects that the row needs are looked up as they were before it.
         let revision = Some(row.saturating_sub(1).max(*query.revisions.start()));
         let (earlier, _plain) = block_in_place(|| self.0.database(kept, revision))?;

@@ -12,6 +12,7 @@ mod live;
 mod objects;
 mod revert;
 mod tally;
+mod transactions;
 mod undo;
 mod verify;
 mod write;

@@ -8,6 +8,7 @@ use super::handling::Handling;
 use super::leased::LeasedKeys;
 use super::list::{Difference, ListDraft};
 use super::tally::{Names, Tally};
+use super::transactions::{KeyOutcome, Transactions};
 use super::{MAX_REPORTED_KEYS, MAX_TXN_OPS, MemberClient, refused};
 use crate::base::humanize::format_count;
 use crate::etcd_files::Damage;
@@ -81,6 +82,7 @@ pub(super) async fn compare(
         leased: LeasedKeys::new(earlier, compare),
         written_since: Names::at_most(MAX_REPORTED_KEYS),
     };
+    let mut transactions = Transactions::default();
     loop {
         let batch = std::iter::from_fn(|| members.next_change().transpose()).take(MAX_TXN_OPS);
         let batch: Vec<Change> = block_in_place(|| batch.collect::<Result<_, _>>()).map_err(damaged)?;
@@ -90,14 +92,17 @@ pub(super) async fn compare(
         let mut live = read_live(member, &batch).await?;
         for change in batch {
             let live = live.remove(&change.key);
-            reversal.add(change, live)?;
+            transactions.add(&change, reversal.add(&change, live)?);
         }
     }
     let Reversal { mut tally, leased, written_since, .. } = reversal;
     let keys = format_count(written_since.count, "key that was", "keys that were");
     let subject = format!("The undo {} {keys} written since", if compare.overwrite { "overwrites" } else { "skips" });
     tally.found.written_since = if compare.overwrite { 0 } else { written_since.count };
-    tally.finish(member, None, written_since.warning(&subject).into_iter().chain(leased.warnings()).collect()).await
+    tally.found.split_transaction = transactions.find_split();
+    let joined = compare.change.and_then(|named| transactions.describe_join(named));
+    let warnings = written_since.warning(&subject).into_iter().chain(leased.warnings()).chain(joined);
+    tally.finish(member, None, warnings.collect()).await
 }
 
 fn damaged(damage: Damage) -> CallError {
@@ -125,32 +130,32 @@ async fn read_live(member: MemberClient<'_>, batch: &[Change]) -> Result<HashMap
 }
 
 impl Reversal<'_> {
-    fn add(&mut self, change: Change, live: Option<LiveKey>) -> Result<(), CallError> {
+    fn add(&mut self, change: &Change, live: Option<LiveKey>) -> Result<KeyOutcome, CallError> {
         self.tally.found.in_backup += 1;
         let [before, after] = [change.restored, change.after].map(|at| at.map(|at| self.values.at(at, &change.key)));
         let [before, after] = [before.transpose().map_err(damaged)?, after.transpose().map_err(damaged)?];
         let editions = [&before, &after].map(|value| value.as_ref().map(|value| Edition::of(&change.key, value)));
-        let verdict = judge(&change, editions, live.as_ref());
+        let verdict = judge(change, editions, live.as_ref());
         if verdict == Verdict::Same {
             self.tally.found.unchanged += 1;
-            return Ok(());
+            return Ok(KeyOutcome::Unchanged);
         }
         if self.leased.withholds(&change.key, change.leased).map_err(damaged)? {
-            return Ok(());
+            return Ok(KeyOutcome::Skipped);
         }
         // A lease that the change itself attached is reverted with it.
         let despite_lease = before.is_some() && (self.compare.leased || verdict == Verdict::Revert);
         if (change.leased && !self.compare.leased) || (live.as_ref().is_some_and(|live| live.leased) && !despite_lease)
         {
             self.tally.found.leased += 1;
-            return Ok(());
+            return Ok(KeyOutcome::Skipped);
         }
         if verdict == Verdict::WrittenSince {
             if !(change.is_object && is_replaceable(&change.key)) {
                 self.written_since.add(&change.key);
             }
             if !self.compare.overwrite {
-                return Ok(());
+                return Ok(KeyOutcome::Skipped);
             }
         }
         // Controllers may update the object again before it is written.
@@ -160,6 +165,7 @@ impl Reversal<'_> {
         });
         let value = change.restored.map(|at| (at.main, at.sub));
         let bytes = before.map_or(0, |value| value.len() as u64);
-        self.tally.add(&Difference { key: change.key, mod_revision, value, despite_lease, object }, bytes)
+        self.tally.add(&Difference { key: change.key.clone(), mod_revision, value, despite_lease, object }, bytes)?;
+        Ok(KeyOutcome::Reverted)
     }
 }

@@ -7,7 +7,7 @@ use crate::base::hint::etcdops;
 use crate::etcd_files::keys::Selection;
 use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{BackupStoreOp, Observations, Query};
-use crate::procedures::keys::command::revert;
+use crate::procedures::keys::command::{RevertFlags, revert};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, majority, unknown};
 
 /// Compares the keys of a backup with the live cluster. Read-only.
@@ -25,6 +25,12 @@ pub struct KeysCompare {
     /// With `change`, include the keys that were written since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overwrite: bool,
+    /// With `change`, select only the transaction at that revision.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub single: bool,
+    /// With `change`, allow reverting only some keys of a transaction.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partial: bool,
     /// Select the keys with this prefix.
     #[serde(default)]
     pub prefix: Option<String>,
@@ -90,7 +96,7 @@ impl KeysCompare {
         }
         let revision = self.revision.into_iter().flat_map(|revision| ["--revision".to_owned(), revision.to_string()]);
         let list = etcdops("backups keys").arg(backup).args(revision);
-        format!("backup {backup} has none of these keys: {list} lists those that it has")
+        format!("backup {backup} has none of these keys. To list its keys: {list}")
     }
 }
 
@@ -125,6 +131,7 @@ impl Action for KeysCompare {
             revision: self.revision,
             change: self.change,
             overwrite: self.overwrite,
+            single: self.single,
             selection: self.selection(),
             escaped: self.escaped,
             delete_extra: self.delete_extra,
@@ -136,8 +143,21 @@ impl Action for KeysCompare {
         if found.in_backup == 0 && !self.undo {
             return unknown(self.nothing_selected());
         }
-        let overwrite = self.change.map(|change| revert(&found.selection, &self.backup, change, (self.leased, true)));
-        let overwrite = overwrite.map(|command| command.to_string()).unwrap_or_default();
+        let flags =
+            RevertFlags { leased: self.leased, overwrite: self.overwrite, single: self.single, partial: self.partial };
+        let command = |flags| {
+            self.change
+                .map(|change| revert(&found.selection, &self.backup, change, flags).to_string())
+                .unwrap_or_default()
+        };
+        let overwrite = command(RevertFlags { overwrite: true, ..flags });
+        if let Some(revision) = found.split_transaction.filter(|_| !self.partial) {
+            let mut lines = vec![format!("the undo would revert only part of the transaction at revision {revision}")];
+            lines.extend(found.warnings.iter().cloned());
+            lines.extend((found.written_since > 0).then(|| format!("To discard the later writes: {overwrite}")));
+            lines.push(format!("To revert only the other keys: {}", command(RevertFlags { partial: true, ..flags })));
+            return unknown(lines.join("\n"));
+        }
         if found.written_since > 0 && found.added + found.changed + found.removed + found.unchanged == 0 {
             let skipped = found.warnings.first().map_or("", String::as_str);
             return unknown(format!(
