@@ -234,6 +234,14 @@ fn contains_undefined(value: &Computed, depth: usize) -> bool {
     }
 }
 
+fn collect_names(items: &Computed) -> Result<Vec<Computed>, Error> {
+    let read_name = |item: Computed| match item.get_attr("name")? {
+        name if name.is_undefined() => Err(Error::new(ErrorKind::InvalidOperation, format!("`{item}` has no name"))),
+        name => Ok(name),
+    };
+    items.try_iter()?.map(read_name).collect()
+}
+
 fn engine() -> &'static Environment<'static> {
     static ENGINE: OnceLock<Environment<'static>> = OnceLock::new();
     ENGINE.get_or_init(|| {
@@ -243,6 +251,7 @@ fn engine() -> &'static Environment<'static> {
         engine.set_debug(true);
         engine.set_recursion_limit(64);
         engine.add_filter("quote", |word: String| crate::base::quote::quote(&word));
+        engine.add_filter("names", collect_names);
         for name in ["debug", "namespace"] {
             engine.remove_global(name);
         }

@@ -10,6 +10,7 @@ use crate::base::yaml::{Diagnostic, SourceFile, render};
 use crate::engine::runbook::catalogue::{CatalogueEntry, CatalogueError};
 use crate::engine::runbook::check::check_runbook;
 use crate::engine::runbook::command::strip_header;
+use crate::engine::runbook::lint::lint_runbook;
 use crate::engine::runbook::parse::parse_runbook;
 use crate::engine::runbook::schema::json_schema;
 use crate::engine::runbook::types::ParameterType;
@@ -43,9 +44,9 @@ pub enum RunbooksCommand {
     },
     /// Print the JSON Schema for runbooks
     Schema,
-    /// Show the reference for actions and conditions
+    /// Show the reference for actions, conditions and step keys
     Reference {
-        /// Actions or conditions to show (default: all)
+        /// Actions, conditions, keys or topics to show (default: all)
         names: Vec<String>,
     },
 }
@@ -140,12 +141,16 @@ fn schema_text() -> String {
     format!("{:#}\n", json_schema())
 }
 
+fn list_warnings(entry: &CatalogueEntry) -> Vec<Diagnostic> {
+    entry.custom_document().map(lint_runbook).unwrap_or_default()
+}
+
 fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {
     let ui = &context.ui;
     if ui.is_json() {
         let runbooks: Vec<_> = checked
             .iter()
-            .map(|(entry, found)| json!({"name": entry.name, "from": entry.origin.to_string(), "mistakes": found}))
+            .map(|(entry, found)| json!({"name": entry.name, "from": entry.origin.to_string(), "mistakes": found, "warnings": list_warnings(entry)}))
             .collect();
         ui.json(&json!({"schema": "etcdops/runbooks-check/v1", "runbooks": runbooks}));
         return;
@@ -153,6 +158,10 @@ fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {
     for (entry, found) in checked.iter().filter(|(_, found)| !found.is_empty()) {
         let shown = render(found, &entry.source, ui.screen.color_data, ui.screen.data_columns);
         ui.data(&format!("{shown}\n"));
+    }
+    for warning in checked.iter().flat_map(|(entry, _)| list_warnings(entry)) {
+        ui.warn(&Diagnostic { hint: None, ..warning }.to_string());
+        warning.hint.inspect(|hint| ui.hint(hint));
     }
     let error_count: usize = checked.iter().map(|(_, found)| found.len()).sum();
     let runbooks = text::count(checked.len(), "runbook");
@@ -242,6 +251,11 @@ fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> 
     let (mut chosen_topics, mut chosen_pages) = (Vec::new(), Vec::new());
     for name in names {
         if !known.contains(&name.as_str()) {
+            let entries = topics::find_entries(&topics, name);
+            if !entries.is_empty() {
+                chosen_topics.extend(entries);
+                continue;
+            }
             let failure = Failure::usage(format!("`{name}` not found in the runbook reference"));
             return Err(match closest_match(name, known) {
                 Some(near) => failure.hint(format!("did you mean `{near}`?")),

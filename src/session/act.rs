@@ -212,22 +212,22 @@ pub(crate) async fn make_plan(
     {
         prepared = replan().await;
     }
-    let overrides: Vec<String> = loaded.take().iter().filter_map(|name| catalogue.describe_use(name)).collect();
+    let warnings: Vec<String> = loaded.take().iter().flat_map(|name| catalogue.list_plan_warnings(name)).collect();
     let refusals = match prepared {
         Ok(mut plan) => {
             check_agreed_loss(options, &plan)?;
             // A plan without changes runs without being shown.
-            if !overrides.is_empty() && !plan.changes_anything() && !options.is_dry_run() {
-                context.ui.info(&overrides.join("\n"));
+            if !warnings.is_empty() && !plan.changes_anything() && !options.is_dry_run() {
+                context.ui.info(&warnings.join("\n"));
             }
             let takeover = find_takeover(context, options, &plan, transport).await?.list_warnings(&plan);
-            plan.summary.warnings.extend(takeover.into_iter().chain(overrides));
+            plan.summary.warnings.extend(takeover.into_iter().chain(warnings));
             return Ok(plan);
         }
         Err(refusals) => refusals,
     };
     let mut failure = failure_from_refusals(&name, &refusals);
-    failure.causes.extend(overrides);
+    failure.causes.extend(warnings);
     if refusals.iter().any(|refusal| refusal.detail.lacks_backup) {
         let unknown = (&settings.cluster, &Observed::default());
         failure

@@ -38,8 +38,7 @@ impl RunbookRow {
     }
 }
 
-/// The text with each expression shortened to one word: `${{ host.name }}` becomes `HOST`. Of a choice of texts the last one, the usual one,
-/// stays.
+/// Replaces each variable with a placeholder, such as `HOST` for `${{ host.name }}`. A conditional shows its `else` branch.
 pub fn short(text: &str) -> String {
     let mut found = String::new();
     let mut rest = text;
@@ -47,10 +46,12 @@ pub fn short(text: &str) -> String {
         let Some(length) = rest[open..].find("}}") else { break };
         found.push_str(&rest[..open]);
         let inner = rest[open + 3..open + length].trim();
-        let root = inner.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default();
-        match inner.strip_suffix('\'').and_then(|rest| rest.rsplit('\'').next()) {
-            Some(text) if root.is_empty() => found.push_str(text),
-            _ => found.push_str(&root.to_uppercase()),
+        for operand in inner.rsplit(" else ").next().unwrap_or(inner).split(" ~ ") {
+            let variable = operand.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default();
+            match operand.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
+                Some(literal) => found.push_str(literal),
+                None => found.push_str(&variable.to_uppercase()),
+            }
         }
         rest = &rest[open + length + 2..];
     }
@@ -130,8 +131,10 @@ impl Ui {
         if with_index {
             texts.push(index(topics, pages, width));
         }
+        let (common, internal): (Vec<_>, Vec<_>) = pages.iter().partition(|page| page.example.is_some());
+        texts.extend(common.iter().map(|page| self.page(page, width)));
         texts.extend(topics.iter().map(|topic| self.topic(topic, width)));
-        texts.extend(pages.iter().map(|page| self.page(page, width)));
+        texts.extend(internal.iter().map(|page| self.page(page, width)));
         self.data(&texts.join("\n\n"));
     }
 
@@ -149,6 +152,10 @@ impl Ui {
         let mut lines =
             vec![format!("{}  {}", self.paint().bold(page.name), page.sort), text::wrap("  ", &page.doc, width)];
         lines.extend(page.usage().iter().map(|note| format!("  {note}")));
+        if let Some(example) = page.example {
+            lines.push("  Example:".to_owned());
+            lines.extend(example.lines().map(|line| format!("    {line}")));
+        }
         if !page.parameters.is_empty() {
             lines.push("  Parameters:".to_owned());
         }
@@ -172,18 +179,18 @@ fn item(name: &str, doc: &str, width: usize) -> String {
 }
 
 fn index(topics: &[Topic], pages: &[ReferencePage], width: usize) -> String {
-    let all =
-        topics.iter().map(|topic| (topic.sort, topic.name)).chain(pages.iter().map(|page| (page.sort, page.name)));
+    let pages = pages.iter().map(|page| (if page.example.is_some() { page.sort } else { "internal" }, page.name));
+    let all = topics.iter().map(|topic| (topic.sort, topic.name)).chain(pages);
     let groups = [
+        ("action", "Actions:     "),
+        ("condition", "Conditions:  "),
         ("language", "Language:    "),
         ("variable", "Variables:   "),
         ("type", "Types:       "),
-        ("action", "Actions:     "),
-        ("condition", "Conditions:  "),
+        ("internal", "Internal:    "),
     ];
     let lines = groups.map(|(group, heading)| {
-        let mut names: Vec<&str> = all.clone().filter(|(sort, _)| *sort == group).map(|(_, name)| name).collect();
-        names.sort_unstable();
+        let names: Vec<&str> = all.clone().filter(|(sort, _)| *sort == group).map(|(_, name)| name).collect();
         text::wrap(heading, &names.join(", "), width)
     });
     format!("Show one entry with: etcdops runbooks reference NAME\n\n{}", lines.join("\n"))

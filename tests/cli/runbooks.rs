@@ -7,7 +7,9 @@ use etcdops::base::yaml::{SourceFile, render};
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::check::check_runbook;
 use etcdops::engine::runbook::embedded::{EMBEDDED, PARTS};
+use etcdops::engine::runbook::lint::lint_runbook;
 use etcdops::engine::runbook::parse::parse_runbook;
+use etcdops::engine::runbook::reference::{list_examples, list_pages};
 use etcdops::engine::runbook::schema::json_schema;
 use proptest::prelude::*;
 use serde_json::Value;
@@ -119,6 +121,50 @@ fn the_reference_starts_with_an_index_and_covers_the_language() {
 }
 
 #[test]
+fn the_reference_starts_with_valid_examples() {
+    let pages = list_pages();
+    assert_eq!(pages[0].name, "host.run");
+    for ((name, example), page) in list_examples().zip(&pages) {
+        assert!(page.name == name && example.contains(&format!("{name}:")), "{name}");
+        let text = format!("title: Example\nsteps:\n{example}");
+        assert_eq!(told(name, &text), "");
+        assert_eq!(lint_runbook(&parse_runbook(SourceFile::new(name, text)).unwrap()), []);
+    }
+    let shown = Cli::new().run(["runbooks", "reference", "at_once", "host.run"]).code(0);
+    let _ = shown.stdout_contains(&["at_once: The number of hosts", "Example:", "affects: none"]);
+}
+
+#[test]
+fn check_warns_about_likely_mistakes_without_failing() {
+    let cli = Cli::new();
+    for (step, expected) in [
+        ("hosts: all, do: {service.inspect: {}}", "${{ cluster.hosts }}"),
+        ("hosts: a, do: {service.restart: {}}", "leader.move"),
+        (r#"hosts: a, hold: {service.stop: {fence: "${{ true }}"}}, steps: [{id: b, do: {wait: {}}}]"#, "leader.move"),
+        ("hosts: a, do: {host.run: {script: reboot, affects: member_down}}", "leader.move"),
+        ("hosts: a, do: {host.run: {script: 'echo é {{ host.name }}'}}", "write `${{ host.name }}`"),
+        ("hosts: a, do: {host.run: {argv: [echo, '{{cluster.name}}']}}", "write `${{cluster.name}}`"),
+        ("hosts: a, do: {host.run: {script: 'docker ps --format {{if .ID}}{{.Names}}{{end}} {{'}}", ""),
+        ("hosts: [a, b], at_once: 1, do: {service.restart: {}}", ""),
+        ("hosts: a, allow: [quorum_loss], do: {service.stop: {}}", ""),
+    ] {
+        cli.write("mine.yaml", &format!("title: Mine\nsteps:\n  - {{id: a, {step}}}\n"));
+        let ran = cli.run(["runbooks", "check", "./mine.yaml"]).code(0).stderr_contains(&[expected]);
+        assert_eq!(ran.stderr.contains("mine.yaml:3:"), !expected.is_empty(), "{step}: {ran:?}");
+    }
+}
+
+#[test]
+fn listed_titles_are_complete() {
+    let listed: Value = serde_json::from_str(&Cli::new().run(["runbooks", "list", "-o", "json"]).stdout).unwrap();
+    for row in listed["runbooks"].as_array().unwrap() {
+        let title = row["title"].as_str().unwrap();
+        let has_gap = title.split(' ').any(|word| ["", "FOR", "OF"].contains(&word));
+        assert!(title.starts_with(char::is_uppercase) && !has_gap, "{title}");
+    }
+}
+
+#[test]
 fn the_embedded_runbooks_are_the_folder() {
     let mut files: Vec<String> = yaml_files(&dir("runbooks"))
         .iter()
@@ -191,7 +237,7 @@ fn a_part_is_included_but_not_run() {
     for (name, _) in PARTS {
         assert!(catalogue.find(name).unwrap_err().to_string().contains("cannot be used alone"), "{name}");
         assert!(catalogue.names().all(|listed| listed != *name));
-        assert!(EMBEDDED.iter().any(|(_, text)| text.contains(name)), "nothing includes {name}");
+        assert!(EMBEDDED.iter().chain(PARTS).any(|(_, text)| text.contains(name)), "nothing includes {name}");
     }
     assert!(told("x.yaml", "title: x\nrequires: [cluster: {quorum: true}]\nsteps: []").contains("has no steps"));
     let required =
@@ -206,7 +252,7 @@ fn a_part_is_included_but_not_run() {
 #[test]
 fn every_forced_start_has_the_settings_of_its_override() {
     let held = "hold: {service.override: {name: force-new-cluster, settings: \"";
-    for (name, text) in EMBEDDED {
+    for (name, text) in EMBEDDED.iter().chain(PARTS) {
         let forced = text.matches("etcd.force_new_cluster:").count();
         let settings: Vec<&str> = text.split(held).skip(1).filter_map(|rest| rest.split('"').next()).collect();
         assert_eq!(settings.len(), forced, "{name}");

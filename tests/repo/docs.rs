@@ -8,6 +8,7 @@ use etcdops::base::yaml::{SourceFile, render};
 use etcdops::cluster::inventory::Inventory;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use etcdops::engine::runbook::check::check_runbook;
+use etcdops::engine::runbook::lint::lint_runbook;
 use etcdops::engine::runbook::parse::parse_runbook;
 
 pub(super) struct Page {
@@ -27,10 +28,13 @@ fn page(path: &str) -> Page {
 
 /// The README first.
 pub(super) fn pages() -> Vec<Page> {
-    let mut names: Vec<String> = std::fs::read_dir(top().join("docs"))
-        .unwrap()
-        .map(|entry| format!("docs/{}", entry.unwrap().file_name().into_string().unwrap()))
-        .collect();
+    let (mut names, mut dirs) = (Vec::new(), vec!["docs".to_owned()]);
+    while let Some(dir) = dirs.pop() {
+        for entry in std::fs::read_dir(top().join(&dir)).unwrap().map(Result::unwrap) {
+            let name = format!("{dir}/{}", entry.file_name().display());
+            if entry.path().is_dir() { dirs.push(name) } else { names.push(name) }
+        }
+    }
     names.sort();
     names.insert(0, "README.md".to_owned());
     names.iter().map(|name| page(name)).collect()
@@ -58,10 +62,20 @@ impl Page {
         lines
     }
 
-    /// Targets of links to other files of this repository.
+    /// Targets of links within this repository.
     fn links(&self) -> Vec<&str> {
         let targets = self.text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
-        targets.filter(|target| !target.contains("://") && !target.starts_with('#')).collect()
+        targets.filter(|target| !target.contains("://")).collect()
+    }
+
+    /// The anchors of its headings, as GitHub forms them.
+    fn anchors(&self) -> Vec<String> {
+        let headings = self.lines().into_iter().filter(|(line, language)| language.is_none() && line.starts_with('#'));
+        let slug = |heading: &str| {
+            let text = heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+            text.replace(|letter: char| !letter.is_alphanumeric() && !"-_".contains(letter), "")
+        };
+        headings.map(|(heading, _)| slug(heading)).collect()
     }
 
     /// Everything that begins with a command: lines of blocks, and text between backquotes.
@@ -104,19 +118,30 @@ fn the_readme_is_short_and_opens_with_the_two_commands() {
 }
 
 #[test]
-fn links_lead_somewhere_and_every_page_is_found_from_the_readme() {
-    let pages = pages();
-    for page in &pages {
-        for link in page.links() {
-            let file = link.split('#').next().unwrap();
-            let target = page.path.parent().unwrap().join(file);
-            assert!(target.is_file(), "{}: {link}", page.path.display());
+fn links_and_anchors_resolve() {
+    for from in pages().into_iter().chain([page("CHANGELOG.md"), page("CONTRIBUTING.md")]) {
+        for link in from.links() {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { from.path.clone() } else { from.path.with_file_name(file) };
+            let has_anchor = || page(target.to_str().unwrap()).anchors().iter().any(|known| known == anchor);
+            assert!(target.is_file() && (anchor.is_empty() || has_anchor()), "{}: {link}", from.path.display());
         }
     }
-    let (readme, others) = pages.split_first().unwrap();
-    for other in others {
-        let name = other.path.strip_prefix(top()).unwrap().to_str().unwrap();
-        assert!(readme.links().contains(&name), "{name}");
+}
+
+#[test]
+fn the_index_lists_every_page_and_each_chapter_leads_to_the_next() {
+    assert!(page("README.md").links().contains(&"docs/README.md"));
+    let index = page("docs/README.md");
+    for other in pages().iter().filter(|other| !other.path.ends_with("README.md")) {
+        let name = other.path.strip_prefix(top().join("docs")).unwrap().to_str().unwrap();
+        assert!(index.links().contains(&name), "{name}");
+    }
+    let chapters = index.links().into_iter().filter_map(|link| link.strip_prefix("guide/"));
+    let chapters: Vec<&str> = chapters.skip_while(|name| *name != "concepts.md").collect();
+    assert!(chapters.len() > 1);
+    for pair in chapters.windows(2) {
+        assert_eq!(page(&format!("docs/guide/{}", pair[0])).links().last(), Some(&pair[1]));
     }
 }
 
@@ -133,10 +158,13 @@ fn inventories_are_read() {
 
 #[test]
 fn the_runbooks_of_the_guide_are_valid() {
-    for source in page("docs/guide/runbooks.md").blocks("title:") {
+    for source in ["docs/guide/runbooks.md", "docs/reference/runbooks.md"]
+        .into_iter()
+        .flat_map(|name| page(name).blocks("title:"))
+    {
         let found = match parse_runbook(source.clone()) {
             Err(found) => found,
-            Ok(document) => check_runbook(&document, &Catalogue::embedded()),
+            Ok(document) => [check_runbook(&document, &Catalogue::embedded()), lint_runbook(&document)].concat(),
         };
         assert!(found.is_empty(), "{}", render(&found, &source, false, None));
     }
@@ -158,7 +186,7 @@ fn prose_is_wrapped_at_100_columns() {
 fn commands_and_flags_are_known() {
     let (mut count, mut wrong) = (0, Vec::new());
     // The generated reference names actions and fields, some of which are also names of commands.
-    for page in pages().iter().filter(|page| !page.path.ends_with("runbook-reference.md")) {
+    for page in pages().iter().filter(|page| !page.path.to_string_lossy().contains("reference/runbook-")) {
         for words in page.commands() {
             count += 1;
             let Err(error) = etcdops::cli::validate_argv(&words) else {

@@ -42,18 +42,16 @@ fn is_current(path: &Path, text: &str) -> bool {
 
 #[test]
 fn the_runbook_reference_is_current() {
-    let path = top().join("docs/reference/runbook-actions.md");
-    assert!(
-        is_current(&path, &super::reference::markdown()),
-        "run: ETCDOPS_BLESS=1 cargo test --test main repo::generated"
-    );
+    for (path, text) in super::reference::render_pages() {
+        assert!(is_current(&top().join(path), &text), "run: ETCDOPS_BLESS=1 cargo test --test main repo::generated");
+    }
 }
 
 #[test]
 fn the_table_of_problem_codes_is_current() {
     let mut text = String::from(
-        "# Problem codes\n\nEach problem that [`health`](health.md) or `alarms` reports has one of these codes. Codes are\n\
-         stable, and later releases may add some. Use them [in alerts](team.md#set-up-a-monitor).\n\n\
+        "# Problem codes\n\nEach problem that [`health`](../guide/health.md) or `alarms` reports has one of these codes. Codes\n\
+         are stable, and later releases may add some. Use them\n[in alerts](../guide/team.md#set-up-a-monitor).\n\n\
          <!-- Generated from src/cluster/problem_code.rs. -->\n",
     );
     for codes in Code::ALL.chunk_by(|one, next| one.area() == next.area()) {

@@ -8,6 +8,7 @@ use etcdops::engine::plan::types::Plan;
 use etcdops::engine::run::confirmation::list_questions;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::catalogue::Catalogue;
+use etcdops::engine::runbook::reference::list_examples;
 use etcdops::engine::runbook::types::Runbook;
 use etcdops::session::refusal::failure_from_refusals;
 use etcdops::ui::error_view::ErrorView;
@@ -133,6 +134,41 @@ fn a_runbook_has_at_most_seven_markers() {
         cli.write("many.yaml", &format!("title: Many\nsteps:\n{}\n", steps.collect::<Vec<_>>().join("\n")));
         let ran = cli.run(["runbooks", "check", "./many.yaml"]).code(code);
         assert_eq!(format!("{}{}", ran.stdout, ran.stderr).contains("at most 7 `phase` markers"), code != 0);
+    }
+}
+
+#[test]
+fn every_example_of_the_reference_can_be_planned() {
+    for (name, example) in list_examples() {
+        let plan = planned(3, &[], &format!("title: Example\nsteps:\n{example}"), json!({}));
+        assert!(plan.is_ok(), "{name}: {plan:?}");
+    }
+}
+
+fn on_all_hosts(keys: &str) -> String {
+    format!("{{title: Mine, steps: [{{id: all, hosts: [etcd-1, etcd-2, etcd-3], {keys}}}]}}")
+}
+
+#[test]
+fn a_script_on_voters_warns_until_its_effect_is_declared() {
+    let warnings = |keys| own(3, &on_all_hosts(keys)).summary.warnings.concat();
+    assert!(warnings("do: {host.run: {script: patch}}").contains("3 voters at once. Set `affects`"));
+    assert!(warnings("at_once: 1, do: {host.run: {script: patch}}").contains("keeps running. Set `affects`"));
+    assert_eq!(warnings("do: {host.run: {script: patch, affects: none}}"), "");
+    assert_eq!(warnings("do: {host.run: {script: uptime, risk: look}}"), "");
+}
+
+#[test]
+fn at_once_is_suggested_only_if_it_keeps_quorum() {
+    for (action, helps) in [
+        ("service.restart: {}", true),
+        ("host.run: {script: patch, affects: member_down}", true),
+        ("service.stop: {}", false),
+    ] {
+        let plan = |limit| planned(3, &[], &on_all_hosts(&format!("{limit}do: {{{action}}}")), json!({}));
+        let hint = failure_from_refusals("mine", &plan("").unwrap_err()).hint.unwrap();
+        assert_eq!((hint.contains("`at_once: 1`"), hint.contains("--accept")), (helps, !helps), "{hint}");
+        assert_eq!(plan("at_once: 1, ").is_ok(), helps);
     }
 }
 

@@ -1,6 +1,6 @@
 //! The filters that expressions may use.
 
-/// Name and description: the pure filters of the engine, and `quote`.
+/// Name and description: the pure filters of the engine, `names` and `quote`.
 pub const FILTERS: &[(&str, &str)] = &[
     ("abs", "Returns the absolute value of a number."),
     ("attr", "Reads a field by name: `host | attr('name')`."),
@@ -25,9 +25,10 @@ pub const FILTERS: &[(&str, &str)] = &[
     ("lines", "Splits text into a list of lines."),
     ("list", "Converts a value to a list."),
     ("lower", "Converts text to lower case."),
-    ("map", "Reads a field of each element, `map(attribute='name')`, or applies a filter, `map('lower')`."),
+    ("map", "Reads a field of each element, `map(attribute='host')`, or applies a filter, `map('lower')`."),
     ("max", "Returns the largest element of a list."),
     ("min", "Returns the smallest element of a list."),
+    ("names", "Returns the names of hosts, members or backups: `hosts | names | join(', ')`."),
     ("quote", "Quotes text as one shell word. Use it for every value in a `script`."),
     ("reject", "Drops the elements that pass a test: `reject('none')`."),
     ("rejectattr", "Drops the elements whose field is true or passes a test: `rejectattr('leads')`."),

@@ -173,6 +173,7 @@ fn parse_parameter(
             Ok(span) => Ok(Value::String(span.to_string())),
             Err(error) => Err(format!("parameter `{name}`: {error}").into()),
         },
+        ParameterType::Object => serde_json::from_str(&text).map(Value::Object).or_else(|_| wrong("a JSON object")),
         ParameterType::Url => match url::Url::parse(&text) {
             Ok(url) if ["http", "https"].contains(&url.scheme()) => Ok(Value::String(text)),
             _ => wrong("a URL (expected something like https://host:2380)"),

@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 
 use super::document::Document;
 use super::embedded::{EMBEDDED, PARTS};
+use super::lint::find_unevaluated_expressions;
 use super::parse::parse_runbook;
 use crate::base::suggest::closest_match;
 use crate::base::text::decode_with_bom;
@@ -151,6 +152,13 @@ impl Catalogue {
         })
     }
 
+    /// The warnings for a plan that has loaded this runbook.
+    pub fn list_plan_warnings(&self, name: &str) -> Vec<String> {
+        let document = self.entries.get(name).and_then(CatalogueEntry::custom_document);
+        let unevaluated = document.into_iter().flat_map(find_unevaluated_expressions);
+        self.describe_use(name).into_iter().chain(unevaluated.map(|warning| warning.to_string())).collect()
+    }
+
     /// All names, sorted.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.entries.keys().map(String::as_str)
@@ -197,6 +205,11 @@ impl Catalogue {
 }
 
 impl CatalogueEntry {
+    /// The parsed file, unless the runbook is built in.
+    pub fn custom_document(&self) -> Option<&Document> {
+        self.document.as_ref().ok().filter(|_| self.origin != RunbookOrigin::Embedded)
+    }
+
     /// The note for each use of a runbook that replaces the built-in one.
     pub fn override_note(&self) -> Option<String> {
         self.is_override.then(|| format!("{} overrides the built-in runbook `{}`", self.origin, self.name))

@@ -34,7 +34,7 @@ impl Parameter {
                 let others: Vec<&str> = others.map(|(name, _)| name.as_str()).collect();
                 !is_expression(text, &others) && !resembles_expression(text, &others)
             }
-            ParameterType::Bool | ParameterType::Backup => false,
+            ParameterType::Bool | ParameterType::Backup | ParameterType::Object => false,
         };
         Some(if is_plain {
             DefaultValue::Value(Value::String(text.clone()))

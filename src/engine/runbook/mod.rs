@@ -6,6 +6,7 @@ pub mod command;
 mod defaults;
 pub mod document;
 pub mod embedded;
+pub mod lint;
 pub mod parse;
 pub mod reference;
 pub mod schema;

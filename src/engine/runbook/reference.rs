@@ -24,6 +24,8 @@ pub struct ReferencePage {
     pub holds: bool,
     pub parameters: Vec<ParameterPage>,
     pub output: Vec<OutputPage>,
+    /// Steps in YAML. Only the entries that custom runbooks commonly need have an example.
+    pub example: Option<&'static str>,
 }
 
 /// A parameter of an action or condition.
@@ -63,9 +65,23 @@ impl ParameterPage {
     }
 }
 
-/// The pages of all actions, then those of all conditions.
+/// The pages with an example, and then the other actions and conditions by name.
 pub fn list_pages() -> Vec<ReferencePage> {
-    ACTIONS.iter().map(document_action).chain(CONDITIONS.iter().map(document_condition)).collect()
+    let mut pages: Vec<_> =
+        ACTIONS.iter().map(document_action).chain(CONDITIONS.iter().map(document_condition)).collect();
+    pages.sort_by_cached_key(|page| {
+        (list_examples().position(|(name, _)| name == page.name).unwrap_or(usize::MAX), page.sort, page.name)
+    });
+    pages
+}
+
+/// The name and the example of each common action and condition.
+pub fn list_examples() -> impl Iterator<Item = (&'static str, &'static str)> {
+    include_str!("common.yaml").trim_end().split("\n\n# ").skip(1).filter_map(|entry| entry.split_once('\n'))
+}
+
+fn find_example(name: &str) -> Option<&'static str> {
+    list_examples().find_map(|(known, example)| (known == name).then_some(example))
 }
 
 pub fn document_action(kind: &ActionKind) -> ReferencePage {
@@ -73,6 +89,7 @@ pub fn document_action(kind: &ActionKind) -> ReferencePage {
         name: kind.name,
         sort: "action",
         doc: kind.doc(),
+        example: find_example(kind.name),
         on_hosts: kind.on_hosts,
         holds: kind.is_holdable,
         parameters: document_parameters((kind.schema)()),
@@ -85,6 +102,7 @@ pub fn document_condition(kind: &ConditionKind) -> ReferencePage {
         name: kind.name,
         sort: "condition",
         doc: kind.doc(),
+        example: find_example(kind.name),
         on_hosts: false,
         holds: false,
         parameters: document_parameters((kind.schema)()),
@@ -101,7 +119,7 @@ fn document_output(field: &Output) -> OutputPage {
     OutputPage { name: field.name, gives, doc: field.doc }
 }
 
-fn document_parameters(schema: Schema) -> Vec<ParameterPage> {
+pub(super) fn document_parameters(schema: Schema) -> Vec<ParameterPage> {
     let schema = schema.to_value();
     let required = schema.get("required").and_then(Value::as_array);
     let properties = schema.get("properties").and_then(Value::as_object).into_iter().flatten();
@@ -116,7 +134,7 @@ fn document_parameters(schema: Schema) -> Vec<ParameterPage> {
 }
 
 /// The schema's description on one line. Falls back to the target of its `$ref`.
-fn read_description(node: &Value, root: &Value) -> String {
+pub(super) fn read_description(node: &Value, root: &Value) -> String {
     let own = node.get("description").and_then(Value::as_str);
     let target = resolve_ref(node, root).and_then(|node| node.get("description")).and_then(Value::as_str);
     own.or(target).unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")

@@ -116,13 +116,14 @@ impl Type {
             (ParameterType::Host, true) => HOSTS,
             (ParameterType::Member, true) => MEMBERS,
             (ParameterType::Backup, true) => BACKUPS,
-            (ParameterType::Number | ParameterType::Bool, true) => ANY_LIST,
+            (ParameterType::Number | ParameterType::Bool | ParameterType::Object, true) => ANY_LIST,
             (_, true) => TEXTS,
             (ParameterType::Number, false) => Self::Number,
             (ParameterType::Bool, false) => Self::Bool,
             (ParameterType::Host, false) => Self::Host,
             (ParameterType::Member, false) => Self::Member,
             (ParameterType::Backup, false) => Self::Backup,
+            (ParameterType::Object, false) => Self::Any,
             (ParameterType::Secret, false) => Self::Secret,
             (
                 ParameterType::Text

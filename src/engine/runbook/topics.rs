@@ -1,8 +1,11 @@
-//! The reference of the expression language, generated from the tables that the checker uses.
+//! The reference of runbook keys and expressions, generated from the types and tables that the checker uses.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 
+use super::reference::{document_parameters, read_description};
 use super::scope::{BACKUP, Field, HOST, MEMBER, ROOTS};
+use super::types::{Fact, Parameter, Runbook, Step};
 use crate::base::expr::{FILTERS, FUNCTIONS, TESTS};
 
 /// A part of the reference that is neither an action nor a condition.
@@ -57,6 +60,10 @@ pub fn list_topics() -> Vec<Topic> {
     let variables = ROOTS.iter().map(|root| make_entry(root.name, root.doc)).chain(make_entries(LOCALS)).collect();
     let topic = |name, sort, doc: &str, entries| Topic { name, sort, doc: doc.to_owned(), entries };
     let mut topics = vec![
+        document_keys::<Runbook>("runbook"),
+        document_keys::<Step>("steps"),
+        document_keys::<Parameter>("parameters"),
+        document_keys::<Fact>("facts"),
         topic("expressions", "language", LANGUAGE, syntax),
         topic("variables", "language", "The names that an expression can read.", variables),
         topic(
@@ -87,6 +94,23 @@ pub fn list_topics() -> Vec<Topic> {
         ),
     ]);
     topics
+}
+
+/// Documents the YAML keys of a type from its doc comments.
+fn document_keys<T: JsonSchema>(name: &'static str) -> Topic {
+    let schema = schemars::schema_for!(T);
+    let doc = read_description(schema.as_value(), schema.as_value());
+    let entries = document_parameters(schema).iter().map(|key| make_entry(&key.name, &key.doc)).collect();
+    Topic { name, sort: "language", doc, entries }
+}
+
+/// The language topics that have this key or filter, each reduced to that entry.
+pub fn find_entries(topics: &[Topic], name: &str) -> Vec<Topic> {
+    let reduce = |topic: &Topic| {
+        let entry = topic.entries.iter().find(|entry| entry.name == name)?;
+        Some(Topic { entries: vec![entry.clone()], ..topic.clone() })
+    };
+    topics.iter().filter(|topic| topic.sort == "language").filter_map(reduce).collect()
 }
 
 fn make_entry(name: &str, doc: &str) -> TopicEntry {

@@ -12,29 +12,31 @@ use crate::base::expr::Template;
 use crate::step::Risk;
 use crate::step::actions::declarations::is_declaration;
 
-/// One file.
+/// A procedure in one YAML file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Runbook {
-    /// One line; may hold `${{ … }}`.
+    /// The heading of the plan. It can contain expressions.
     pub title: String,
-    /// For people: when to use it, what it does.
+    /// What the runbook does and when to use it. Shown by `runbooks show`.
     #[serde(default)]
     pub description: String,
-    /// Only for built-in runbooks: the command that runs it.
+    /// Makes a built-in runbook an etcdops command. It has no effect in your own runbooks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<CommandHeader>,
+    /// The inputs, which are set with `--set NAME=VALUE`.
     #[serde(default)]
     pub parameters: BTreeMap<String, Parameter>,
-    /// Names for texts, evaluated at each use.
+    /// Named values. They are evaluated wherever they are used.
     #[serde(default, rename = "let")]
     pub names: BTreeMap<String, String>,
     /// Read-only queries that run before planning. Expressions read them as `facts.NAME.FIELD`.
     #[serde(default)]
     pub facts: BTreeMap<String, Fact>,
-    /// Conditions that must hold before anything is changed, or parts that consist of such; all are reported at once.
+    /// Conditions, or parts with only conditions, that must hold before the plan is shown.
     #[serde(default)]
     pub requires: Vec<SingleKeyMap>,
+    /// The steps, in order.
     pub steps: Vec<Step>,
 }
 
@@ -57,27 +59,29 @@ impl Runbook {
     }
 }
 
-/// An input.
+/// An input of a runbook.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Parameter {
+    /// The type of the value, such as `text`, `number`, `bool`, `duration`, `host`, `member` or `secret`.
     #[serde(rename = "type")]
     pub kind: ParameterType,
-    /// A list of them.
+    /// The value is a list.
     #[serde(default)]
     pub many: bool,
     /// A plain value, or an expression over the cluster and the other parameters.
     #[serde(default)]
     pub default: Option<Value>,
-    /// A bare expression: proposed when asked.
+    /// An expression for the value that a prompt proposes.
     #[serde(default)]
     pub suggest: Option<String>,
-    /// For `choice`.
+    /// The allowed values of a `choice`.
     #[serde(default)]
     pub values: Vec<String>,
-    /// For `member`: it may be gone already; then its field `is_member` is false.
+    /// Accepts a `member` that was already removed. Its field `is_member` is then false.
     #[serde(default)]
     pub gone: bool,
+    /// The description that `runbooks show` prints.
     #[serde(default)]
     pub help: String,
 }
@@ -106,7 +110,9 @@ pub enum ParameterType {
     Backup,
     Url,
     Path,
-    /// Given by the name of a variable or of a file, or asked for: records contain only its source.
+    /// Named fields, such as the output of a fact.
+    Object,
+    /// Read from a variable, a file or a prompt. Plans and journals contain only its source.
     Secret,
 }
 
@@ -126,11 +132,13 @@ impl ParameterType {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Fact {
+    /// The hosts to query.
     #[serde(default)]
     pub hosts: Option<Value>,
     /// How to handle unreachable hosts. `skip` leaves them out of `all`.
     #[serde(default)]
     pub unreachable: Unreachable,
+    /// A read-only action.
     #[serde(rename = "do")]
     pub action: SingleKeyMap,
 }
@@ -138,36 +146,40 @@ pub struct Fact {
 /// An action or condition in the form `{name: {parameters}}`.
 pub type SingleKeyMap = BTreeMap<String, Value>;
 
-/// A step: exactly one of `do`, `include`, `steps`.
+/// A step has an `id`, and exactly one of `do`, `include` and `steps`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Step {
+    /// A name that is unique in the file. Later steps read the output as `steps.ID.FIELD`.
     pub id: String,
+    /// Replaces the generated description of the step.
     #[serde(default)]
     pub title: Option<String>,
     /// Starts a phase, which lasts until the next step that has one. Plans and progress show phases instead of steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<PhaseMarker>,
-    /// A host, or a list of hosts; inherited by the steps inside.
+    /// The hosts on which each action runs in parallel, such as `${{ cluster.hosts }}`. Nested steps inherit them.
     #[serde(default)]
     pub hosts: Option<Value>,
-    /// A bare expression over a list: the group's steps once for each item, strictly one after another.
+    /// Repeats a group for each element of this list, in sequence.
     #[serde(default)]
     pub for_each: Option<String>,
     /// The name of the item (default `item`).
     #[serde(default, rename = "as")]
     pub item: Option<String>,
-    /// A bare expression, decided when the plan is made.
+    /// Plans the step only if this expression is true.
     #[serde(default)]
     pub when: Option<String>,
+    /// The action, such as `{service.restart: {}}`.
     #[serde(default, rename = "do")]
     pub action: Option<SingleKeyMap>,
-    /// Another runbook.
+    /// The name of a runbook or part whose steps are inserted here.
     #[serde(default)]
     pub include: Option<String>,
     /// The included runbook's parameters.
     #[serde(default)]
     pub with: BTreeMap<String, Value>,
+    /// The steps of a group.
     #[serde(default)]
     pub steps: Vec<Step>,
     /// A change that is made before the group's steps and reverted after them.
@@ -176,21 +188,22 @@ pub struct Step {
     /// A second hold with its own hosts. It is acquired after `hold` and released before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub also: Option<AlsoHold>,
-    /// Must hold right before the call.
+    /// Conditions that must hold right before the action.
     #[serde(default)]
     pub guard: Vec<SingleKeyMap>,
-    /// Already so: nothing to do.
+    /// Conditions under which the action is already done.
     #[serde(default)]
     pub done_when: Vec<SingleKeyMap>,
-    /// Must hold after the call, within `within`.
+    /// Conditions that must hold after the action.
     #[serde(default)]
     pub expect: Vec<SingleKeyMap>,
+    /// How long to wait for `expect`.
     #[serde(default)]
     pub within: Option<Span>,
-    /// The timeout of the call itself.
+    /// The time limit of the action itself.
     #[serde(default)]
     pub timeout: Option<Span>,
-    /// The number of hosts at once (default: all).
+    /// The number of hosts that run the action in parallel (default: all).
     #[serde(default)]
     pub at_once: Option<u32>,
     /// Raises the action's own risk, never lowers it.
@@ -199,7 +212,7 @@ pub struct Step {
     /// With `quorum_loss`, a step that loses quorum needs a typed confirmation instead of being refused.
     #[serde(default)]
     pub allow: Vec<Allow>,
-    /// For people: what else can be done if this step, or one inside it, fails and its cause cannot be removed.
+    /// Advice to print if this step, or one inside it, fails and cannot be fixed.
     #[serde(default)]
     pub if_stuck: Option<String>,
     /// How to handle hosts that are unreachable during planning. Also applies to nested steps.
@@ -274,7 +287,7 @@ impl PhaseMarker {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Unreachable {
-    /// Then there is no plan, unless `--dead` names the host.
+    /// Refuse the plan, unless `--dead` names the host.
     #[default]
     Refuse,
     /// Skip the host, and mention it in the plan.

@@ -35,7 +35,8 @@ pub struct HostRun {
     /// The command is safe to run twice.
     #[serde(default)]
     pub repeatable: bool,
-    /// The effect on this host's member.
+    /// Set `member_down` if the command can stop or restart etcd, so that quorum is checked. The plan warns if a
+    /// command that makes changes runs on a voter without this parameter.
     #[serde(default)]
     pub affects: Affects,
 }

@@ -85,6 +85,7 @@ impl Builder<'_> {
         if planned.calls.is_empty() {
             return Ok(());
         }
+        self.warn_of_undeclared_effect(&step.id, &planned);
         self.check_support(&planned);
         self.check_data_dirs(&planned);
         self.check_overrides_and_fences(&planned);
@@ -99,6 +100,24 @@ impl Builder<'_> {
         self.simulate(&mut planned, &actions)?;
         self.steps.push(planned);
         Ok(())
+    }
+
+    /// The quorum model assumes that a script without `affects` leaves the member running.
+    fn warn_of_undeclared_effect(&mut self, id: &str, planned: &PlannedStep) {
+        let is_undeclared =
+            |call: &&PlannedCall| call.action.name == "host.run" && call.action.with["affects"].is_null();
+        let members =
+            planned.calls.iter().filter(is_undeclared).filter_map(|call| self.model.on_host(call.host.as_deref()?));
+        let limit = planned.at_once.map_or(usize::MAX, |limit| limit as usize);
+        let voters = members.filter(|member| member.up && !member.learner).take(limit).count();
+        if voters == 0 || planned.risk == Risk::ReadOnly {
+            return;
+        }
+        let parallel = if voters > 1 { format!(" It runs on {voters} voters at once.") } else { String::new() };
+        self.warn_once(format!(
+            "The effect of step `{id}` on quorum is not declared, so the plan assumes that etcd keeps running.{parallel} \
+             Set `affects` to `member_down` or `none`."
+        ));
     }
 
     fn plan_call(
@@ -198,11 +217,15 @@ impl Builder<'_> {
             Err(SimulationError::Effect(reason)) => (reason, false),
             Err(SimulationError::Outage(reason)) => (reason, true),
         };
-        let accept = (loses_quorum && may_be_accepted).then(|| QUORUM.to_owned());
+        let is_too_parallel = loses_quorum && quorum::simulate_step(&self.model, &calls, Some(1), &allow).is_ok();
+        let accept = (loses_quorum && may_be_accepted && !is_too_parallel).then(|| QUORUM.to_owned());
         self.is_model_invalid = true;
         let one_is_down = self.observed.model().fault_tolerance().is_none_or(|count| count == 0);
-        let hint =
-            (!reason.contains("etcdops ") && (one_is_down || accept.is_none())).then(|| "etcdops health".to_owned());
+        let hint = if is_too_parallel {
+            Some(format!("to run on one host at a time, add `at_once: 1` to step `{}`", planned.path))
+        } else {
+            (!reason.contains("etcdops ") && (one_is_down || accept.is_none())).then(|| "etcdops health".to_owned())
+        };
         let mut refusal = Refusal { hint, accept, ..Refusal::at(&planned.path, reason) };
         refusal.detail.loses_quorum = loses_quorum;
         self.refusals.push(refusal);

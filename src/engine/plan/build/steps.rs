@@ -6,6 +6,7 @@ use crate::base::humanize::format_thousands;
 use crate::engine::plan::bind::{self, Scope};
 use crate::engine::plan::types::HoldRole;
 use crate::engine::registry;
+use crate::engine::runbook::lint::ALL_HOSTS_HINT;
 use crate::engine::runbook::scope::collapse_entities;
 use crate::engine::runbook::types::{Allow, MAX_STEPS, Runbook, SingleKeyMap, Step, Unreachable};
 use crate::step::{Action, Invocation};
@@ -356,7 +357,10 @@ impl<'a> Builder<'a> {
                     .map_err(|ambiguity| ambiguity.to_string())?
                     .and_then(|member| member.host.as_ref()),
             };
-            let host = host.ok_or_else(|| format!("`{name}` is not a host in the inventory"))?;
+            let host = host.ok_or_else(|| {
+                let advice = if name == "all" { format!("\n{ALL_HOSTS_HINT}") } else { String::new() };
+                format!("`{name}` is not a host in the inventory{advice}")
+            })?;
             if !hosts.contains(host) {
                 hosts.push(host.clone());
             }

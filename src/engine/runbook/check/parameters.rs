@@ -65,6 +65,7 @@ impl Checker<'_> {
             let fits = match parameter.kind {
                 ParameterType::Number => item.is_number(),
                 ParameterType::Bool => item.is_boolean(),
+                ParameterType::Object => item.is_object(),
                 ParameterType::Choice => {
                     item.as_str().is_some_and(|text| parameter.values.iter().any(|value| value == text))
                 }
@@ -121,6 +122,7 @@ pub(super) fn parameter_schema(parameter: &Parameter) -> Value {
     let one = match parameter.kind {
         ParameterType::Number => json!({"type": "number"}),
         ParameterType::Bool => json!({"type": "boolean"}),
+        ParameterType::Object => json!({"type": "object"}),
         ParameterType::Choice => json!({"type": "string", "enum": parameter.values}),
         ParameterType::Secret => json!({"type": "string", "format": "secret"}),
         _ => json!({"type": "string"}),

@@ -301,6 +301,7 @@ fn infer_filter_type(ty: Type, filter: &str) -> Type {
         }
         ("first" | "last", Type::List(item)) => *item,
         ("join" | "lower" | "upper" | "trim" | "string", _) => Type::Text,
+        ("names", _) => Type::List(&Type::Text),
         ("map", Type::List(_)) => Type::List(&Type::Any),
         _ => Type::Any,
     }

@@ -150,7 +150,7 @@ impl VisibleNames<'_> {
             let ty = self.infer_type(expr.as_str());
             let hint = match ty {
                 Type::List(Type::Text) => "join its items: `… | join(', ')`".to_owned(),
-                Type::List(_) => "join its items: `… | map(attribute='name') | join(', ')`".to_owned(),
+                Type::List(_) => "join its items: `… | names | join(', ')`".to_owned(),
                 Type::Fields(_) => "name one of its fields".to_owned(),
                 Type::Secret => SECRET_HINT.to_owned(),
                 _ => continue,

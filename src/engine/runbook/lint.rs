@@ -1,0 +1,121 @@
+//! Warnings about valid runbooks that probably do not do what their author intends.
+
+use std::ops::Range;
+
+use serde_json::{Value, json};
+
+use super::document::{CheckedFile, Document, child_pointer};
+use super::scope::ROOTS;
+use super::types::{Allow, Runbook, Step};
+use crate::base::yaml::Diagnostic;
+use crate::engine::registry::build_action;
+use crate::step::Invocation;
+
+/// The advice for Ansible's `hosts: all`.
+pub const ALL_HOSTS_HINT: &str = "for the hosts of all members, write `hosts: ${{ cluster.hosts }}`";
+
+/// Returns all warnings in file order.
+pub fn lint_runbook(document: &Document) -> Vec<Diagnostic> {
+    let mut linter = Linter::new(document);
+    linter.check_steps(&document.runbook.steps, "/steps", &mut false);
+    linter.warnings.extend(find_unevaluated_expressions(document));
+    linter.warnings.sort_by_key(|warning| warning.span.start);
+    linter.warnings
+}
+
+/// Finds Ansible's `{{ … }}` around a known variable. Unlike the other mistakes, this one does not make planning fail.
+pub fn find_unevaluated_expressions(document: &Document) -> Vec<Diagnostic> {
+    let mut linter = Linter::new(document);
+    linter.check_braces(&json!(document.runbook), "");
+    linter.warnings
+}
+
+struct Linter<'a> {
+    runbook: &'a Runbook,
+    file: CheckedFile<'a>,
+    warnings: Vec<Diagnostic>,
+}
+
+impl<'a> Linter<'a> {
+    fn new(document: &'a Document) -> Self {
+        let file = CheckedFile { source: &document.source, positions: &document.positions };
+        Self { runbook: &document.runbook, file, warnings: Vec::new() }
+    }
+
+    /// `may_stop` becomes true at the first step that moves leadership or allows the loss of quorum.
+    fn check_steps(&mut self, steps: &[Step], parent: &str, may_stop: &mut bool) {
+        for (index, step) in steps.iter().enumerate() {
+            let pointer = child_pointer(parent, &index.to_string());
+            if step.hosts == Some(json!("all")) {
+                let warning = self.file.at_value(&child_pointer(&pointer, "hosts"), "`all` is read as a host name");
+                self.warnings.push(warning.hint(ALL_HOSTS_HINT));
+            }
+            *may_stop |= step.allow.contains(&Allow::QuorumLoss);
+            for (key, action) in [("hold", &step.hold), ("do", &step.action)] {
+                let Some((name, with)) = action.iter().flatten().next() else { continue };
+                *may_stop |= name == "leader.move";
+                if !*may_stop && step.at_once.is_none() && takes_member_down(name, with) {
+                    let message = format!("`{name}` stops a member without a `leader.move` before it");
+                    let hint = "for one running voter, first add `do: {leader.move: {away_from: HOST}}`\n\
+                                for several, do that in a `for_each` loop, or set `at_once: 1`";
+                    self.warnings.push(self.file.at_value(&child_pointer(&pointer, key), message).hint(hint));
+                }
+            }
+            self.check_steps(&step.steps, &child_pointer(&pointer, "steps"), may_stop);
+        }
+    }
+
+    fn check_braces(&mut self, value: &Value, pointer: &str) {
+        match value {
+            Value::String(text) => {
+                for range in find_bare_braces(text) {
+                    let written = &text[range.clone()];
+                    if self.starts_with_variable(written.trim_start_matches(['{', ' '])) {
+                        let message = format!("`{written}` is not evaluated, and is used as literal text");
+                        let warning = self.file.at_substring(pointer, text, range, message);
+                        self.warnings.push(warning.hint(format!("write `${written}`")));
+                    }
+                }
+            }
+            Value::Array(items) => {
+                for (index, item) in items.iter().enumerate() {
+                    self.check_braces(item, &child_pointer(pointer, &index.to_string()));
+                }
+            }
+            Value::Object(fields) => {
+                for (key, field) in fields.iter().filter(|(key, _)| !matches!(key.as_str(), "description" | "help")) {
+                    self.check_braces(field, &child_pointer(pointer, key));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn starts_with_variable(&self, expression: &str) -> bool {
+        let name =
+            expression.split(|letter: char| !letter.is_alphanumeric() && letter != '_').next().unwrap_or_default();
+        matches!(name, "host" | "item" | "facts" | "steps")
+            || ROOTS.iter().any(|root| root.name == name)
+            || self.runbook.parameters.contains_key(name)
+            || self.runbook.names.contains_key(name)
+            || self.runbook.all_steps().iter().any(|step| step.item.as_deref() == Some(name))
+    }
+}
+
+/// Parameters that are still expressions may have the wrong type. The action's defaults decide then.
+fn takes_member_down(name: &str, with: &Value) -> bool {
+    let build = |with: Value| build_action(&Invocation { name: name.to_owned(), with });
+    build(with.clone()).or_else(|_| build(json!({}))).is_ok_and(|action| action.takes_member_down())
+}
+
+/// The positions of each `{{ … }}` without a `$` before it.
+fn find_bare_braces(text: &str) -> Vec<Range<usize>> {
+    let (mut ranges, mut end) = (Vec::new(), 0);
+    while let Some(start) = text[end..].find("{{").map(|offset| end + offset)
+        && let Some(length) = text[start..].find("}}")
+    {
+        end = start + length + 2;
+        ranges.extend((!text[..start].ends_with('$')).then_some(start..end));
+    }
+    ranges
+}
