@@ -8,7 +8,7 @@ parameters:
   host: {type: host, suggest: inventory.spare_hosts | first, help: The host for the new member.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
 let:
-  # Listed and never started counts as not there: an earlier addition that was not finished.
+  # A listed member that never started is an unfinished addition, and does not count.
   started: ${{ host.is_member and host.member.name != '' }}
   address: ${{ (host.client_url or host.name) | replace('https://', '') | replace('http://', '') }}
 requires:

@@ -21,7 +21,7 @@ let:
   stays_stopped: ${{ obstacle != '' and not (needed and facts.etcd.cannot_start) }}
 requires:
   - service: {on: "${{ host }}", exists: "${{ none if facts.etcd.masked else true }}", data_dir_empty: false}
-  # The copy, there and here, found out before etcd stops.
+  # Space for the archive, on the host and in the backup store.
   - disk: {of: ["${{ host }}"], own: "${{ copy_size }}", library: "${{ copy_size }}"}
 steps:
   - {id: alarm, when: facts.data.alarm, do: {plan.warn: {text: "${{ facts.data.says }}."}}}

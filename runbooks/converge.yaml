@@ -8,7 +8,7 @@ parameters:
   members: {type: number, help: The desired number of voters.}
   take_backup: {type: bool, default: true, help: Take and verify a backup first.}
 facts:
-  # The hosts of members that were added and have never started. One that does not answer cannot be carried on with.
+  # The hosts of members that were added but never started. An unreachable host cannot finish its join.
   begun:
     hosts: "${{ cluster.learners | selectattr('name', 'eq', '') | selectattr('host') | map(attribute='host') | list }}"
     unreachable: skip
@@ -21,7 +21,7 @@ let:
   needed: ${{ missing - (promoted | length) }}
   begun: ${{ cluster.learners | selectattr('name', 'eq', '') | selectattr('host') | map(attribute='host') | list }}
   # A host whose member this plan has removed is not a spare host.
-  spare: ${{ inventory.spare_hosts | rejectattr('peer_url', 'in', cluster.known_peer_urls) | map(attribute='name') | list }}
+  spare: ${{ inventory.spare_hosts | rejectattr('peer_url', 'in', cluster.known_peer_urls) | names }}
   free: ${{ (facts.begun.all | map(attribute='host') | list) + spare }}
   joining: "${{ ((free | batch(needed) | list) + [[]]) | first if needed else [] }}"
   idle: ${{ cluster.learners | rejectattr('id', 'in', promoted) | rejectattr('host', 'in', joining) | map(attribute='id') | list }}
@@ -35,7 +35,7 @@ let:
   served: ${{ cluster.known_members | rejectattr('learner') | map(attribute='client_urls') | map('join', ' ') | join(' ') | split | list }}
 requires:
   - cluster: {healthy: true}
-  # Who votes must be beyond doubt before anyone leaves.
+  # The set of voters must be certain before any member is removed.
   - members: {agree: true}
   - spares:
       free: ${{ free }}
@@ -95,7 +95,7 @@ steps:
         steps:
           - {id: out, include: remove-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
       - id: tell
-        # Judged when this is planned: a plan that would end elsewhere is refused.
+        # Checked during planning, so a plan that would end with other members is refused.
         guard: [{members: {voters: "${{ members }}", no_learner: true}}]
         do: {members.tell: {client_urls: "${{ served }}", peer_urls: "${{ cluster.peer_urls }}"}}
       - id: result

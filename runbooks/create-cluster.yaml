@@ -1,4 +1,4 @@
-title: Create the cluster ${{ cluster.name }} on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Create the cluster ${{ cluster.name }} on ${{ hosts | names | join(', ') }}
 description: |
   Bootstraps an empty cluster with the etcd that is installed on the hosts. An etcd that a package
   has already started is stopped, and its data directory is renamed, never deleted. A host with

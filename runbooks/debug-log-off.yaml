@@ -1,4 +1,4 @@
-title: Turn off debug logging on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Turn off debug logging on ${{ hosts | names | join(', ') }}
 description: |
   Restores the log level that each host configures, and cancels the timers of `debug-log on`. etcd
   3.4 and older change the level while running. On etcd 3.5 and newer the override is removed, and
@@ -54,4 +54,4 @@ steps:
             within: 2m
           - {id: back, include: parts/await-member, with: {host: "${{ host }}"}}
   - id: result
-    do: {plan.result: {text: "Turned off debug logging on ${{ hosts | map(attribute='name') | join(', ') }}"}}
+    do: {plan.result: {text: "Turned off debug logging on ${{ hosts | names | join(', ') }}"}}

@@ -1,4 +1,4 @@
-title: Turn on debug logging on ${{ hosts | map(attribute='name') | join(', ') }} for ${{ for }}
+title: Turn on debug logging on ${{ hosts | names | join(', ') }} for ${{ duration }}
 description: |
   Turns on debug logging for a limited time. etcd 3.4 and older change the level while running. etcd
   3.5 and newer need a temporary override under /run and a restart, one member at a time, the leader
@@ -23,15 +23,16 @@ parameters:
 facts:
   unit: {hosts: "${{ hosts }}", do: {service.inspect: {required: true}}}
 let:
+  duration: ${{ for }}
   running: ${{ facts.unit.all | selectattr('active') | map(attribute='host') | list }}
-  restarted: ${{ hosts | selectattr('log_level_needs_restart') | map(attribute='name') | select('in', running) | list }}
+  restarted: ${{ hosts | selectattr('log_level_needs_restart') | names | select('in', running) | list }}
 requires:
   - cluster: {quorum: true}
   - way_back: {of: "${{ hosts }}"}
 steps:
   - id: nothing
     when: running | length == 0
-    do: {note: {text: "etcd is not running on ${{ hosts | map(attribute='name') | join(', ') }}; nothing to do"}}
+    do: {note: {text: "etcd is not running on ${{ hosts | names | join(', ') }}; nothing to do"}}
   - id: second_restart
     when: restarted | length > 0
     do:

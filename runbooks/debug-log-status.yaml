@@ -1,4 +1,4 @@
-title: What the members of ${{ cluster.name }} log
+title: Show the log levels of ${{ cluster.name }}
 description: |
   For each member the level that it runs with, and when the host takes debug logging back. Up to etcd 3.4 a level that was set while etcd
   ran is found in its log.

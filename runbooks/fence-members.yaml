@@ -7,7 +7,7 @@ parameters:
   backup_size: {type: number, default: 0, help: The bytes that must be free in the backup store for the runs that follow.}
   notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
 let:
-  names: ${{ hosts | map(attribute='name') | sort | join(', ') }}
+  names: ${{ hosts | names | sort | join(', ') }}
 requires:
   - disk: {of: "${{ hosts }}", own: 1048576, library: "${{ backup_size }}"}
 steps:

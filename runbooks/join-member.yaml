@@ -16,12 +16,12 @@ parameters:
   compacted: {type: bool, default: false, help: Earlier steps bring the database below its quota.}
   like: {type: host, default: none, help: "The host whose settings to copy, for when no member responds."}
 let:
-  # A database to receive and one to keep, and some air; two log files of 64 MB.
+  # Space for the received database, the active database, a margin, and two WAL files of 64 MB.
   room: ${{ size * 2 + 134217728 }}
   # The name in the host's own settings, unless another member has it, or it is what etcd takes if none is set.
-  taken: ${{ cluster.members | rejectattr('host', 'eq', host.name) | map(attribute='name') | list + ['default'] }}
+  taken: ${{ cluster.members | rejectattr('host', 'eq', host.name) | names + ['default'] }}
   called: ${{ host.name if facts.etcd.name in taken else facts.etcd.name }}
-  # Kubelet ends a pod that is not ready in time, and a learner is not before it is a voter. So many bytes a second arrive on a slow network too.
+  # The kubelet kills a pod that is not ready in time, and a learner is never ready. The transfer rate allows for a slow network.
   hurried: ${{ facts.etcd.ready_within is not none and size / 4194304 > facts.etcd.ready_within }}
   learners: ${{ facts.members.all | map(attribute='max_learners') | min if facts.members.all else 1 }}
   outsiders: ${{ [] if recovering else cluster.voters | map(attribute='id') | select('in', facts.data.outsiders) | list }}
@@ -83,7 +83,7 @@ steps:
       - id: aside
         phase: *add
         title: Make sure that ${{ host.name }} joins without old data
-        # In a recovery also hosts without data: a boot before the fence is in place may found a cluster there.
+        # A recovery includes hosts without data, because a boot before the fence may bootstrap a cluster there.
         when: recovering or not facts.etcd.data_dir_empty
         do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}
       - id: wal_aside

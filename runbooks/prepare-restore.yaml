@@ -15,8 +15,8 @@ parameters:
 facts:
   etcd: {hosts: "${{ inventory.alive }}", do: {service.inspect: {}}}
 let:
-  names: ${{ able | map(attribute='name') | list }}
-  lacking: ${{ members | map(attribute='name') | reject('in', names) | list }}
+  names: ${{ able | names }}
+  lacking: ${{ members | names | reject('in', names) | list }}
   helping: ${{ [helper.name] if helper else [] }}
 steps:
   - id: upload
@@ -73,5 +73,5 @@ steps:
         timeout: 1h
       - {id: clear, hosts: "${{ without }}", do: {file.discard: {path: "${{ steps.carry.path }}"}}}
       - {id: clear_there, hosts: "${{ helper }}", do: {file.discard: {path: "${{ steps.pack.path }}"}}}
-  # It holds all that etcd holds, and would fill the disk that etcd lives on.
+  # The upload contains all of etcd's data, and would fill etcd's disk.
   - {id: clear_upload, hosts: "${{ (names + helping) | unique | list }}", do: {file.discard: {path: "${{ steps.upload.path }}"}}}

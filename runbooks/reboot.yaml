@@ -1,4 +1,4 @@
-title: Reboot ${{ hosts | map(attribute='name') | join(', ') }}
+title: Reboot ${{ hosts | names | join(', ') }}
 description: |
   Reboots hosts one at a time, the leader last. Leadership is moved away before each reboot. Each
   member must be healthy and caught up before the next host reboots. A reboot that would lose quorum
@@ -54,4 +54,4 @@ steps:
         within: 15m
       - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
   - id: result
-    do: {plan.result: {text: "Rebooted ${{ hosts | map(attribute='name') | join(', ') }}"}}
+    do: {plan.result: {text: "Rebooted ${{ hosts | names | join(', ') }}"}}

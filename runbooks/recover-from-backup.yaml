@@ -54,12 +54,12 @@ let:
   leaving: ${{ facts.restore.leaving }}
   new_cluster: ${{ facts.restore.initial_cluster }}
   stopped: ${{ facts.restore.stopped | sort | join(', ') }}
-  named: ${{ members | map(attribute='name') | list }}
+  named: ${{ members | names }}
 requires:
   - backup: {is: "${{ backup }}", verified: true, restorable: true}
   - parts/replaceable: {backup: "${{ backup }}", without: "${{ without }}"}
   - v2_data: {on: "${{ inventory.alive }}", backup: "${{ backup }}"}
-  # The database and its first growth; a log file of 64 MB, and the next one; the upload.
+  # Space for the database, its initial growth, two WAL files of 64 MB, and the upload.
   - disk:
       of: ${{ members }}
       found: ${{ facts.etcd.all }}
@@ -71,7 +71,7 @@ requires:
       kept_in: ${{ old_data_path }}
       hint: "${{ 'or use another host or directory' if old_data_on else 'or move the old data to another host first' }}: --old-data-to HOST:PATH"
   - old_data: {of: "${{ leaving }}", found: "${{ facts.etcd.all }}", on: "${{ old_data_on or '' }}", folder: "${{ old_data_path }}"}
-  # What is noted of this run on each host that it stops.
+  # Space for the journal on each host that is stopped.
   - disk: {of: "${{ facts.restore.stopped }}", own: 1048576}
   - clock: {of: "${{ members }}", within: 60s}
   - certificates: {of: "${{ members }}"}

@@ -29,15 +29,15 @@ let:
   stopped: ${{ facts.restore.stopped }}
   others: ${{ facts.restore.joiners }}
   members: ${{ [chosen] + others }}
-  # Like a survivor whose log may be behind its database. A single member need not wait for others: it elects itself in a tenth of a second.
+  # See parts/force-new-cluster for these settings. The WAL of a backup may be behind its database.
   snapped: "${{ {'force-new-cluster': 'true', 'heartbeat-interval': '10', 'election-timeout': '100', 'snapshot-count': '1'} }}"
 requires:
   - backup: {is: "${{ backup }}", verified: true, v2_backup: true}
   - parts/replaceable: {backup: "${{ backup }}"}
   - service: {on: "${{ chosen }}", exists: true, may_override: force-new-cluster}
-  # What is unpacked and its first growth; the upload.
+  # Space for the unpacked data, its initial growth, and the upload.
   - disk: {of: ["${{ chosen }}"], found: "${{ facts.etcd.all }}", free: "${{ backup.size * 2 }}", own: "${{ backup.size }}"}
-  # What is noted of this run on each host that it stops.
+  # Space for the journal on each host that is stopped.
   - disk: {of: "${{ stopped }}", own: 1048576}
   - clock: {of: "${{ stopped }}", within: 60s}
   - certificates: {of: "${{ members }}"}

@@ -42,7 +42,7 @@ facts:
   plane: {do: {control_plane.inspect: {among: "${{ inventory.alive if departed else [] }}", departed: "${{ departed }}"}}}
 let:
   was_down: ${{ quorum == 'start' }}
-  overruled: ${{ overrule | map(attribute='name') | join(', ') }}
+  overruled: ${{ overrule | names | join(', ') }}
   served: ${{ cluster.known_members | map(attribute='client_urls') | map('join', ' ') | join(' ') | split | list }}
 requires:
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ inventory.alive }}", members: "${{ facts.dead.members }}"}
@@ -51,18 +51,18 @@ steps:
   - {id: unforce, when: unforce | length > 0, include: parts/drop-force, with: {hosts: "${{ unforce }}", restart: "${{ quorum == 'kept' }}"}}
   - id: returned
     phase:
-      title: Fence ${{ save | map(attribute='name') | join(', ') }} and save the old data as a backup
-      running: Saving the old data of ${{ save | map(attribute='name') | join(', ') }}
-      done: Saved the old data of ${{ save | map(attribute='name') | join(', ') }}
+      title: Fence ${{ save | names | join(', ') }} and save the old data as a backup
+      running: Saving the old data of ${{ save | names | join(', ') }}
+      done: Saved the old data of ${{ save | names | join(', ') }}
     for_each: save
     steps:
       - {id: own_writes, include: parts/save-own-writes, with: {host: "${{ item }}", assume: true}}
   - id: revive
     when: quorum == 'kept' and start | length > 0
     phase:
-      title: Start etcd on ${{ start | map(attribute='name') | join(', ') }}
-      running: Starting etcd on ${{ start | map(attribute='name') | join(', ') }}
-      done: Started etcd on ${{ start | map(attribute='name') | join(', ') }}
+      title: Start etcd on ${{ start | names | join(', ') }}
+      running: Starting etcd on ${{ start | names | join(', ') }}
+      done: Started etcd on ${{ start | names | join(', ') }}
     steps:
       - {id: hung, when: restart | length > 0, hosts: "${{ restart }}", do: {service.stop: {}}, within: 2m}
       - {id: start, include: start, with: {hosts: "${{ start }}"}}
@@ -83,7 +83,7 @@ steps:
             members: ${{ facts.newest.members }}
             cluster: ${{ facts.newest.cluster_id }}
             version: ${{ facts.newest.version }}
-      - {id: intact, include: recover-start, with: {hosts: "${{ start }}", restart: "${{ restart | map(attribute='name') | list }}"}}
+      - {id: intact, include: recover-start, with: {hosts: "${{ start }}", restart: "${{ restart | names }}"}}
   - id: rebuild
     when: quorum == 'survivor'
     include: recover-from-survivor
@@ -133,14 +133,14 @@ steps:
       - {id: vote, include: promote-member, with: {member: "${{ item }}", take_backup: false, tell: false}}
   - id: grow
     phase:
-      title: Add ${{ join | map(attribute='name') | join(', ') }} to the cluster
-      running: Adding ${{ join | map(attribute='name') | join(', ') }} to the cluster
-      done: Added ${{ join | map(attribute='name') | join(', ') }} to the cluster
+      title: Add ${{ join | names | join(', ') }} to the cluster
+      running: Adding ${{ join | names | join(', ') }} to the cluster
+      done: Added ${{ join | names | join(', ') }} to the cluster
     for_each: join
     steps:
       # A former member that starts between the move of its data and its new configuration would bootstrap a cluster.
       - id: fence
-        when: item.name not in remove and item.name not in spares | map(attribute='name')
+        when: item.name not in remove and item.name not in spares | names
         hosts: ${{ item }}
         do: {service.stop: {fence: true}}
       - id: join

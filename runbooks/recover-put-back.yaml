@@ -32,7 +32,7 @@ facts:
         leases: ${{ leases }}
         known: ${{ cluster.known }}
 let:
-  named: ${{ hosts | map(attribute='name') | list }}
+  named: ${{ hosts | names }}
   found: ${{ facts.copies.all | selectattr('beside') | selectattr('host', 'in', named) | list }}
   back: ${{ found | map(attribute='host') | list }}
   replaced: ${{ found | rejectattr('empty') | map(attribute='host') | list }}

@@ -1,4 +1,4 @@
-title: Renew the certificates of etcd on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Renew the certificates of etcd on ${{ hosts | names | join(', ') }}
 description: |
   Renews certificates one host at a time, and verifies each with a new connection. If etcd does not
   serve the new certificate, the old one is restored. Names, private key and key usage stay the

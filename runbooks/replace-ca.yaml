@@ -17,7 +17,7 @@ let:
   expiry: ${{ facts.renewal.all | map(attribute='expiry') | select | first | default('') }}
   ready: ${{ facts.spares.all | selectattr('ready') | map(attribute='host') | list }}
   unusable: ${{ facts.spares.all | map(attribute='trouble') | select | list }}
-  unreachable: ${{ inventory.spare_hosts | map(attribute='name') | reject('in', facts.spares.all | map(attribute='host') | list) | list }}
+  unreachable: ${{ inventory.spare_hosts | names | reject('in', facts.spares.all | map(attribute='host') | list) | list }}
 requires:
   - cluster: {healthy: true}
 steps:
@@ -35,7 +35,7 @@ steps:
       done: Issued certificates from the new CA
     include: renew-certificates
     with:
-      hosts: "${{ cluster.hosts | map(attribute='name') | list + ready }}"
+      hosts: "${{ cluster.hosts | names + ready }}"
       ca: "${{ ca }}"
       ca_key: "${{ ca_key }}"
       valid_for: "${{ valid_for }}"

@@ -1,4 +1,4 @@
-title: Restart etcd on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Restart etcd on ${{ hosts | names | join(', ') }}
 description: |
   Restarts members one at a time, the leader last. Leadership is moved away before each restart.
   Each member must be healthy, caught up and reachable by its peers before the next one restarts.
@@ -34,4 +34,4 @@ steps:
         within: 2m
       - {id: await, include: parts/await-member, with: {host: "${{ host }}"}}
   - id: result
-    do: {plan.result: {text: "Restarted etcd on ${{ hosts | map(attribute='name') | join(', ') }}"}}
+    do: {plan.result: {text: "Restarted etcd on ${{ hosts | names | join(', ') }}"}}

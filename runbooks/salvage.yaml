@@ -1,4 +1,4 @@
-title: ${{ 'Replay the WAL of ' ~ wal_of if wal_of else 'Salvage the corrupt data on ' ~ hosts | map(attribute='name') | join(', ') }}
+title: ${{ 'Replay the WAL of ' ~ wal_of if wal_of else 'Salvage the corrupt data on ' ~ hosts | names | join(', ') }}
 description: |
   The last resort if no data directory and no backup is intact. Copies all readable data and builds a new backup from the valid pages. Gaps are
   filled from other hosts and from the WAL, and the backup lists what is still missing. The corrupt data is not modified.
@@ -12,7 +12,7 @@ facts:
   copies: {hosts: "${{ hosts }}", do: {etcd.survey: {}}}
   plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else hosts }}"}}}
 let:
-  named: ${{ hosts | map(attribute='name') | list }}
+  named: ${{ hosts | names }}
   size: ${{ facts.copies.all | sum(attribute='size') }}
   known: ${{ facts.copies.all | selectattr('cluster_id') | map(attribute='cluster_id') | unique | list }}
   whole: ${{ facts.copies.all | selectattr('intact') | map(attribute='host') | list }}
@@ -21,7 +21,7 @@ let:
 requires:
   # Any host without a unit or without data, if there is one.
   - service: {on: "${{ (bare + empty + named) | first }}", exists: "${{ true if bare else none }}", data_dir_empty: false}
-  # The copies with their logs, and what is made of them.
+  # Space for the data directories with their WALs, and for the salvaged database.
   - disk: {of: ["${{ hosts | first }}"], own: 1048576, library: "${{ size * 2 + 536870912 }}"}
 steps:
   - id: impact

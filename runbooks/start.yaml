@@ -1,4 +1,4 @@
-title: Start etcd on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Start etcd on ${{ hosts | names | join(', ') }}
 description: |
   Starts etcd where it is stopped. If the cluster has quorum, each member must be healthy and caught
   up before the next one starts. Without quorum, the members are started without waiting in between.
@@ -34,9 +34,9 @@ steps:
       - {id: await, include: parts/await-member, with: {host: "${{ host }}"}}
   - id: together
     phase:
-      title: Start etcd on ${{ hosts | map(attribute='name') | join(', ') }}
-      running: Starting etcd on ${{ hosts | map(attribute='name') | join(', ') }}
-      done: Started etcd on ${{ hosts | map(attribute='name') | join(', ') }}
+      title: Start etcd on ${{ hosts | names | join(', ') }}
+      running: Starting etcd on ${{ hosts | names | join(', ') }}
+      done: Started etcd on ${{ hosts | names | join(', ') }}
     when: not cluster.has_quorum
     steps:
       - id: cold_start
@@ -61,4 +61,4 @@ steps:
     within: 5m
   - {id: thaw, hosts: "${{ hosts }}", do: {config.thaw: {}}}
   - id: result
-    do: {plan.result: {text: "Started etcd on ${{ hosts | map(attribute='name') | join(', ') }}"}}
+    do: {plan.result: {text: "Started etcd on ${{ hosts | names | join(', ') }}"}}

@@ -1,4 +1,4 @@
-title: Stop ${{ 'and fence ' if fence else '' }}etcd on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Stop ${{ 'and fence ' if fence else '' }}etcd on ${{ hosts | names | join(', ') }}
 description: |
   Stops members one at a time, the leader last, and moves leadership away first. A stop that would
   lose quorum needs `--accept quorum`. Each stop is verified: the unit is inactive, no process holds
@@ -49,10 +49,10 @@ steps:
         expect: [{cluster: {quorum: true, leader: true}}]
         within: 1m
   - id: result
-    do: {plan.result: {text: "Stopped ${{ 'and fenced ' if fence else '' }}etcd on ${{ hosts | map(attribute='name') | join(', ') }}"}}
+    do: {plan.result: {text: "Stopped ${{ 'and fenced ' if fence else '' }}etcd on ${{ hosts | names | join(', ') }}"}}
   - id: later
     when: not fence
     do:
       plan.next_step:
         text: "When you are done, start etcd again"
-        command: "etcdops start ${{ hosts | map(attribute='name') | map('quote') | join(' ') }}"
+        command: "etcdops start ${{ hosts | names | map('quote') | join(' ') }}"

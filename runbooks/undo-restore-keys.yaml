@@ -1,4 +1,4 @@
-title: Undo run ${{ of }} on ${{ cluster.name }}
+title: Undo run ${{ id }} on ${{ cluster.name }}
 description: |
   Reverts the writes of a `restore-keys` run. Added keys are deleted, and overwritten or deleted keys get their previous values.
   A key that another client has changed since that run is skipped.
@@ -6,6 +6,7 @@ parameters:
   of: {type: text, help: The ID of the run to undo.}
   take_backup: {type: bool, default: true, help: Take a backup first if keys are overwritten or deleted.}
 let:
+  id: ${{ of }}
   replaced: ${{ facts.keys.changed + facts.keys.removed }}
   counts: add ${{ facts.keys.added }}, change ${{ facts.keys.changed }}, delete ${{ facts.keys.removed }}
   voters: ${{ cluster.voters | selectattr('up') | map(attribute='endpoint') | list }}

@@ -15,7 +15,7 @@ let:
   writes: ${{ facts.listen.changes and not same }}
   # Otherwise the settings stay, and etcd must start with them.
   settled: ${{ [] if same or writes else [member.host] }}
-  # Without a change of the URL there is no connection to prove.
+  # If the URL does not change, there is no connection to verify.
   hosts: "${{ [] if same else cluster.members | rejectattr('id', 'eq', member.id) | selectattr('host') | map(attribute='host') | list }}"
   urls: "${{ [] if same else cluster.members | rejectattr('id', 'eq', member.id) | selectattr('host') | map(attribute='peer_urls') | list }}"
   strangers: "${{ [] if same else cluster.members | rejectattr('id', 'eq', member.id) | rejectattr('host') | map(attribute='peer_urls') | list }}"

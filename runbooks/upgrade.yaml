@@ -16,8 +16,8 @@ let:
   target: ${{ facts.path.to }}
   from: "${{ dict(binaries=binaries) if binaries else dict(package=package) if package else dict(command=command) if command else none }}"
   changes: ${{ facts.path.versions | length > 0 }}
-  members: ${{ cluster.hosts | map(attribute='name') | list }}
-  spares: ${{ inventory.hosts | map(attribute='name') | reject('in', members) | list }}
+  members: ${{ cluster.hosts | names }}
+  spares: ${{ inventory.hosts | names | reject('in', members) | list }}
 facts:
   path:
     do:
@@ -30,7 +30,7 @@ facts:
 requires:
   - cluster: {healthy: true}
   - bootstrap: {none_on: "${{ cluster.hosts }}"}
-  # The programs that are sent, those that they replace, and what etcd writes meanwhile are often on one disk: etcd stops if it is full.
+  # The new binaries, the old binaries and the data are often on one disk, and etcd exits if it is full.
   - disk:
       of: ${{ cluster.hosts if changes else [] }}
       found: ${{ facts.path.found }}
@@ -77,7 +77,7 @@ steps:
         for_each: facts.path.versions if facts.path.sent else []
         as: version
         steps:
-          # One host after another: whatever goes wrong with a disk, the other members still have theirs.
+          # One host at a time, so that a full disk affects only one member.
           - id: onto
             for_each: cluster.hosts | sort(attribute='leads, name') | selectattr('name', 'in', facts.path.steps[version].hosts)
             hosts: ${{ item }}

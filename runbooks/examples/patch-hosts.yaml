@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=../schema.json
-title: Patch and reboot ${{ hosts | map(attribute='name') | join(', ') }}
+title: Patch and reboot ${{ hosts | names | join(', ') }}
 description: |
   Installs updates and reboots hosts one at a time, the leader last. Each member must be healthy and
   caught up before the next host starts.
@@ -22,4 +22,4 @@ steps:
         timeout: 1h
       - {id: reboot, include: reboot, with: {hosts: ["${{ item }}"]}}
   - id: result
-    do: {plan.result: {text: "Patched and rebooted ${{ hosts | map(attribute='name') | join(', ') }}"}}
+    do: {plan.result: {text: "Patched and rebooted ${{ hosts | names | join(', ') }}"}}

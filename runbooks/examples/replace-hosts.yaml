@@ -6,13 +6,13 @@ description: |
 parameters:
   hosts: {type: host, many: true, default: inventory.spare_hosts, help: "The new hosts, with etcd installed and stopped."}
 let:
-  names: ${{ hosts | map(attribute='name') | list }}
+  names: ${{ hosts | names }}
   leaving: ${{ cluster.members | rejectattr('host', 'in', names) | list }}
   count: ${{ leaving | length }}
   joining: "${{ ((hosts | rejectattr('is_member') | batch(count) | list) + [[]]) | first if count else [] }}"
 requires:
   - cluster: {healthy: true}
-  - spares: {free: "${{ hosts | rejectattr('is_member') | map(attribute='name') | list }}", needed: "${{ count }}"}
+  - spares: {free: "${{ hosts | rejectattr('is_member') | names }}", needed: "${{ count }}"}
 steps:
   - id: result
     when: count > 0

@@ -12,7 +12,7 @@ steps:
     within: 15m
   - {id: reached, include: parts/await-peers, with: {host: "${{ host }}"}}
   - id: stays
-    # etcd ends again once another member reports that it was removed.
+    # etcd exits again if another member reports that it was removed.
     when: cluster.has_quorum and not host.is_member
     hosts: ${{ host }}
     do: {wait: {}}

@@ -4,7 +4,7 @@ description: |
 parameters:
   hosts: {type: host, many: true, help: The hosts of the side.}
 let:
-  names: ${{ hosts | map(attribute='name') | join(', ') }}
+  names: ${{ hosts | names | join(', ') }}
 steps:
   - {id: impact, do: {plan.impact: {data_loss: "the writes that only ${{ names }} received (their data directories stay)"}}}
   - id: fence
@@ -13,7 +13,7 @@ steps:
       running: Stopping and fencing etcd on ${{ names }}
       done: Stopped and fenced etcd on ${{ names }}
     hosts: ${{ hosts }}
-    do: {side.fence: {hosts: "${{ hosts | map(attribute='name') | list }}"}}
+    do: {side.fence: {hosts: "${{ hosts | names }}"}}
     within: 2m
   - id: other_side
     phase: *fence

@@ -1,4 +1,4 @@
-title: Verify the members on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Verify the members on ${{ hosts | names | join(', ') }}
 description: |
   Checks that the cluster is healthy, that these members have the same data, and that each of them serves reads and writes.
 parameters:

@@ -18,7 +18,7 @@ facts:
 let:
   # The raised revision is not in the WAL. After a Raft snapshot, members that join receive the database instead.
   forced: "${{ {'force-new-cluster': 'true', 'heartbeat-interval': '10', 'election-timeout': '100', 'snapshot-count': '1'} }}"
-  others: ${{ joiners | map(attribute='name') | list }}
+  others: ${{ joiners | names }}
 steps:
   - id: alone
     phase:

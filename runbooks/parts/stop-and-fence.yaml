@@ -1,4 +1,4 @@
-title: Stop and fence etcd on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Stop and fence etcd on ${{ hosts | names | join(', ') }}
 description: |
   Stops all hosts at once, even if that loses quorum, and verifies that etcd neither runs nor can start on any of them.
 parameters:

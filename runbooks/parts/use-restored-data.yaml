@@ -1,4 +1,4 @@
-title: Put the restored data in place on ${{ hosts | map(attribute='name') | join(', ') }}
+title: Put the restored data in place on ${{ hosts | names | join(', ') }}
 description: |
   Renames the old data and WAL directories, and moves the restored ones into their place.
 parameters:
