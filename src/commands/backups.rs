@@ -17,7 +17,7 @@ use crate::cluster::host::TlsFiles;
 use crate::connect::RealTransport;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
-use crate::procedures::backup::store::list;
+use crate::session::backups::reader::BackupReader;
 use crate::session::backups::selection::SelectionArgs;
 use crate::session::backups::{newest_or_named, revision};
 use crate::session::calls::{self, call_backup_store};
@@ -38,8 +38,8 @@ pub enum BackupsCommand {
     List,
     /// Show the details of a backup
     Show {
-        /// Backup to show (default: the newest)
-        #[arg(value_name = "BACKUP")]
+        /// Backup or snapshot file to show (default: the newest backup)
+        #[arg(value_name = "BACKUP|FILE")]
         backup: Option<String>,
     },
     /// Check backups for corruption and record the result
@@ -172,10 +172,10 @@ struct BackupCommands<'a> {
 }
 
 pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failure> {
-    let store = || BackupCommands::new(context);
+    let store = async || BackupCommands::new(context, context.settings().await?);
     match what {
         BackupsCommand::List => store().await?.list().await,
-        BackupsCommand::Show { backup } => store().await?.show(backup.as_deref()).await,
+        BackupsCommand::Show { backup } => show(context, backup.as_deref()).await,
         BackupsCommand::Verify { backups, all, boot } => verify::run(context, backups, *all, *boot).await,
         BackupsCommand::Prune { plan, yes } => store().await?.prune(*plan, *yes).await,
         BackupsCommand::Remove { backups, yes } => store().await?.remove(backups, *yes).await,
@@ -191,15 +191,25 @@ pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failu
             keys::diff(context, [old, new.as_ref().unwrap_or(old)], *revision, keys).await
         }
         BackupsCommand::Salvage { path, wal_dir, name } => {
-            store().await?.salvage(path, wal_dir.as_deref(), name.as_deref()).await
+            let store = BackupCommands::new(context, context.settings_or_standalone().await?)?;
+            store.salvage(path, wal_dir.as_deref(), name.as_deref()).await
         }
         BackupsCommand::Extract { backup, name } => store().await?.extract(backup, name.as_deref()).await,
     }
 }
 
+async fn show(context: &Context, name: Option<&str>) -> Result<Exit, Failure> {
+    let backup = BackupReader::new(context, &[name]).await?.find(name)?;
+    if context.ui.is_json() {
+        context.ui.json(&backup);
+    } else {
+        context.ui.data(&backups_view::one(&backup));
+    }
+    Ok(Exit::Done)
+}
+
 impl<'a> BackupCommands<'a> {
-    async fn new(context: &'a Context) -> Result<Self, Failure> {
-        let mut settings = context.settings().await?;
+    fn new(context: &'a Context, mut settings: Settings) -> Result<Self, Failure> {
         // No member is asked: the files of the certificates may be missing.
         settings.cluster.tls = TlsFiles::default();
         settings.cluster.hosts.iter_mut().for_each(|host| host.tls = None);
@@ -241,21 +251,6 @@ impl<'a> BackupCommands<'a> {
             ui.warn(&format!("cannot use backup {name}: {reason}"));
         }
         self.show_copies(&found, &copies);
-        Ok(Exit::Done)
-    }
-
-    async fn show(&self, name: Option<&str>) -> Result<Exit, Failure> {
-        if name.is_none() {
-            other_stores::warn_of_newer(self.context, &self.settings).await;
-        }
-        let found = self.list_backups().await?;
-        let kept = self.find(&found, name)?;
-        let ui = &self.context.ui;
-        if ui.is_json() {
-            ui.json(kept);
-        } else {
-            ui.data(&backups_view::one(kept));
-        }
         Ok(Exit::Done)
     }
 

@@ -16,8 +16,10 @@ use crate::base::duration::Span;
 use crate::base::humanize::format_count;
 use crate::base::machine;
 use crate::base::size::format_bytes;
+use crate::etcd_files::BackupList;
 use crate::procedures::recovery::rehearsal::{Rehearsal, SCHEMA};
 use crate::session::act_options::ActOptions;
+use crate::session::backups::reader::path_of;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};
 use crate::session::{Context, Exit, Failure, dirs, signals};
@@ -25,7 +27,8 @@ use crate::ui::text::wrap;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct RehearseArgs {
-    /// Backup to restore (default: same as recover --from-backup)
+    /// Backup or snapshot file to restore (default: same as recover --from-backup)
+    #[arg(value_name = "BACKUP|FILE")]
     pub backup: Option<String>,
     /// Use this etcd binary or directory (default: tools in the inventory, then PATH)
     #[arg(long, value_name = "PATH")]
@@ -59,7 +62,8 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
     if args.remove_timer {
         return timer::remove(context, TimerTask::Rehearse, &options).await;
     }
-    let settings = context.settings().await?;
+    let is_file = args.backup.as_ref().is_some_and(|name| path_of(&BackupList::default(), name).is_some());
+    let settings = if is_file { context.settings_or_standalone().await? } else { context.settings().await? };
     let chosen = choice::chosen(context, &settings, args).await?;
     if let Some(every) = args.install_timer {
         return timer::install(context, TimerTask::Rehearse, (every, build_argv(args)?), &options).await;
@@ -84,14 +88,14 @@ fn build_argv(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
 
 fn headline(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
     let manifest = &chosen.kept.manifest;
+    let (name, age, cluster) = (&manifest.name, manifest.age(context.now()), &settings.cluster.name);
+    let members = format_count(chosen.members as u64, "member", "members");
+    let place = format!("on this machine, with {members} on etcd {}", chosen.binaries.version);
+    if chosen.is_file() {
+        return format!("Rehearse a recovery from {name} {place}. No other cluster is touched.");
+    }
     format!(
-        "Rehearse the recovery of {} from backup {} (taken {} ago) on this machine, with {} on etcd {}. {} itself is not touched.",
-        settings.cluster.name,
-        manifest.name,
-        manifest.age(context.now()),
-        format_count(chosen.members as u64, "member", "members"),
-        chosen.binaries.version,
-        settings.cluster.name,
+        "Rehearse the recovery of {cluster} from backup {name} (taken {age} ago) {place}. {cluster} itself is not touched."
     )
 }
 
@@ -146,7 +150,10 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
         failure: ended.failure,
         differs: differences::all(&settings.cluster, manifest, chosen.binaries.version),
     };
-    if let Err(error) = rehearsal.write(&dirs::rehearsals()) {
+    // A file may belong to any cluster, so its rehearsal says nothing about the backups of this one.
+    if !chosen.is_file()
+        && let Err(error) = rehearsal.write(&dirs::rehearsals())
+    {
         ui.warn(&format!("failed to record the rehearsal for `health`: {error}"));
     }
     tell(context, &rehearsal);

@@ -24,7 +24,7 @@ pub struct SettingsArgs {
     #[command(subcommand)]
     pub command: Option<SettingsCommand>,
     /// Show only these settings
-    #[arg(value_name = "NAME")]
+    #[arg(value_name = "SETTING")]
     pub names: Vec<String>,
     /// Also show names, URLs, paths and all defaults
     #[arg(long)]
@@ -36,7 +36,7 @@ pub enum SettingsCommand {
     /// Change settings on all members with a rolling restart
     Set {
         /// Settings by their flag names, such as quota-backend-bytes=8GiB
-        #[arg(value_name = "NAME=VALUE", required = true)]
+        #[arg(value_name = "SETTING=VALUE", required = true)]
         settings: Vec<String>,
         #[command(flatten)]
         options: ChangeOptions,
@@ -44,7 +44,7 @@ pub enum SettingsCommand {
     /// Reset settings to their defaults with a rolling restart
     Unset {
         /// Settings by their flag names
-        #[arg(value_name = "NAME", required = true)]
+        #[arg(value_name = "SETTING", required = true)]
         names: Vec<String>,
         #[command(flatten)]
         options: ChangeOptions,

@@ -28,7 +28,7 @@ const LARGE_KEY: u64 = 1 << 20;
 #[derive(Clone, Debug, clap::Args)]
 pub struct TopArgs {
     /// Read this backup or snapshot file instead of the live cluster
-    #[arg(long, value_name = "BACKUP|FILE")]
+    #[arg(long, alias = "from", value_name = "BACKUP|FILE")]
     pub backup: Option<String>,
     /// Also show growth since this backup or snapshot file
     #[arg(long, value_name = "BACKUP|FILE")]

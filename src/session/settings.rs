@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::failure::NoCluster;
 use super::{Context, Failure};
 use crate::base::duration::Span;
 use crate::cluster::discover;
@@ -140,6 +141,8 @@ impl GlobalOptions {
 
 /// The default time limit of read-only commands.
 pub const DEFAULT_QUERY_TIMEOUT: Span = Span::seconds(10);
+/// The directory in the backup store for backups that belong to no cluster.
+const STANDALONE: &str = "standalone";
 /// The time limit for the DNS search for endpoints.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -157,7 +160,7 @@ pub use credentials::PasswordSource;
 pub use process_env::{Environment, ProcessEnv};
 
 /// The settings of one cluster, merged from flags, the environment, the inventory and DNS.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Settings {
     pub cluster: ClusterConfig,
     /// The source of each value of the cluster.
@@ -182,6 +185,11 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Whether no cluster is configured. See [`Context::settings_or_standalone`].
+    pub fn is_standalone(&self) -> bool {
+        self.cluster.name == STANDALONE && self.cluster.endpoints.is_empty()
+    }
+
     /// The time limit of a whole command that only reads.
     pub fn query_timeout(&self) -> Span {
         self.timeout.unwrap_or(DEFAULT_QUERY_TIMEOUT)
@@ -287,6 +295,21 @@ impl Context {
         }
         super::other_stores::warn_of_hidden_inventory(self, &settings);
         Ok(settings)
+    }
+
+    /// Like [`Self::settings`], for a command that works on a file. If no cluster is configured, the result has only a
+    /// backup store.
+    pub async fn settings_or_standalone(&self) -> Result<Settings, Failure> {
+        match self.settings().await {
+            Err(failure) if failure.no_cluster == Some(NoCluster::NoneConfigured) => {
+                let mut cluster = ClusterConfig { name: STANDALONE.to_owned(), ..ClusterConfig::default() };
+                cluster.backups.store = Some(self.process_env().backups);
+                cluster.backups.encrypt.identity = self.given_identity();
+                store::register(&cluster);
+                Ok(Settings { cluster, ..Settings::default() })
+            }
+            configured => configured,
+        }
     }
 
     /// The settings for the cluster in a run's plan, unless flags select another connection to it. SSH, sudo,

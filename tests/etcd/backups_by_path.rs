@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use etcdops::base::files::write_private;
 use etcdops::etcd_files::bolt::Writer;
 
-use crate::etcd::backups_boot::serving;
+use crate::etcd::backups_boot::{cli_with, serving};
 use crate::etcd::backups_packed::{gzip, tar, zip};
 use crate::etcd::history::{json, undo};
 use crate::etcd::restore_keys::{cli_for, value};
@@ -68,6 +68,7 @@ fn every_form_is_read_without_an_inventory() {
 
     for path in ["new.db", "./a b.gz", "b.zip", "c.tgz", "own", "bare.age", &directory, &database] {
         assert_eq!(json(&cli, &["backups", "verify", path])["backups"][0]["keys"], 2, "{path}");
+        assert_eq!(json(&cli, &["backups", "show", path])["keys"], 2, "{path}");
         let _ = cli.run(["backups", "keys", path]).code(0).stdout("/app/a\nfirst\n");
         let _ = cli.run(["backups", "get", "/app/b", "--from", path, "--revision", "4"]).code(0).stdout("kept");
         let _ = cli.run(["backups", "diff", "old.db", path]).code(0).stdout("- /app/b\n");
@@ -94,7 +95,35 @@ fn an_invalid_inventory_is_reported_and_does_not_stop_the_reading() {
     let read = || cli.run(["backups", "keys", &snapshot]).code(0).stdout("/app/a\nfirst\n");
     assert!(!read().stderr.contains("warning"));
     cli.write("etcdops.yaml", "clusters: {c: {endpionts: []}}");
-    let _ = read().stderr_contains(&["ignoring the configuration: the inventory etcdops.yaml has"]);
+    let _ =
+        read().stderr_contains(&["ignoring the configuration: the inventory etcdops.yaml has", "etcdops config check"]);
+}
+
+#[test]
+fn a_file_is_salvaged_and_rehearsed_without_a_cluster() {
+    let etcds = saved();
+    let cli = cli_with(USUAL);
+    fs::copy(etcds.path("new.db"), cli.work().join("new.db")).unwrap();
+    let rehearsal = json(&cli, &["rehearse", "new.db"]);
+    assert!(rehearsal["failure"].is_null() && rehearsal["took_ms"].as_u64() > Some(0), "{rehearsal}");
+    let salvaged = json(&cli, &["backups", "salvage", "new.db"]);
+    let _ =
+        cli.run(["backups", "get", "/app/a", "--backup", salvaged["path"].as_str().unwrap()]).code(0).stdout("kept");
+    let _ = cli.run(["rehearse", "./none.db"]).code(2).stderr_contains(&["./none.db not found"]);
+}
+
+#[test]
+fn backup_asks_only_if_it_deletes_an_older_backup() {
+    let etcds = saved();
+    let cli = Cli::new();
+    cli.write(
+        "etcdops.yaml",
+        &format!("clusters: {{c: {{endpoints: ['{}'], backups: {{keep: {{last: 2}}}}}}}}", etcds.url(0)),
+    );
+    for (code, count) in [(0, 1), (0, 2), (3, 2)] {
+        let _ = cli.run(["backup"]).code(code);
+        assert_eq!(json(&cli, &["backups", "list"])["backups"].as_array().unwrap().len(), count);
+    }
 }
 
 #[test]
@@ -141,7 +170,8 @@ fn an_invalid_freelist_fails_verification() {
         writer.end_bucket(b"meta").unwrap();
         writer.finish().unwrap().write_all_at(&bytes, FREELIST + 8).unwrap();
         let verified = cli.run(["backups", "verify", &name]).code(i32::from(fault.is_some()));
-        let _ = verified
-            .stderr_contains(&fault.map_or(vec!["Verified"], |fault| vec!["invalid freelist", fault, "salvage"]));
+        let _ = verified.stderr_contains(
+            &fault.map_or(vec!["Verified", "revision 1,"], |fault| vec!["invalid freelist", fault, "salvage"]),
+        );
     }
 }

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::sanitize_file_name;
+use crate::base::quote::quote;
 use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
 use crate::session::backups::import::own_name;
@@ -54,7 +55,9 @@ impl BackupCommands<'_> {
             Some(lacks) => ui.warn(&lacks),
             None => ui.info("The backup contains every write in the WAL."),
         }
-        ui.hint(&format!("etcdops recover --from-backup {}", made.manifest.name));
+        // Without a cluster, no other command finds the backup by its name.
+        let source = if self.settings.is_standalone() { &made.path } else { &made.manifest.name };
+        ui.hint(&format!("etcdops recover --from-backup {}", quote(source)));
         Ok(Exit::Done)
     }
 }

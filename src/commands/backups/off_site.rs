@@ -37,7 +37,7 @@ impl BackupCommands<'_> {
             let there = match &place.found {
                 Ok(there) => there,
                 Err(reason) => {
-                    ui.warn(&format!("cannot list the copies in {}: {reason}", place.to));
+                    ui.warn(&format!("cannot list the off-site copies in {}: {reason}", place.to));
                     ui.hint("etcdops config check");
                     continue;
                 }
@@ -86,9 +86,8 @@ impl BackupCommands<'_> {
         let unknown = copies.iter().find_map(|place| Some((&place.to, place.found.as_ref().err()?)));
         if plan {
             if let Some((to, reason)) = unknown {
-                return Err(
-                    Failure::refused(format!("cannot list the copies in {to}: {reason}")).hint("etcdops config check")
-                );
+                return Err(Failure::refused(format!("cannot list the off-site copies in {to}: {reason}"))
+                    .hint("etcdops config check"));
             }
             if work == 0 {
                 ui.info("All off-site copies are up to date.");
@@ -124,7 +123,9 @@ impl BackupCommands<'_> {
         for place in &copies {
             match &place.found {
                 Ok(there) => all.backups.extend(there.backups.iter().cloned()),
-                Err(reason) => self.context.ui.warn(&format!("cannot list the copies in {}: {reason}", place.to)),
+                Err(reason) => {
+                    self.context.ui.warn(&format!("cannot list the off-site copies in {}: {reason}", place.to))
+                }
             }
         }
         crate::etcd_files::off_site::newest_first(&mut all.backups);

@@ -5,11 +5,13 @@ use std::path::{Path, PathBuf};
 use super::RehearseArgs;
 use super::binaries::{self, Binaries};
 use crate::base::files::free_space;
+use crate::base::files::scratch_dir;
 use crate::base::size::format_bytes;
 use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::Fault;
-use crate::procedures::backup::store::{BackupStore, list, workspace};
+use crate::procedures::backup::store::{BackupStore, is_path, list, workspace};
+use crate::session::backups::reader::{BackupReader, path_of};
 use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, other_stores};
@@ -29,6 +31,13 @@ pub(super) struct Rehearsed {
     pub(super) binaries: Binaries,
 }
 
+impl Rehearsed {
+    /// Whether the backup is outside the backup store.
+    pub(super) fn is_file(&self) -> bool {
+        is_path(&self.kept.manifest.name)
+    }
+}
+
 pub(super) async fn chosen(context: &Context, settings: &Settings, args: &RehearseArgs) -> Result<Rehearsed, Failure> {
     let cluster = &settings.cluster;
     let nothing = |what: String| Failure::refused(what).cause("there is nothing to rehearse with");
@@ -39,9 +48,12 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     if args.backup.is_none() {
         other_stores::warn_of_newer(context, settings).await;
     }
+    let path = args.backup.as_ref().and_then(|name| path_of(&backup_list, name));
+    let file = path.map(|path| BackupReader::of(context, settings.clone())?.find(Some(&path))).transpose()?;
     let kept = match &args.backup {
-        Some(name) => backup_list
-            .find(name)
+        Some(name) => file
+            .as_ref()
+            .or_else(|| backup_list.find(name))
             .ok_or_else(|| nothing(format!("there is no backup {name}")).hint("etcdops backups list"))?,
         None => default_backup(context, cluster, &backup_list)
             .ok_or_else(|| nothing(format!("{} has no verified backup", cluster.name)).hint("etcdops backup"))?,
@@ -54,10 +66,11 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
         voters => voters,
     };
     let members = members.clamp(1, 9);
-    let copied = if workspace(&backup_store) == backup_store { 0 } else { manifest.stored_size() };
+    let default_parent = if file.is_some() { scratch_dir() } else { workspace(&backup_store) };
+    let copied = if default_parent == backup_store { 0 } else { manifest.stored_size() };
     // Each member has the file that was sent and what is restored from it, all on one disk.
     let needed = (2 * manifest.size + LOGS) * members as u64 + copied;
-    let parent = args.folder.clone().unwrap_or_else(|| workspace(&backup_store));
+    let parent = args.folder.clone().unwrap_or(default_parent);
     check_free_space(&parent, needed, manifest.size)?;
     let binaries = binaries::find(settings, args, manifest).await?;
     Ok(Rehearsed { kept: kept.clone(), members, parent, needed, binaries })

@@ -37,7 +37,9 @@ pub(super) async fn run(context: &Context, settings: &Settings, chosen: &Rehears
     if let Err(error) = lost_cluster(context, chosen, &place.root()).await {
         return failed(format!("failed to create the temporary cluster: {error}"));
     }
-    if let Err(error) = link_backup(chosen, place) {
+    if !chosen.is_file()
+        && let Err(error) = link_backup(chosen, place)
+    {
         return failed(format!("failed to link the backup into the temporary cluster: {error}"));
     }
     let recovery = Instant::now();

@@ -63,6 +63,7 @@ impl<'a> BackupReader<'a> {
         let settings = resolve(&context.global, &context.process_env()).await;
         if let Some(failure) = settings.as_ref().err().filter(|failure| failure.no_cluster.is_none()) {
             context.ui.warn(&format!("ignoring the configuration: {}", failure.message));
+            context.ui.hint("to see the errors: etcdops config check");
         }
         let settings = settings.ok();
         let is_any_name = names.iter().flatten().any(|name| !is_path(name));

@@ -9,9 +9,10 @@ use crate::cluster::host::Credentials;
 use crate::session::{Exit, Failure};
 
 /// The source of the password.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum PasswordSource {
-    /// There is no user: nothing is needed.
+    /// No user is configured.
+    #[default]
     NotNeeded,
     File(PathBuf, Origin),
     Known(Secret<String>, Origin),
