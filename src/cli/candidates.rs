@@ -17,6 +17,7 @@ use crate::engine::run::store::Store;
 use crate::engine::runbook::catalogue::Catalogue;
 use crate::engine::runbook::types::{ParameterType, Runbook};
 use crate::etcd_files::StoredBackup;
+use crate::host::settings::catalog;
 use crate::observe::losses::CurrentState;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, observe};
@@ -43,6 +44,9 @@ pub(super) enum ValueKind {
     BackupsAndFiles,
     Guards,
     ProblemCodes,
+    Settings,
+    /// The name of a setting, followed by `=`.
+    SettingAssignments,
     /// Commands and topics, for `help`.
     Topics,
     /// `name=value`.
@@ -59,6 +63,8 @@ impl ValueKind {
             ("accept", _) => Self::Guards,
             ("from_backup", _) | (_, "BACKUP|FILE") => Self::BackupsAndFiles,
             (_, "CODE") => Self::ProblemCodes,
+            (_, "SETTING") => Self::Settings,
+            (_, "SETTING=VALUE") => Self::SettingAssignments,
             (_, "TOPIC") => Self::Topics,
             (_, "NAME=VALUE") => Self::Parameters,
             ("dead", _) | (_, "HOST" | "HOSTS") => Self::Hosts,
@@ -75,6 +81,10 @@ impl ValueKind {
 fn guards() -> Vec<(String, String)> {
     let names = crate::engine::registry::list_acceptable_checks();
     names.map(|(name, doc)| (name.to_owned(), doc)).collect()
+}
+
+fn list_settings(suffix: &str) -> Vec<(String, String)> {
+    catalog::ALL.iter().map(|setting| (format!("{}{suffix}", setting.name), String::new())).collect()
 }
 
 fn topics() -> Vec<(String, String)> {
@@ -122,6 +132,8 @@ impl CompletionSource {
             ValueKind::ProblemCodes => {
                 Code::ALL.iter().map(|code| (code.to_string(), code.area().to_owned())).collect()
             }
+            ValueKind::Settings => list_settings(""),
+            ValueKind::SettingAssignments => list_settings("="),
             ValueKind::Topics => topics(),
             ValueKind::Parameters => self.parameters(current),
         };
@@ -210,7 +222,7 @@ impl CompletionSource {
             let backups = found.map(|found| found.backups).unwrap_or_default();
             let line = |kept: StoredBackup| {
                 let content = &kept.manifest.content;
-                let help = format!("revision {}, {}", content.revision, text::format_bytes(kept.manifest.size));
+                let help = format!("revision {}, {}", content.store_revision(), text::format_bytes(kept.manifest.size));
                 (kept.manifest.name, help)
             };
             backups.into_iter().map(line).collect::<Vec<_>>()

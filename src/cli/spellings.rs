@@ -18,6 +18,8 @@ enum Meaning {
     Differs(&'static str, &'static str),
 }
 
+const POSITIONAL_BACKUP: &str = "This command takes the backup or snapshot file as an argument.";
+
 /// A pattern is leading words (`*` is any word), a flag, or both. The first match wins.
 const SPELLINGS: &[(&[&str], Meaning)] = &[
     (&["member list", "members list"], Same("members")),
@@ -68,10 +70,7 @@ const SPELLINGS: &[(&[&str], Meaning)] = &[
         &["snapshot restore"],
         Differs("`recover` restores a snapshot on all members of the cluster.", "etcdops recover --from-backup FILE"),
     ),
-    (
-        &["snapshot status"],
-        Differs("Import the snapshot, then inspect it with `backups show`.", "etcdops backups add FILE"),
-    ),
+    (&["snapshot status"], Differs("`backups show` reads a snapshot file.", "etcdops backups show FILE")),
     (
         &["snapshot save", "snapshot", "backup --to", "backup --backup-dir", "backup *"],
         Differs(
@@ -90,6 +89,18 @@ const SPELLINGS: &[(&[&str], Meaning)] = &[
         &["recovery", "force-new-cluster", "--force-new-cluster"],
         Differs("`recover` shows the recovery options, including force-new-cluster.", "etcdops recover"),
     ),
+    (
+        &["stop-and-backup", "offline-backup", "cold-backup"],
+        Differs("`backup --offline` stops a member and copies its data directory.", "etcdops backup --offline HOST"),
+    ),
+    (
+        &["undo", "undelete", "rollback", "revert"],
+        Differs("`history` lists recent deletions and overwrites, each with its undo command.", "etcdops history"),
+    ),
+    (&["backups verify --from", "backups verify --backup"], Differs(POSITIONAL_BACKUP, "etcdops backups verify FILE")),
+    (&["backups keys --from", "backups keys --backup"], Differs(POSITIONAL_BACKUP, "etcdops backups keys FILE")),
+    (&["backups show --from", "backups show --backup"], Differs(POSITIONAL_BACKUP, "etcdops backups show FILE")),
+    (&["rehearse --from", "rehearse --backup"], Differs(POSITIONAL_BACKUP, "etcdops rehearse FILE")),
     (&["debug"], Differs("`debug-log` turns etcd's debug logging on or off.", "etcdops debug-log on")),
     (&["--debug"], Differs("Use -v for more output, or -vv for even more.", "etcdops help flags")),
     (

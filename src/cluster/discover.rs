@@ -66,7 +66,7 @@ pub async fn endpoints(
 }
 
 fn unanswered(records: &str, reason: &str) -> String {
-    format!("cannot ask DNS for {records}: {reason}")
+    format!("cannot query DNS for {records}: {reason}")
 }
 
 /// `host:port` of each SRV record of a name; none if DNS says that there are none.

@@ -235,7 +235,7 @@ mod tests {
     #[tokio::test]
     async fn a_listener_is_waited_for_if_a_host_did_not_connect_or_there_is_none() {
         let queries = [listen(), reach("b")];
-        let reason = Some("no answer in time");
+        let reason = Some("timed out");
         let observations = execute_with_retries(&queries, Timestamp::default, |query| {
             fake_response(query, reason, tokio::task::yield_now())
         })

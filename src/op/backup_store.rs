@@ -170,7 +170,7 @@ impl BackupStoreOp {
             Self::FreeSpace => "check the disk space for backups".to_owned(),
             Self::Tool { name } => format!("look for {name} on this machine"),
             Self::UploadRecord => "read the record of off-site copies".to_owned(),
-            Self::OffSiteCopies => "list the copies".to_owned(),
+            Self::OffSiteCopies => "list the off-site copies".to_owned(),
             Self::SyncOffSite { .. } => "sync the off-site copies".to_owned(),
             Self::Download { name } => format!("fetch backup {name}"),
             Self::Take(_) | Self::SaveHistory(_) => "take a snapshot".to_owned(),

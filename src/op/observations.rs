@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn results_are_matched_by_query() {
-        let silent = CallError::new(Fault::Timeout, "look at the service", "a", "no answer in time");
+        let silent = CallError::new(Fault::Timeout, "look at the service", "a", "timed out");
         let observations: Observations = [
             (Query::service("a"), Observation::Failed(silent.clone())),
             (Query::stat("b", "/x"), file(2)),

@@ -148,7 +148,8 @@ async fn save(
     update: UpdateMode,
 ) -> Result<Option<NextStep>, Failure> {
     let (ui, is_writable) = (&context.ui, can_replace(Path::new(file)));
-    if update != UpdateMode::Ask || ui.options.verbose > 0 || !is_writable {
+    // After a run without changes, the plan has not said what the inventory lacks.
+    if update != UpdateMode::Ask || ui.options.verbose > 0 || !plan.changes_anything() || !is_writable {
         ui.eprint(&format!("\n{}", edit::diff(file, text, edited)));
     }
     let (advice, command) = if is_writable {

@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 impl HostAccess<'_> {
     pub(crate) async fn service_records(&self, records: &str) -> Result<Vec<String>, CallError> {
-        let what = format!("ask DNS for {records}");
+        let what = format!("query DNS for {records}");
         let failed = |fault, reason: String| CallError::new(fault, what.clone(), self.host, reason);
         let settings = self.hosts.read_part(self.host, (SETTINGS, 0, 65536), self.timeout, self.watch);
         let (bytes, _) = settings.await?;

@@ -36,7 +36,7 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
         table.row([
             Cell::new(manifest.name.as_str()),
             Cell::new(age(manifest.taken, now)),
-            Cell::new(content.revision.to_string()),
+            Cell::new(content.store_revision().to_string()),
             Cell::new(content.keys.to_string()),
             Cell::new(text::format_bytes(manifest.size)),
             Cell::new(version),
@@ -126,7 +126,7 @@ pub fn one(kept: &StoredBackup) -> String {
         ("SHA-256", manifest.sha256.clone()),
         ("BLAKE3", or(manifest.blake3.clone())),
         ("etcd hash", content.hash.clone()),
-        ("revision", content.revision.to_string()),
+        ("revision", content.store_revision().to_string()),
         ("keys", content.keys.to_string()),
         ("entries", format!("{} (the key count of etcdctl 3.5 and older)", content.entries)),
         ("applied index", content.applied_index.to_string()),
@@ -192,7 +192,7 @@ pub fn render_verified(kept: &StoredBackup) -> String {
     let mut lines = vec![format!(
         "Verified {}: revision {}, {}, {}{}",
         manifest.name,
-        manifest.content.revision,
+        manifest.content.store_revision(),
         format_count(manifest.content.keys, "key", "keys"),
         text::format_bytes(manifest.size),
         boot.map_or_else(String::new, BootVerification::describe)

@@ -1,11 +1,13 @@
 //! The screen after a successful run: the result, the next steps, and where to find details.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::Ui;
 use super::step_output::{self, Backup};
 use super::text::{self, escape_controls};
 use crate::base::duration::Span;
+use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::Plan;
@@ -117,7 +119,14 @@ pub(super) fn next_step_texts(plan: &Plan) -> Vec<String> {
 /// The line that points to `runs show`.
 pub fn details(plan: &Plan) -> String {
     let has_records = plan.calls().any(|(_, call)| call.action.name == "members.tell");
-    let what = if has_records { "Details, DNS records and firewall rules" } else { "Details" };
+    let peer_urls = |model: &Model| -> BTreeSet<String> {
+        model.members.iter().flat_map(|member| member.peer_urls.clone()).collect()
+    };
+    let end = plan.steps.iter().rev().find_map(|step| step.model_after.as_ref());
+    let has_moved = end.is_some_and(|end| {
+        peer_urls(end) != peer_urls(&plan.baseline.model) || end.voter_count() != plan.baseline.model.voter_count()
+    });
+    let what = if has_records && has_moved { "Details, DNS records and firewall rules" } else { "Details" };
     format!("{what}: etcdops runs show {}", plan.run)
 }
 

@@ -186,6 +186,9 @@ fn names_come_from_the_inventory_and_the_folders() {
     assert_eq!(offered(&cli, &["run", "own-say", "--set", ""]), ["greeting=", "host=", "loud=", "who="]);
     assert_eq!(offered(&cli, &["run", "own-say", "--cluster", "tools-k8s", "--set", "who="]), ["who=first-member"]);
     assert_eq!(offered(&cli, &["replace-member", "--cluster", "tools-k8s", ""]), ["first-member"]);
+    assert_eq!(offered(&cli, &["settings", "set", "quota"]), ["quota-backend-bytes="]);
+    assert_eq!(offered(&cli, &["settings", "unset", "quota"]), ["quota-backend-bytes"]);
+    assert_eq!(offered(&cli, &["health", "--ignore", "run-unf"]), ["run-unfinished"]);
     assert_eq!(offered(&cli, &["help", "ex"]), ["exit-codes"]);
 }
 

@@ -112,7 +112,7 @@ fn before_the_run(plan: &Plan) -> String {
 fn faults_of(plan: &Plan, screen: &str) -> Vec<String> {
     let mut faults = Vec::new();
     let questions = confirmation::list_questions(plan, &State::default()).len();
-    if questions != usize::from(plan.changes_anything()) {
+    if questions != usize::from(plan.changes_anything() && !plan.only_adds_backup()) {
         faults.push(format!("{questions} questions"));
     }
     let phases = plan.summary.phases.len();

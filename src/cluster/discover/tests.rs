@@ -123,14 +123,14 @@ async fn missing_records_are_reported_by_name() {
 async fn a_failing_resolver_never_turns_tls_off() {
     let plain = Say::Records(vec![(0, 0, 2379, "e1.example.test.")]);
     let error = find(&[(SSL, Say::Failure), (PLAIN, plain)], None).await.unwrap_err();
-    assert!(error.starts_with("cannot ask DNS for"), "{error}");
+    assert!(error.starts_with("cannot query DNS for"), "{error}");
 }
 
 #[tokio::test]
 async fn silence_ends_in_time() {
     let started = std::time::Instant::now();
     let error = find(&[(SSL, Say::Nothing)], None).await.unwrap_err();
-    assert!(error.starts_with("cannot ask DNS for"), "{error}");
+    assert!(error.starts_with("cannot query DNS for"), "{error}");
     assert!(started.elapsed() < Duration::from_secs(8));
 }
 

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::Inventory;
 use super::address::address;
+use crate::base::diff::align_lines;
 use crate::base::yaml::SourceFile;
 use crate::base::yaml::edit::{add_entry, insert_after, pointer, remove, set};
 use crate::cluster::host::{ClusterConfig, Host, Shell};
@@ -158,11 +159,7 @@ pub fn diff(name: &str, old: &str, new: &str) -> String {
         format!("+++ {name}"),
         format!("@@ -{},{} +{},{} @@", from + 1, until(before.len()) - from, from + 1, until(after.len()) - from),
     ];
-    let mut add = |sign: char, some: &[&str]| lines.extend(some.iter().map(|line| format!("{sign}{line}")));
-    add(' ', &before[from..first]);
-    add('-', &before[first..before.len() - last]);
-    add('+', &after[first..after.len() - last]);
-    add(' ', &before[before.len() - last..until(before.len())]);
+    lines.extend(align_lines(&before[from..until(before.len())], &after[from..until(after.len())]));
     lines.join("\n")
 }
 
@@ -239,6 +236,11 @@ mod tests {
         assert_eq!(without(flow, "a"), flow.replace("a: {ssh: a}, b", "b"));
         let one = "clusters:\n  c:\n    hosts:\n      a: {}\n    api: direct\n";
         assert_eq!(without(one, "a"), "clusters:\n  c:\n    api: direct\n");
+    }
+
+    #[test]
+    fn lines_between_two_changes_are_context() {
+        assert_eq!(diff("f", "a\nb\nc\n", "x\nb\n"), "--- f\n+++ f\n@@ -1,3 +1,2 @@\n-a\n+x\n b\n-c");
     }
 
     #[test]

@@ -34,6 +34,7 @@ use crate::cluster::observed::Observed;
 use crate::engine::runbook::types::Runbook;
 use crate::etcd_files::BackupList;
 use crate::op::{CallError, Query};
+use crate::procedures::maintenance::steps::etcd_log_level;
 use crate::procedures::recovery::assess::LossLimit;
 use crate::step::actions::service_inspect::describe_failed_revert;
 use crate::step::{Invocation, Risk, StepContext};
@@ -305,7 +306,7 @@ impl<'a> Builder<'a> {
             let Some(Ok(service)) = self.service(host) else {
                 continue;
             };
-            for (name, ends) in service.revert_timers.iter().filter(|(name, _)| !self.removes_override(host, name)) {
+            for (name, ends) in service.revert_timers.iter().filter(|(name, _)| !self.replaces_timer(host, name)) {
                 notes.push(match service.abandoned_revert_timers.get(name) {
                     Some(since) => format!("{host}: {}", describe_failed_revert(name, ends, since)),
                     None => {
@@ -317,12 +318,16 @@ impl<'a> Builder<'a> {
         notes
     }
 
-    /// Whether the plan removes this override itself, and with it the host's timer.
-    fn removes_override(&self, host: &str, name: &str) -> bool {
+    /// Whether the plan disarms this revert timer, or arms it anew.
+    fn replaces_timer(&self, host: &str, name: &str) -> bool {
         let calls = self.steps.iter().flat_map(|step| &step.calls);
         let mut actions = calls.filter(|call| call.host.as_deref() == Some(host)).map(|call| &call.action);
-        actions.any(|action| {
-            action.name == "service.override" && action.with["name"] == name && action.with["off"] == true
+        actions.any(|action| match action.name.as_str() {
+            "service.override" => {
+                action.with["name"] == name && (action.with["off"] == true || !action.with["lease"].is_null())
+            }
+            "etcd.log_level" => name == etcd_log_level::REVERT_TIMER,
+            _ => false,
         })
     }
 

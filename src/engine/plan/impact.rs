@@ -31,7 +31,27 @@ pub enum Downtime {
     Throughout,
 }
 
+impl PlannedCall {
+    /// Whether the call names backups to delete.
+    pub fn deletes_backups(&self) -> bool {
+        let names = &self.action.with["only"];
+        let deletes = names.get(0).is_some() || names.as_object().is_some_and(|places| !places.is_empty());
+        matches!(self.action.name.as_str(), "backup.prune" | "backup.send") && deletes
+    }
+}
+
 impl Plan {
+    /// Whether this is a plan of `backup` that changes no host and deletes nothing.
+    pub fn only_adds_backup(&self) -> bool {
+        self.runbook == "backup"
+            && self.calls().all(|(_, call)| match call.action.name.as_str() {
+                "backup.take" | "backup.verify" => true,
+                // Without `only`, the deletions are chosen during the run.
+                "backup.prune" | "backup.send" => !call.action.with["only"].is_null() && !call.deletes_backups(),
+                _ => false,
+            })
+    }
+
     /// Whether a built-in runbook wrote the summary, which then covers everything that the steps put at risk.
     pub fn has_complete_summary(&self) -> bool {
         !self.summary.phases.is_empty() && is_built_in(&self.runbook)

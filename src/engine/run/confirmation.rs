@@ -88,6 +88,8 @@ pub fn list_questions(plan: &Plan, state: &State) -> Vec<Question> {
     }
     let (text, kind) = if needs_cluster_name(plan, &open) {
         ("Type the cluster name to proceed", QuestionKind::TypedPlan(plan.cluster.name.clone()))
+    } else if plan.only_adds_backup() {
+        return Vec::new();
     } else {
         ("Proceed?", QuestionKind::Plan)
     };
@@ -131,9 +133,9 @@ pub async fn confirm_plan<'p>(
 ) -> Result<Confirmation<'p>, ConfirmationError> {
     let questions = list_questions(plan, state);
     let how = match (questions.is_empty(), yes) {
+        (is_unasked, true) if !is_unasked || plan.only_adds_backup() => "--yes",
         (true, _) => "nothing is changed",
-        (false, true) => "--yes",
-        (false, false) => "asked",
+        (false, _) => "asked",
     };
     if !yes {
         for question in questions {

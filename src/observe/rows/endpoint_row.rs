@@ -56,7 +56,7 @@ pub(super) fn row_from_endpoint(endpoint: &EndpointResponses) -> MemberState {
             }
         }
         None => {
-            row.cause = Some(Cause::new(CauseKind::Timeout, "no answer in time"));
+            row.cause = Some(Cause::new(CauseKind::Timeout, "timed out"));
         }
     }
     row

@@ -41,7 +41,7 @@ fn check_command(host: &Host) -> Option<&String> {
 
 impl Op for Leftovers {
     fn description(&self) -> String {
-        "look for what was left behind".to_owned()
+        "list the leftovers of runs".to_owned()
     }
 
     fn script(&self, host: &Host) -> Result<Script, String> {

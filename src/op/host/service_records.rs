@@ -9,7 +9,7 @@ pub struct ServiceRecords {
 
 impl Op for ServiceRecords {
     fn description(&self) -> String {
-        format!("ask DNS for {}", self.name)
+        format!("query DNS for {}", self.name)
     }
 }
 

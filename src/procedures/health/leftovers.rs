@@ -27,7 +27,7 @@ pub async fn ask(hosts: &[&Host], transport: &dyn Transport, timeout: Span) -> V
 pub fn from_responses(responses: &[HostResponse]) -> Vec<HostLeftovers> {
     let left = |(host, response): &HostResponse| {
         let failed =
-            |reason: &String| CallError::new(Fault::Refused, "look for what was left behind", host, reason.clone());
+            |reason: &String| CallError::new(Fault::Refused, "list the leftovers of runs", host, reason.clone());
         let left = match response {
             Ok(service) => service.leftovers.as_ref()?.as_deref().cloned().map_err(failed),
             Err(Gap::Failed(reason)) => Err(failed(reason)),
@@ -179,12 +179,9 @@ mod tests {
     fn a_host_that_could_not_be_asked_is_named() {
         let asked = ("etcd-1".to_owned(), Ok(LeftoversState::default()));
         assert_eq!(report_unreachable_hosts(std::slice::from_ref(&asked), &Observed::default()), Vec::new());
-        let error = CallError::new(Fault::Timeout, "look for what was left", "etcd-2", "no answer in time");
+        let error = CallError::new(Fault::Timeout, "look for what was left", "etcd-2", "timed out");
         let found = [asked, ("etcd-2".to_owned(), Err(error))];
-        assert_contains(
-            &report_unreachable_hosts(&found, &Observed::default())[0].text,
-            "on etcd-2 (no answer in time)",
-        );
+        assert_contains(&report_unreachable_hosts(&found, &Observed::default())[0].text, "on etcd-2 (timed out)");
         let down =
             MemberState { host: Some("etcd-2".to_owned()), member: Some(member(2)), ..MemberState::unreachable("") };
         let observed = Observed { members: vec![down], ..Observed::default() };

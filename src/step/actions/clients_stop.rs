@@ -63,8 +63,8 @@ impl ClientsGoal {
         let stopped = observations.bastion(check.clone(), false)?.code == 0;
         match (self, stopped) {
             (Self::Stopped, true) | (Self::Started, false) => Ok(json!({})),
-            (Self::Stopped, false) => not_yet("the check says that clients are not stopped"),
-            (Self::Started, true) => not_yet("the check says that clients are stopped"),
+            (Self::Stopped, false) => not_yet("the check reports that clients are not stopped"),
+            (Self::Started, true) => not_yet("the check reports that clients are stopped"),
         }
     }
 

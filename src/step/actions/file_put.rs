@@ -129,7 +129,7 @@ impl Action for FilePut {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let local = match &self.backup {
-            Some(backup) => format!("LIBRARY/{backup}/snapshot.db"),
+            Some(backup) => format!("BACKUP_STORE/{backup}/snapshot.db"),
             None => self.local.clone().or_else(|| self.tool.clone()).unwrap_or_default(),
         };
         let path = self.path(context).unwrap_or_default();

@@ -70,7 +70,7 @@ pub(super) fn brief(step: &PlannedStep, call: &PlannedCall) -> String {
         return "hand over leadership".to_owned();
     }
     // Backups that are deleted are always shown by name.
-    if deletes_backups(call) {
+    if call.deletes_backups() {
         return escape_line(&call.describe);
     }
     match (name, text("version"), text("for_version")) {
@@ -86,13 +86,6 @@ pub(super) fn brief(step: &PlannedStep, call: &PlannedCall) -> String {
         None if matches!(name, "member.remove" | "leader.move" | "keys.restore") => escape_line(&call.describe),
         None => escape_line(step.title.as_ref().unwrap_or(&call.describe)),
     }
-}
-
-/// Whether the call deletes backups, which its description names.
-pub(super) fn deletes_backups(call: &PlannedCall) -> bool {
-    let names = &call.action.with["only"];
-    let deletes = names.get(0).is_some() || names.as_object().is_some_and(|places| !places.is_empty());
-    matches!(call.action.name.as_str(), "backup.prune" | "backup.send") && deletes
 }
 
 /// The host that a call is about, also if the request goes to the cluster.

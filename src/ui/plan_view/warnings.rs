@@ -1,7 +1,6 @@
 //! The `!` lines of a plan: everything besides downtime, data loss and quorum that could change the operator's mind.
 
 use super::View;
-use super::brief::deletes_backups;
 use super::short::is_worth_showing;
 use crate::base::humanize::and_list;
 use crate::engine::plan::impact::{DataLoss, PendingStep};
@@ -28,7 +27,7 @@ pub(super) fn lines(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, aske
     }
     // Without phases, the numbered list names the backups that are deleted.
     if !plan.summary.phases.is_empty() {
-        let deletions = calls().filter(|call| deletes_backups(call));
+        let deletions = calls().filter(|call| call.deletes_backups());
         all.extend(deletions.map(|call| format!("This run will {}", call.describe)));
     }
     all.extend(weaker_at_end(plan));

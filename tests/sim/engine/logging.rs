@@ -73,3 +73,14 @@ fn off_is_the_level_that_the_unit_configures() {
     assert_eq!(off(&world, &cluster), [0, 0, 0], "it runs as its unit says");
     assert!(world.debugging("etcd-2"));
 }
+
+#[test]
+fn the_plan_does_not_warn_about_the_timers_that_it_cancels() {
+    for version in ["3.4.23", "3.5.35"] {
+        let (world, cluster) = World::of(version.parse().unwrap(), 3).build();
+        let plan = |name| planned(&world, &cluster, name, &restart_all()).unwrap();
+        carried_out(&world, &plan("debug-log-on"), &KeptJournal::until(usize::MAX)).unwrap();
+        let timers = |name| plan(name).notes.iter().filter(|note| note.contains("reverts debug-log")).count();
+        assert_eq!((timers("restart"), timers("debug-log-off")), (3, 0), "{version}");
+    }
+}

@@ -106,7 +106,7 @@ fn clients_that_still_run_after_their_stop_command_are_noticed_by_the_check() {
     let told = told(&world, &plan, At::Begins("none"), |_| {});
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     let (reason, _) = told.failed.unwrap();
-    assert!(reason.contains("the check says that clients are not stopped"), "{reason}");
+    assert!(reason.contains("the check reports that clients are not stopped"), "{reason}");
     assert_eq!(world.model().healthy_voters(), 3, "no etcd is stopped before the clients are");
 }
 
@@ -255,7 +255,7 @@ impl Transport for Deferred<'_> {
                         self.world.pause(Duration::from_millis(10)).await;
                     }
                     if call.timeout.0 < self.takes {
-                        return Err(CallError::new(Fault::Timeout, "look", host, "no answer in time"));
+                        return Err(CallError::new(Fault::Timeout, "look", host, "timed out"));
                     }
                 }
                 CallTarget::Host { op: HostOp::PeerReach(_), .. } => {

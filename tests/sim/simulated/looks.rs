@@ -119,7 +119,7 @@ impl Transport for Slow<'_> {
             while self.now() < until {
                 self.world.pause(Duration::from_millis(10)).await;
             }
-            Err(CallError::new(Fault::Timeout, "ask", "etcd", "no answer in time"))
+            Err(CallError::new(Fault::Timeout, "ask", "etcd", "timed out"))
         })
     }
 
@@ -153,7 +153,7 @@ impl Transport for Large<'_> {
         Box::pin(async move {
             let hashes = matches!(&call.to, CallTarget::Etcd { op: EtcdOp::HashKv { .. }, .. });
             if hashes && call.timeout < Span::seconds(60) {
-                return Err(CallError::new(Fault::Timeout, "hash the keys", "etcd", "no answer in time"));
+                return Err(CallError::new(Fault::Timeout, "hash the keys", "etcd", "timed out"));
             }
             let mut reply = self.0.perform(call, watch).await?;
             if let Reply::Etcd(EtcdResponse::Status(status)) = &mut reply {

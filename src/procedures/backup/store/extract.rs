@@ -23,7 +23,7 @@ impl BackupStore {
     /// Reads the whole archive before the copy, and the whole database after it. Both must match their digests, and have the same
     /// content. If only the log has the last writes and leaves no doubt about them, they are in the new database as well.
     pub(super) fn extract(&self, from: &str, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
-        let what = format!("take the database out of backup {from}");
+        let what = format!("extract the database from backup {from}");
         let kept = self.kept(from, &what)?;
         let refused = |reason: String| super::refused(&what, reason);
         if kept.manifest.is_restorable() {

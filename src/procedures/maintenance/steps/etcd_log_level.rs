@@ -17,7 +17,7 @@ use crate::step::log_level::{Level, current, parse_level_change, read_level_chan
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// The name of the host's timer, and of the override that newer versions need.
-const REVERT_TIMER: &str = "debug-log";
+pub(crate) const REVERT_TIMER: &str = "debug-log";
 
 /// Sets the log level at runtime (etcd 3.4 and earlier) and verifies it in the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]

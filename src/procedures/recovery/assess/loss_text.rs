@@ -98,13 +98,17 @@ impl Loss {
             }
             OtherLoss::SinceBackup { age, gap } => match gap {
                 BackupGap::AllData => format!("all writes since the cluster restarted empty (the backup is {age} old)"),
-                BackupGap::Unknown => format!("writes since the backup, {age} ago"),
+                BackupGap::Unknown => format!("writes since the backup taken {age} ago"),
                 BackupGap::Counted if self.revisions == 0 && self.needs_choice() => {
-                    format!("writes since the backup, {age} ago")
+                    format!("writes since the backup taken {age} ago")
                 }
-                BackupGap::Counted if self.revisions == 0 => format!("writes since the backup, {age} ago (none known)"),
-                BackupGap::Counted if self.revisions >= MIN_BUMP => format!("all writes since the backup, {age} ago"),
-                BackupGap::Counted => format!("{} since the backup, {age} ago", self.lost_revisions()),
+                BackupGap::Counted if self.revisions == 0 => {
+                    format!("writes since the backup taken {age} ago (none known)")
+                }
+                BackupGap::Counted if self.revisions >= MIN_BUMP => {
+                    format!("all writes since the backup taken {age} ago")
+                }
+                BackupGap::Counted => format!("{} since the backup taken {age} ago", self.lost_revisions()),
             },
             OtherLoss::AfterRevision(revision) if (1..MIN_BUMP).contains(&self.revisions) => {
                 format!("all writes after revision {revision} ({})", self.lost_revisions())

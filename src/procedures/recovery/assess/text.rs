@@ -5,6 +5,7 @@ use std::fmt;
 use super::data_dirs::{ClusterDataDirs, Unfit, Unread};
 use super::rivals::choose_history;
 use super::start::{Shortfall, StartObstacle};
+use crate::base::humanize::and_list;
 use crate::base::quote::{join, quote};
 use crate::cluster::model;
 
@@ -42,14 +43,11 @@ impl fmt::Display for Explanation {
     }
 }
 
-/// `etcd-1, etcd-2 and etcd-3`.
+/// `etcd-1, etcd-2 and etcd-3`, sorted by name.
 pub fn list(hosts: &[impl AsRef<str>]) -> String {
-    let hosts: Vec<&str> = hosts.iter().map(AsRef::as_ref).collect();
-    match hosts.as_slice() {
-        [] => String::new(),
-        [one] => (*one).to_owned(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
-    }
+    let mut hosts: Vec<&str> = hosts.iter().map(AsRef::as_ref).collect();
+    hosts.sort_unstable();
+    and_list(&hosts)
 }
 
 impl StartObstacle {

@@ -69,7 +69,7 @@ fn empty() -> DataDirState {
 }
 
 fn found(data_dirs: &[Option<DataDirState>]) -> Findings {
-    let lost = || Err(CallError::new(Fault::Timeout, "read", "etcd", "no answer in time"));
+    let lost = || Err(CallError::new(Fault::Timeout, "read", "etcd", "timed out"));
     let data_dirs = data_dirs.iter().cloned().zip(1..);
     Findings {
         data_dirs: data_dirs
@@ -117,7 +117,7 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
         [
             ("start", "nothing"),
             ("from-survivor", "3 log entries (possibly acknowledged); writes that only etcd-1 and etcd-3 had"),
-            ("from-backup", "at least 1,204 revisions since the backup, 41 minutes ago"),
+            ("from-backup", "at least 1,204 revisions since the backup taken 41 minutes ago"),
         ]
         .map(|(method, loses)| (method, loses.to_owned()))
     );
@@ -175,7 +175,7 @@ fn a_store_that_was_never_written_to_loses_nothing_that_is_known() {
     let backups = BackupFound::of(&backup_list, &cluster(), &LastKnownState::default(), now);
     let choices = found.choices(&cluster(), &backups, None);
     let backup = choices.all.iter().find(|choice| choice.method.name() == "from-backup");
-    assert_eq!(backup.unwrap().loses(), "writes since the backup, 41 minutes ago (none known)");
+    assert_eq!(backup.unwrap().loses(), "writes since the backup taken 41 minutes ago (none known)");
 }
 
 #[test]

@@ -55,7 +55,9 @@ impl ObjectBucket {
         let mut listing = Listing::default();
         let dir = self.path(&[])?;
         let mut objects = self.store.list(Some(&dir));
-        while let Some(object) = objects.try_next().await.map_err(|error| self.failed("list the copies", &error))? {
+        while let Some(object) =
+            objects.try_next().await.map_err(|error| self.failed("list the off-site copies", &error))?
+        {
             let inner = object.location.as_ref().strip_prefix(&format!("{}/", self.dir));
             if let Some(run) = inner.and_then(|inner| inner.strip_prefix(pins::PREFIX)?.parse::<RunId>().ok()) {
                 listing.pins.extend(self.read_pin(&run).await?);
