@@ -220,10 +220,11 @@ impl CompletionSource {
             config.backups.store.get_or_insert_with(dirs::backups);
             let found = store::register(&config).and_then(|dir| store::list(&dir).ok());
             let backups = found.map(|found| found.backups).unwrap_or_default();
-            let line = |kept: StoredBackup| {
-                let content = &kept.manifest.content;
-                let help = format!("revision {}, {}", content.store_revision(), text::format_bytes(kept.manifest.size));
-                (kept.manifest.name, help)
+            let line = |backup: StoredBackup| {
+                let content = &backup.manifest.content;
+                let help =
+                    format!("revision {}, {}", content.store_revision(), text::format_bytes(backup.manifest.size));
+                (backup.manifest.name, help)
             };
             backups.into_iter().map(line).collect::<Vec<_>>()
         };

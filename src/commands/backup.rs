@@ -37,9 +37,9 @@ pub struct BackupArgs {
 
 pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> {
     if let Some(every) = args.install_timer {
-        let argv = ["backup", "--yes"].into_iter().chain(args.boot.then_some("--boot"));
-        let argv = argv.map(str::to_owned).collect();
-        return timer::install(context, TimerTask::Backup, (every, argv), &args.act).await;
+        let command_line = ["backup", "--yes"].into_iter().chain(args.boot.then_some("--boot"));
+        let command_line = command_line.map(str::to_owned).collect();
+        return timer::install(context, TimerTask::Backup, (every, command_line), &args.act).await;
     }
     if args.remove_timer {
         return timer::remove(context, TimerTask::Backup, &args.act).await;
@@ -104,11 +104,11 @@ async fn choose_host(
 /// Only after the first backup to these keys: a machine that takes backups need not have the private key.
 fn warn_without_key(context: &Context, stored: &[StoredBackup], transport: &RealTransport) {
     let Some(backup_store) = transport.backup_store() else { return };
-    let to = |kept: &StoredBackup| kept.manifest.encrypted.as_ref().map(|encrypted| encrypted.to.clone());
+    let to = |backup: &StoredBackup| backup.manifest.encrypted.as_ref().map(|encrypted| encrypted.to.clone());
     let Some((newest, older)) = stored.split_first() else {
         return;
     };
-    if to(newest).is_none() || older.iter().any(|kept| to(kept) == to(newest)) {
+    if to(newest).is_none() || older.iter().any(|backup| to(backup) == to(newest)) {
         return;
     }
     if let Err(error) = backup_store.can_decrypt(newest) {

@@ -229,8 +229,8 @@ impl<'a> BackupCommands<'a> {
     }
 
     /// The named backup; the newest if none is named.
-    fn find<'s>(&self, backup_store: &'s BackupList, name: Option<&str>) -> Result<&'s StoredBackup, Failure> {
-        newest_or_named(&self.context.ui, &self.settings.cluster.name, backup_store, name)
+    fn find<'s>(&self, backup_list: &'s BackupList, name: Option<&str>) -> Result<&'s StoredBackup, Failure> {
+        newest_or_named(&self.context.ui, &self.settings.cluster.name, backup_list, name)
     }
 
     async fn list(&self) -> Result<Exit, Failure> {
@@ -256,10 +256,10 @@ impl<'a> BackupCommands<'a> {
 
     async fn copy(&self, name: &str, dir: &Path) -> Result<Exit, Failure> {
         let found = self.list_backups().await?;
-        let kept = self.find(&found, Some(name))?;
-        let op = BackupStoreOp::Copy { name: kept.manifest.name.clone(), to: dir.display().to_string() };
+        let backup = self.find(&found, Some(name))?;
+        let op = BackupStoreOp::Copy { name: backup.manifest.name.clone(), to: dir.display().to_string() };
         self.perform(op).await.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
-        let copy = dir.join(&kept.manifest.name);
+        let copy = dir.join(&backup.manifest.name);
         self.context.ui.info(&format!("Copied to {} (SHA-256 verified).", copy.display()));
         Ok(Exit::Done)
     }

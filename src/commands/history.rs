@@ -44,10 +44,10 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
             (BackupReader::of(context, settings)?, name)
         }
     };
-    let kept = reader.find(Some(&name))?;
-    let manifest = &kept.manifest;
+    let backup = reader.find(Some(&name))?;
+    let manifest = &backup.manifest;
     ui.status(Some("Reading the history"));
-    let source = reader.open(&kept, None)?;
+    let source = reader.open(&backup, None)?;
     let damaged = |damage| unreadable(&manifest.name, &damage);
     let (selection, similar) = select(ui, args, &source, &manifest.name)?;
     let query = HistoryQuery::for_backup(manifest, &source, &selection).map_err(damaged)?;
@@ -56,7 +56,7 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
     let taken = (matches!(manifest.how, How::Live | How::History) && !manifest.is_altered()).then_some(manifest.taken);
     let history = search(&source, &query, listing, taken).map_err(damaged)?;
     ui.status(None);
-    let older = older_backup(&reader.backup_list, &kept, *query.revisions.start());
+    let older = older_backup(&reader.backup_list, &backup, *query.revisions.start());
     let similar = similar.as_deref();
     HistoryView { backup: &manifest.name, query: &query, history: &history, similar, older, now: context.now() }
         .show(ui);
@@ -79,10 +79,11 @@ fn select(ui: &Ui, args: &HistoryArgs, source: &DatabasePart, backup: &str) -> R
 }
 
 /// The newest backup of the same cluster whose history begins before `oldest`.
-fn older_backup<'s>(backup_list: &'s BackupList, kept: &StoredBackup, oldest: u64) -> Option<&'s str> {
+fn older_backup<'s>(backup_list: &'s BackupList, backup: &StoredBackup, oldest: u64) -> Option<&'s str> {
     let mut manifests = backup_list.backups.iter().map(|other| &other.manifest);
     let older = manifests.find(|other| {
-        let is_same = other.source.cluster_id == kept.manifest.source.cluster_id && other.name != kept.manifest.name;
+        let is_same =
+            other.source.cluster_id == backup.manifest.source.cluster_id && other.name != backup.manifest.name;
         is_same && other.is_good() && !other.is_altered() && *other.revisions().start() < oldest
     });
     older.map(|other| other.name.as_str())

@@ -77,13 +77,13 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
 
 /// The flags that hold for each rehearsal of a timer.
 fn build_argv(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
-    let mut argv = vec!["rehearse".to_owned()];
+    let mut command_line = vec!["rehearse".to_owned()];
     for (flag, path) in [("--etcd", &args.etcd), ("--folder", &args.folder)] {
         if let Some(path) = path {
-            argv.extend([flag.to_owned(), timer::absolute_utf8_path(path)?]);
+            command_line.extend([flag.to_owned(), timer::absolute_utf8_path(path)?]);
         }
     }
-    Ok(argv)
+    Ok(command_line)
 }
 
 fn headline(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {

@@ -150,10 +150,10 @@ fn backup(
         }
         None => backup_list.find(name).cloned(),
     };
-    if let Some((kept, wanted)) = found.as_ref().zip(args.revision) {
-        revision::check(&backup_list, kept, wanted, "--from")?;
+    if let Some((backup, wanted)) = found.as_ref().zip(args.revision) {
+        revision::check(&backup_list, backup, wanted, "--from")?;
     }
-    Ok((found.as_ref().map_or(name, |kept| &kept.manifest.name).to_owned(), found))
+    Ok((found.as_ref().map_or(name, |backup| &backup.manifest.name).to_owned(), found))
 }
 
 fn check_selection(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<(), Failure> {

@@ -51,8 +51,8 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         own.split('/').filter(|part| !part.is_empty()).count().max(1) + 1
     });
     let open = |name: &str| -> Result<(String, DatabasePart), Failure> {
-        let kept = reader.find(Some(name))?;
-        Ok((kept.manifest.name.clone(), reader.open(&kept, None)?))
+        let backup = reader.find(Some(name))?;
+        Ok((backup.manifest.name.clone(), reader.open(&backup, None)?))
     };
     let earlier = args.since.as_deref().map(open).transpose()?;
     let weighed = |name: &str, source: &DatabasePart, selection: &Selection| {

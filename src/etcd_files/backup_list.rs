@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::lineage::Whose;
+use super::lineage::ClusterFilter;
 use super::manifest::{Form, Manifest};
 use crate::base::id::RunId;
 use crate::cluster::member::Id;
@@ -67,48 +67,48 @@ impl Manifest {
 
 impl BackupList {
     pub fn find(&self, name: &str) -> Option<&StoredBackup> {
-        self.backups.iter().find(|kept| kept.manifest.name == name)
+        self.backups.iter().find(|backup| backup.manifest.name == name)
     }
 
     /// The backups without history snapshots and copies as of a revision, the newest first.
     pub fn regular(&self) -> impl DoubleEndedIterator<Item = &StoredBackup> {
-        self.backups.iter().filter(|kept| kept.manifest.is_regular())
+        self.backups.iter().filter(|backup| backup.manifest.is_regular())
     }
 
     /// The newest verified backup of this cluster that can be restored; of any cluster if the ID is unknown because no member responds. A backup
     /// without a cluster ID is only chosen if no other matches, and one that is dated after `now` only if there is no other.
-    pub fn newest_verified(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
+    pub fn newest_verified(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
         self.newest(whose, now, Manifest::is_restorable)
     }
 
     /// Like `newest_verified`, but includes data directories. Their database is extracted before it is restored.
-    pub fn newest_of_any_form(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
+    pub fn newest_of_any_form(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
         self.newest(whose, now, |manifest| manifest.is_restorable() || manifest.is_cold())
     }
 
     /// The backup whose age a monitor reports. It may be one that a restore only uses by name, such as an offline backup of etcd 3.4.
-    pub fn newest_for_monitoring(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
+    pub fn newest_for_monitoring(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
         self.newest(whose, now, |_| true)
     }
 
     /// The verified backup of this cluster with the highest revision that was taken before `time`. With the same settings a cluster that begins
     /// again without its data gets the same ID, so the newest backup may hold nothing.
-    pub fn furthest(&self, whose: impl Whose, time: Timestamp) -> Option<&StoredBackup> {
+    pub fn furthest(&self, whose: impl ClusterFilter, time: Timestamp) -> Option<&StoredBackup> {
         let fits = |manifest: &Manifest| manifest.taken < time && (manifest.is_restorable() || manifest.is_cold());
         let newest = self.newest(whose, time, fits)?;
         let id = newest.manifest.source.cluster_id;
         let is_intact = |manifest: &Manifest| manifest.is_good() && !manifest.is_incomplete() && !manifest.is_suspect();
-        let same = self.regular().filter(|kept| id.is_some() && kept.manifest.source.cluster_id == id);
-        let others = same.filter(|kept| fits(&kept.manifest) && is_intact(&kept.manifest));
+        let same = self.regular().filter(|backup| id.is_some() && backup.manifest.source.cluster_id == id);
+        let others = same.filter(|backup| fits(&backup.manifest) && is_intact(&backup.manifest));
         // The first of equal ones is the newest.
-        std::iter::once(newest).chain(others).rev().max_by_key(|kept| kept.manifest.content.store_revision())
+        std::iter::once(newest).chain(others).rev().max_by_key(|backup| backup.manifest.content.store_revision())
     }
 
     /// The backups that are newer than the chosen one, by the reason why a restore does not select them.
     pub fn newer_than(
         &self,
         chosen: &Manifest,
-        whose: impl Whose,
+        whose: impl ClusterFilter,
         now: Timestamp,
     ) -> BTreeMap<&'static str, Vec<&str>> {
         let reason = |manifest: &Manifest| match manifest {
@@ -123,7 +123,7 @@ impl BackupList {
             _ => "usable, but you chose an older one",
         };
         let mut found: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for StoredBackup { manifest, .. } in self.regular().filter(|kept| kept.manifest.taken > chosen.taken) {
+        for StoredBackup { manifest, .. } in self.regular().filter(|backup| backup.manifest.taken > chosen.taken) {
             found.entry(reason(manifest)).or_default().push(&manifest.name);
         }
         for (name, _) in &self.broken {
@@ -144,32 +144,37 @@ impl BackupList {
 
     /// The copy of this backup with authentication disabled, if there is one.
     pub fn without_auth_from(&self, name: &str) -> Option<&StoredBackup> {
-        self.backups.iter().find(|kept| {
-            let extracted = kept.manifest.extracted.as_ref();
-            kept.manifest.is_good() && extracted.is_some_and(|made| made.auth_disabled && made.from == name)
+        self.backups.iter().find(|backup| {
+            let extracted = backup.manifest.extracted.as_ref();
+            backup.manifest.is_good() && extracted.is_some_and(|made| made.auth_disabled && made.from == name)
         })
     }
 
     fn made_from(&self, name: &str, logical: bool) -> Option<&StoredBackup> {
-        self.backups.iter().find(|kept| {
-            let extracted = kept.manifest.extracted.as_ref();
+        self.backups.iter().find(|backup| {
+            let extracted = backup.manifest.extracted.as_ref();
             let is_from = extracted.is_some_and(|extracted| extracted.from == name && extracted.logical == logical);
-            is_from && kept.manifest.is_good() && (logical || kept.manifest.rewound().is_none())
+            is_from && backup.manifest.is_good() && (logical || backup.manifest.rewound().is_none())
         })
     }
 
     /// The newest verified backup of this cluster with v2 data, which snapshots do not have.
-    pub fn newest_v2(&self, whose: impl Whose, now: Timestamp) -> Option<&StoredBackup> {
+    pub fn newest_v2(&self, whose: impl ClusterFilter, now: Timestamp) -> Option<&StoredBackup> {
         self.newest(whose, now, |manifest| manifest.is_v2_backup() && manifest.v2_data)
     }
 
-    fn newest(&self, whose: impl Whose, now: Timestamp, fits: impl Fn(&Manifest) -> bool) -> Option<&StoredBackup> {
+    fn newest(
+        &self,
+        whose: impl ClusterFilter,
+        now: Timestamp,
+        fits: impl Fn(&Manifest) -> bool,
+    ) -> Option<&StoredBackup> {
         let is_own = |id: Id| whose.includes(id);
-        let good = self.regular().filter(|kept| {
-            kept.manifest.is_good() && fits(&kept.manifest) && kept.manifest.source.cluster_id.is_none_or(is_own)
+        let good = self.regular().filter(|backup| {
+            backup.manifest.is_good() && fits(&backup.manifest) && backup.manifest.source.cluster_id.is_none_or(is_own)
         });
         // A restore that opens the cluster to all clients must name its backup.
-        let good = good.filter(|kept| !kept.manifest.has_auth_disabled());
+        let good = good.filter(|backup| !backup.manifest.has_auth_disabled());
         // Each of these is a reason to prefer any backup without it, the first one most. The first of equal ones is the newest.
         good.min_by_key(|StoredBackup { manifest, .. }| {
             (
@@ -209,7 +214,7 @@ mod tests {
         cold.manifest.form = Form::DataDir;
         let own = sample("own", at(7));
         let backup_list = BackupList { backups: vec![cold, other, damaged, own], broken: Vec::new() };
-        let found = |id| backup_list.newest_verified(id, at(10)).map(|kept| kept.manifest.name.as_str());
+        let found = |id| backup_list.newest_verified(id, at(10)).map(|backup| backup.manifest.name.as_str());
         assert_eq!(found(Some(Id(0x1a))), Some("own"));
         assert_eq!(found(None), Some("other"));
         assert_eq!(found(Some(Id(0x3c))), None);
@@ -252,7 +257,7 @@ mod tests {
         let own = sample("own", at(7));
         let mut backup_list = BackupList { backups: vec![foreign, own], broken: Vec::new() };
         let found = |backup_list: &BackupList, id| {
-            backup_list.newest_verified(id, at(10)).map(|kept| kept.manifest.name.clone())
+            backup_list.newest_verified(id, at(10)).map(|backup| backup.manifest.name.clone())
         };
         assert_eq!(found(&backup_list, Some(Id(0x1a))).as_deref(), Some("own"));
         assert_eq!(found(&backup_list, None).as_deref(), Some("own"));
@@ -266,15 +271,15 @@ mod tests {
     fn the_backup_from_before_a_cluster_began_again_is_found() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let reaching = |name: &str, second: i64, revision: u64| {
-            let mut kept = sample(name, at(second));
-            kept.manifest.content.revision = revision;
-            kept
+            let mut backup = sample(name, at(second));
+            backup.manifest.content.revision = revision;
+            backup
         };
         let mut foreign = reaching("foreign", 5, 900);
         foreign.manifest.source.cluster_id = Some(Id(0x2b));
         let backups = vec![reaching("empty", 9, 1), foreign, reaching("full", 4, 500), reaching("older", 3, 500)];
         let backup_list = BackupList { backups, broken: Vec::new() };
-        let found = |time| backup_list.furthest(Some(Id(0x1a)), at(time)).map(|kept| kept.manifest.name.as_str());
+        let found = |time| backup_list.furthest(Some(Id(0x1a)), at(time)).map(|backup| backup.manifest.name.as_str());
         assert_eq!(found(10), Some("full"));
         assert_eq!(found(4), Some("older"));
         assert_eq!(found(3), None);
@@ -296,8 +301,8 @@ mod tests {
         backup_list.backups.truncate(1);
         assert_eq!(found(&backup_list), ("ahead".to_owned(), "an unknown time".to_owned()));
         backup_list.backups.push(sample("old", at(1)));
-        for kept in &mut backup_list.backups {
-            kept.manifest.salvaged = Some(Box::default());
+        for backup in &mut backup_list.backups {
+            backup.manifest.salvaged = Some(Box::default());
         }
         assert_eq!(found(&backup_list).0, "old", "they all have holes");
     }

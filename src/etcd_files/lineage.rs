@@ -9,19 +9,19 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::LastKnownState;
 
 /// Selects backups by the ID of their cluster.
-pub trait Whose: Copy {
+pub trait ClusterFilter: Copy {
     fn includes(self, id: Id) -> bool;
 }
 
 /// Exactly this ID. `None`: any ID.
-impl Whose for Option<Id> {
+impl ClusterFilter for Option<Id> {
     fn includes(self, id: Id) -> bool {
         self.is_none_or(|own| own == id)
     }
 }
 
 /// Any ID of the lineage. If the present ID is unknown, no backup can be ruled out.
-impl Whose for &Lineage {
+impl ClusterFilter for &Lineage {
     fn includes(self, id: Id) -> bool {
         self.present.is_none() || self.clusters.contains(&id)
     }
@@ -49,7 +49,7 @@ impl Lineage {
                 .chain(known.earlier.members.iter().copied())
                 .collect(),
         };
-        let mut others: Vec<&Manifest> = store.backups.iter().map(|kept| &kept.manifest).collect();
+        let mut others: Vec<&Manifest> = store.backups.iter().map(|backup| &backup.manifest).collect();
         loop {
             let (own, rest): (Vec<_>, Vec<_>) = others.into_iter().partition(|manifest| {
                 let mut ids = manifest.source.cluster_id.iter().chain(&manifest.restored_as);
@@ -99,10 +99,10 @@ mod tests {
     }
 
     fn backup(id: u64, host: &str) -> StoredBackup {
-        let mut kept = sample("b", Timestamp::UNIX_EPOCH);
-        kept.manifest.source.cluster_id = Some(Id(id));
-        kept.manifest.content.members = vec![member(id * 10, host)];
-        kept
+        let mut backup = sample("b", Timestamp::UNIX_EPOCH);
+        backup.manifest.source.cluster_id = Some(Id(id));
+        backup.manifest.content.members = vec![member(id * 10, host)];
+        backup
     }
 
     /// The cluster now has ID 9 and runs on the host `here`.

@@ -43,10 +43,10 @@ pub struct Failed {
 impl SentTo {
     /// The state after a successful attempt.
     pub fn of(there: &[StoredBackup]) -> Self {
-        let intact = || there.iter().filter(|kept| kept.manifest.damage.is_none());
+        let intact = || there.iter().filter(|backup| backup.manifest.damage.is_none());
         Self {
-            backups: intact().map(|kept| kept.manifest.name.clone()).collect(),
-            newest: intact().map(|kept| kept.manifest.taken).max(),
+            backups: intact().map(|backup| backup.manifest.name.clone()).collect(),
+            newest: intact().map(|backup| backup.manifest.taken).max(),
             ..Self::default()
         }
     }

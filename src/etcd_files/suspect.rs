@@ -68,10 +68,10 @@ pub(crate) mod tests {
     use crate::etcd_files::manifest::tests::sample;
 
     pub(crate) fn during_alarm(name: &str, second: i64, agreement: Option<Agreement>) -> StoredBackup {
-        let mut kept = sample(name, Timestamp::from_second(second).unwrap());
-        kept.manifest.content.alarms = vec!["CORRUPT".to_owned()];
-        kept.manifest.source.agreement = agreement;
-        kept
+        let mut backup = sample(name, Timestamp::from_second(second).unwrap());
+        backup.manifest.content.alarms = vec!["CORRUPT".to_owned()];
+        backup.manifest.source.agreement = agreement;
+        backup
     }
 
     #[test]

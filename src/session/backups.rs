@@ -21,14 +21,14 @@ pub(crate) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Fail
 
 /// The backup with this name, or with this unique beginning.
 pub(crate) fn find<'s>(cluster: &str, backup_list: &'s BackupList, name: &str) -> Result<&'s StoredBackup, Failure> {
-    let mut begin = backup_list.backups.iter().filter(|kept| kept.manifest.name.starts_with(name));
+    let mut begin = backup_list.backups.iter().filter(|backup| backup.manifest.name.starts_with(name));
     let only = begin.next().filter(|_| begin.next().is_none());
     backup_list.find(name).or(only).ok_or_else(|| no_such_backup(cluster, backup_list, name))
 }
 
 pub(crate) fn no_such_backup(cluster: &str, backup_list: &BackupList, name: &str) -> Failure {
     let failure = Failure::usage(format!("backup `{name}` not found in cluster {cluster}"));
-    match closest_match(name, backup_list.backups.iter().map(|kept| kept.manifest.name.as_str())) {
+    match closest_match(name, backup_list.backups.iter().map(|backup| backup.manifest.name.as_str())) {
         Some(close) => failure.hint(format!("did you mean `{close}`?")),
         None => failure.hint("etcdops backups list"),
     }
@@ -41,14 +41,14 @@ pub(crate) fn newest_or_named<'s>(
     backup_list: &'s BackupList,
     name: Option<&str>,
 ) -> Result<&'s StoredBackup, Failure> {
-    let kept = match name {
+    let backup = match name {
         Some(name) => find(cluster, backup_list, name)?,
         None => backup_list.regular().next().or(backup_list.backups.first()).ok_or_else(|| no_backups(cluster))?,
     };
-    if let Some(warning) = kept.manifest.suspicion() {
+    if let Some(warning) = backup.manifest.suspicion() {
         ui.warn(&warning);
     }
-    Ok(kept)
+    Ok(backup)
 }
 
 pub(crate) fn no_backups(cluster: &str) -> Failure {

@@ -173,12 +173,12 @@ pub(crate) fn absolute_utf8_path(path: &Path) -> Result<String, Failure> {
         .ok_or_else(|| Failure::usage(format!("{} is not UTF-8, and units of systemd must be", resolved.display())))
 }
 
-/// Builds the timer's command from the current global flags and `args`.
+/// Builds the timer's command from the current global flags and `subcommand`.
 fn build_job(
     context: &Context,
     settings: &Settings,
     task: TimerTask,
-    (interval, args): (Span, Vec<String>),
+    (interval, subcommand): (Span, Vec<String>),
     is_user_unit: bool,
 ) -> Result<Job, Failure> {
     let binary = std::env::current_exe()
@@ -201,7 +201,7 @@ fn build_job(
     if let Some(timeout) = global.timeout {
         argv.extend(["--timeout".to_owned(), timeout.to_string()]);
     }
-    argv.extend(args);
+    argv.extend(subcommand);
     let variables = context.process_env().environment;
     let mut kept = DIR_VARIABLES.to_vec();
     // These tasks search `PATH` for etcd binaries.

@@ -29,8 +29,8 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
         Column::Name("TYPE"),
         Column::Prose("VERIFIED"),
     ]);
-    for kept in backups {
-        let manifest = &kept.manifest;
+    for backup in backups {
+        let manifest = &backup.manifest;
         let content = &manifest.content;
         let version = manifest.source.version.map_or_else(String::new, |version| version.to_string());
         table.row([
@@ -102,8 +102,8 @@ fn age(taken: jiff::Timestamp, now: jiff::Timestamp) -> String {
 }
 
 /// All details of one backup, one per line.
-pub fn one(kept: &StoredBackup) -> String {
-    let manifest = &kept.manifest;
+pub fn one(backup: &StoredBackup) -> String {
+    let manifest = &backup.manifest;
     let content = &manifest.content;
     let or = |value: Option<String>| value.unwrap_or_else(|| "unknown".to_owned());
     let size = |bytes: u64| format!("{} ({bytes} bytes)", text::format_bytes(bytes));
@@ -114,7 +114,7 @@ pub fn one(kept: &StoredBackup) -> String {
         .collect();
     let mut lines = vec![
         ("backup", manifest.name.clone()),
-        ("file", kept.path.clone()),
+        ("file", backup.path.clone()),
         ("taken", taken(manifest)),
         ("type", how(manifest)),
         ("cluster", manifest.cluster.clone()),
@@ -185,8 +185,8 @@ fn describe_verification(manifest: &Manifest) -> String {
 }
 
 /// The line that is printed after a check.
-pub fn render_verified(kept: &StoredBackup) -> String {
-    let manifest = &kept.manifest;
+pub fn render_verified(backup: &StoredBackup) -> String {
+    let manifest = &backup.manifest;
     let at = manifest.verified.as_ref().map(|verified| verified.at);
     let boot = manifest.verified.as_ref().and_then(|verified| verified.boot.as_ref());
     let mut lines = vec![format!(

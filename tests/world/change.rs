@@ -131,7 +131,7 @@ impl State {
                 self.start_unit(host);
             }
             HostOp::ArchiveDataDir(op::ArchiveDataDir { data_dir, to, .. }) => {
-                self.archive_data_dir(host, data_dir, to)?
+                self.archive_data_dir(host, data_dir, to)?;
             }
             HostOp::Stop(op::Stop { disable, start_again }) => {
                 let after = start_again.map(|after| super::milliseconds(after.0));

@@ -35,12 +35,12 @@ impl State {
                 return Ok(BackupStoreResponse::BackupList(BackupList { backups, broken: Vec::new() }));
             }
             BackupStoreOp::Find { name } | BackupStoreOp::Check { name } => {
-                let found = self.backups.iter().find(|kept| kept.manifest.name == *name);
+                let found = self.backups.iter().find(|backup| backup.manifest.name == *name);
                 return Ok(BackupStoreResponse::Found(found.cloned().map(Box::new)));
             }
             BackupStoreOp::LeasedKeys(_) => return Ok(BackupStoreResponse::Leased(Box::new(self.leased.clone()))),
-            BackupStoreOp::RecentWrites(kept) => {
-                let digest = &kept.manifest.sha256;
+            BackupStoreOp::RecentWrites(backup) => {
+                let digest = &backup.manifest.sha256;
                 let archived = || self.archives.get(digest).map(|data| &self.data_dirs[*data].applied.writes);
                 let writes = self.snapshots.get(digest).map(|snapshot| &snapshot.writes).or_else(archived);
                 return Ok(BackupStoreResponse::RecentWrites(
@@ -55,7 +55,7 @@ impl State {
             BackupStoreOp::OffSiteCopies => return Ok(BackupStoreResponse::OffSiteCopies(Vec::new())),
             BackupStoreOp::SyncOffSite { .. } => {
                 let good: Vec<StoredBackup> =
-                    self.backups.iter().filter(|kept| kept.manifest.is_good()).cloned().collect();
+                    self.backups.iter().filter(|backup| backup.manifest.is_good()).cloned().collect();
                 self.sent.places.insert(OFF_SITE.to_owned(), SentTo::of(&good));
             }
             BackupStoreOp::Take(take) | BackupStoreOp::SaveHistory(take) => self.take_backup(take)?,
@@ -88,9 +88,9 @@ impl State {
     }
 
     fn kept(&mut self, name: &str, what: &str) -> Result<&mut Manifest, CallError> {
-        let found = self.backups.iter_mut().find(|kept| kept.manifest.name == name);
+        let found = self.backups.iter_mut().find(|backup| backup.manifest.name == name);
         found
-            .map(|kept| &mut kept.manifest)
+            .map(|backup| &mut backup.manifest)
             .ok_or_else(|| refused(Fault::Missing, what, "the library", "there is no such backup"))
     }
 
@@ -130,8 +130,8 @@ impl State {
     }
 
     fn remove_backups(&mut self, names: &[String]) {
-        let newest = self.backups.iter().rev().find(|kept| kept.manifest.is_good());
-        let newest = newest.map(|kept| kept.manifest.clone());
+        let newest = self.backups.iter().rev().find(|backup| backup.manifest.is_good());
+        let newest = newest.map(|backup| backup.manifest.clone());
         // A newly taken and verified backup is the only permission to remove others.
         match newest {
             Some(newest) if names.contains(&newest.name) => {
@@ -140,7 +140,7 @@ impl State {
             Some(newest) if newest.run.is_some() => {}
             _ => self.violate(format!("{names:?} were removed, and no backup was taken before")),
         }
-        self.backups.retain(|kept| !names.contains(&kept.manifest.name));
+        self.backups.retain(|backup| !names.contains(&backup.manifest.name));
     }
 
     fn manifest(&self, name: &str, how: How) -> Manifest {
@@ -184,7 +184,7 @@ impl State {
 
     /// One name, one backup: the same one again replaces it.
     fn keep(&mut self, manifest: Manifest) {
-        self.backups.retain(|kept| kept.manifest.name != manifest.name);
+        self.backups.retain(|backup| backup.manifest.name != manifest.name);
         let path = format!("{DIR}/{}/{}", manifest.name, manifest.file);
         self.backups.push(StoredBackup::new(manifest, path));
     }

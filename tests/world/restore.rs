@@ -53,7 +53,7 @@ impl State {
         let sent = target.files.contains_key(&restore.tool);
         if let Some(build) = &restore.build {
             let is_source = |manifest: &Manifest| manifest.name == build.backup && manifest.sha256 == restore.sha256;
-            if !self.backups.iter().any(|kept| is_source(&kept.manifest)) {
+            if !self.backups.iter().any(|backup| is_source(&backup.manifest)) {
                 return fail(Fault::Refused, format!("{} is not a copy of backup {}", restore.file, build.backup));
             }
         } else if !sent && target.lacks_tools() {

@@ -106,7 +106,7 @@ impl World {
     /// Names of the backups in the backup store, the oldest first.
     pub fn backups(&self) -> Vec<String> {
         let state = self.state();
-        state.backups.iter().map(|kept| kept.manifest.name.clone()).collect()
+        state.backups.iter().map(|backup| backup.manifest.name.clone()).collect()
     }
 
     /// The backups that also have an off-site copy.

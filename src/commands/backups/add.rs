@@ -20,16 +20,16 @@ impl BackupCommands<'_> {
             let hint = import_hint(&args.file, &error, "etcdops backups add");
             Failure::from_error(Exit::Refused, &error).hint(hint.unwrap_or_else(|| NOTHING_ADDED.to_owned()))
         })?;
-        if let BackupStoreResponse::Found(Some(kept)) = added {
+        if let BackupStoreResponse::Found(Some(backup)) = added {
             let ui = &self.context.ui;
-            ui.info(&backups_view::render_verified(&kept));
-            if let Some(lacks) = kept.manifest.lacks() {
+            ui.info(&backups_view::render_verified(&backup));
+            if let Some(lacks) = backup.manifest.lacks() {
                 ui.warn(&lacks);
             }
-            if kept.manifest.is_cold() {
+            if backup.manifest.is_cold() {
                 ui.info(&ui.with_cluster_flags(&format!(
                     "The revision and key count exclude the WAL. A restore also applies committed WAL entries.\nTo restore: etcdops recover --from-backup {}",
-                    kept.manifest.name
+                    backup.manifest.name
                 )));
             }
         }

@@ -28,8 +28,8 @@ impl BackupCommands<'_> {
         let name = name.map_or_else(|| sanitize_file_name(&format!("{}-salvaged", own_name(path))), str::to_owned);
         let store = if path.exists() { None } else { self.list_backups().await.ok() };
         let stored = store.as_ref().and_then(|store| store.find(path.to_str()?));
-        let data = stored.map_or_else(|| path.display().to_string(), |kept| kept.path.clone());
-        let source = stored.map(|kept| kept.manifest.source.clone()).unwrap_or_default();
+        let data = stored.map_or_else(|| path.display().to_string(), |backup| backup.path.clone());
+        let source = stored.map(|backup| backup.manifest.source.clone()).unwrap_or_default();
         let from =
             vec![DamagedData { host: None, data: data.clone(), wal_dir: log.map(|log| log.display().to_string()) }];
         let salvage = Salvage { name, from, replay: false, source, run: None, step: None };

@@ -55,10 +55,10 @@ pub(super) async fn list(
     selection: &SelectionArgs,
 ) -> Result<Exit, Failure> {
     let reader = BackupReader::new(context, &[name]).await?;
-    let kept = reader.find_at(name, revision, "backup")?;
-    let name = kept.manifest.name.as_str();
+    let backup = reader.find_at(name, revision, "backup")?;
+    let name = backup.manifest.name.as_str();
     let ui = &context.ui;
-    let source = reader.open(&kept, revision)?;
+    let source = reader.open(&backup, revision)?;
     ui.status(Some(&format!("Reading {name}")));
     let damaged = |damage: Damage| unreadable(name, &damage);
     let selection = selection.resolve(ui, &[&source], Among::Present).map_err(damaged)?;
@@ -120,7 +120,7 @@ pub(super) async fn diff(
     compared.map_err(damaged)?;
     if ui.is_json() {
         let sorted = by_kind.sorted().map_err(|error| damaged(sort_error(&error)))?;
-        let names = [("from", old), ("to", new)].map(|(name, kept)| (name, kept.manifest.name.as_str()));
+        let names = [("from", old), ("to", new)].map(|(name, backup)| (name, backup.manifest.name.as_str()));
         differences(ui, &names, sorted).map_err(damaged)?;
         return Ok(Exit::Done);
     }

@@ -31,7 +31,7 @@ impl BackupCommands<'_> {
     }
 
     /// Below the backup store's table: the number of copies at each place, and the backups that exist only there.
-    pub(super) fn show_copies(&self, backup_store: &BackupList, copies: &[OffSiteCopies]) {
+    pub(super) fn show_copies(&self, backup_list: &BackupList, copies: &[OffSiteCopies]) {
         let ui = &self.context.ui;
         for place in copies {
             let there = match &place.found {
@@ -42,10 +42,10 @@ impl BackupCommands<'_> {
                     continue;
                 }
             };
-            let is_here = |kept: &&StoredBackup| backup_store.find(&kept.manifest.name).is_some();
+            let is_here = |backup: &&StoredBackup| backup_list.find(&backup.manifest.name).is_some();
             let (here, only): (Vec<&StoredBackup>, Vec<&StoredBackup>) = there.backups.iter().partition(is_here);
-            if !backup_store.backups.is_empty() {
-                let of = text::count(backup_store.regular().count(), "backup");
+            if !backup_list.backups.is_empty() {
+                let of = text::count(backup_list.regular().count(), "backup");
                 ui.data(&format!("\n{} has copies of {} of {of}.", place.to, here.len()));
             }
             if !only.is_empty() {
@@ -65,12 +65,12 @@ impl BackupCommands<'_> {
         if backups.copies.is_empty() {
             return Err(self.no_places());
         }
-        let (backup_store, copies) = (self.list_backups().await?, self.copies().await?);
+        let (backup_list, copies) = (self.list_backups().await?, self.copies().await?);
         let ui = &self.context.ui;
         let (mut work, mut leaving, mut only) = (0, Vec::new(), Deletions::new());
         for (place, found) in backups.copies.iter().zip(&copies) {
             let Ok(there) = &found.found else { continue };
-            let due = due(&backup_store.backups, &there.backups, place.rules(&backups.keep), self.context.now());
+            let due = due(&backup_list.backups, &there.backups, place.rules(&backups.keep), self.context.now());
             let deletions = due.deletions(&found.abandoned);
             work += due.send.len() + deletions.len();
             for name in &due.send {
@@ -124,7 +124,7 @@ impl BackupCommands<'_> {
             match &place.found {
                 Ok(there) => all.backups.extend(there.backups.iter().cloned()),
                 Err(reason) => {
-                    self.context.ui.warn(&format!("cannot list the off-site copies in {}: {reason}", place.to))
+                    self.context.ui.warn(&format!("cannot list the off-site copies in {}: {reason}", place.to));
                 }
             }
         }
@@ -138,8 +138,8 @@ impl BackupCommands<'_> {
         let response = response.map_err(|error| {
             Failure::from_error(Exit::Refused, &error).cause("The local backup store is unchanged.")
         })?;
-        if let BackupStoreResponse::Found(Some(kept)) = response {
-            self.context.ui.info(&format!("Fetched {} to {} (SHA-256 verified).", kept.manifest.name, kept.path));
+        if let BackupStoreResponse::Found(Some(backup)) = response {
+            self.context.ui.info(&format!("Fetched {} to {} (SHA-256 verified).", backup.manifest.name, backup.path));
         }
         Ok(Exit::Done)
     }

@@ -114,15 +114,15 @@ fn questions(cluster: &str, backup_list: &BackupList, leaving: &[String], now: T
 }
 
 /// The newest of its cluster's verified ones, or of those that a recovery chooses automatically: not one that is dated after `now`.
-fn is_newest(backup_list: &BackupList, kept: &StoredBackup, now: Timestamp) -> bool {
-    let cluster = kept.manifest.source.cluster_id;
+fn is_newest(backup_list: &BackupList, backup: &StoredBackup, now: Timestamp) -> bool {
+    let cluster = backup.manifest.source.cluster_id;
     let newest = |fits: fn(&Manifest) -> bool| {
         let good = |other: &Manifest| other.source.cluster_id == cluster && other.is_good() && fits(other);
         let good = || backup_list.regular().filter(|other| good(&other.manifest));
         let dated = good().find(|other| !other.manifest.is_ahead(now));
         dated.or_else(|| good().next())
     };
-    [newest(|_| true), newest(Manifest::is_restorable)].contains(&Some(kept))
+    [newest(|_| true), newest(Manifest::is_restorable)].contains(&Some(backup))
 }
 
 #[cfg(test)]

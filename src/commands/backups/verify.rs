@@ -24,10 +24,10 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
     let backup_list = &reader.backup_list;
     let full_name = |name: Option<&str>| match name.and_then(|name| path_of(backup_list, name)) {
         Some(path) => Ok(path),
-        None => reader.find(name).map(|kept| kept.manifest.name),
+        None => reader.find(name).map(|backup| backup.manifest.name),
     };
     let chosen: Vec<String> = if all {
-        backup_list.backups.iter().map(|kept| kept.manifest.name.clone()).collect()
+        backup_list.backups.iter().map(|backup| backup.manifest.name.clone()).collect()
     } else {
         wanted.into_iter().map(full_name).collect::<Result<_, _>>()?
     };
@@ -71,12 +71,12 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
         results
             .iter()
             .filter_map(|(_, ended)| ended.as_ref().ok())
-            .for_each(|kept| ui.info(&backups_view::render_verified(kept)));
+            .for_each(|backup| ui.info(&backups_view::render_verified(backup)));
     }
     let failed = results.iter().filter_map(|(name, ended)| Some((name, ended.as_ref().err()?)));
     // The result need not be stored: the disk of the backup store may be full.
     let is_damaged = |(name, error): &(&String, &CallError)| {
-        let on_record = !is_path(name) && after.find(name).is_none_or(|kept| kept.manifest.damage.is_some());
+        let on_record = !is_path(name) && after.find(name).is_none_or(|backup| backup.manifest.damage.is_some());
         on_record || error.fault == Fault::InvalidResponse
     };
     let (damaged, unchecked): (Vec<_>, Vec<_>) = failed.partition(is_damaged);

@@ -73,7 +73,8 @@ impl BackupStoreReading {
                 if !by_default || found.regular().next().is_some() {
                     let known = observed.or_last_known(&last_known(&settings.cluster.name));
                     let lineage = Lineage::of(&found, &settings.cluster, &known);
-                    self.newest = found.newest_for_monitoring(&lineage, context.now()).map(|kept| kept.manifest.taken);
+                    self.newest =
+                        found.newest_for_monitoring(&lineage, context.now()).map(|backup| backup.manifest.taken);
                     problems = problems::problems(&found, &lineage, context.now());
                     let places = &settings.cluster.backups.copies;
                     problems.extend(off_site_problems::problems(places, &sent, context.now()));

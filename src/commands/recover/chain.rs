@@ -126,7 +126,7 @@ impl<'a> Restore<'a> {
         let cluster = &self.restorer.settings.cluster;
         let missing = || Failure::new(Exit::Failed, "the backup that was just taken is not in the backup store");
         let mut stored = backup_list_of(cluster)?.backups.into_iter();
-        let taken = stored.find(|kept| kept.manifest.run.as_ref() == Some(&plan.run)).ok_or_else(missing)?;
+        let taken = stored.find(|backup| backup.manifest.run.as_ref() == Some(&plan.run)).ok_or_else(missing)?;
         match self.restorer.convert(Chosen::Named(taken.manifest.name), self.conversions()).await? {
             Chosen::Named(name) => backup_list_of(cluster)?.find(&name).cloned().ok_or_else(missing),
             Chosen::Newest | Chosen::Previewed(_) => Err(missing()),

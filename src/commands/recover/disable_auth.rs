@@ -37,9 +37,9 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
         ("notice", json!(notice(host))),
     ]);
     restore.begin(("fence-members", &stop), None).await?;
-    let argv = ["etcdops", "recover", "--from-copy"].into_iter().chain(host).map(str::to_owned);
+    let command_line = ["etcdops", "recover", "--from-copy"].into_iter().chain(host).map(str::to_owned);
     let named: &[String] = if restore.hosts == before.members { &[] } else { &restore.hosts };
-    let again = join(argv.chain(args.repeated_flags(named)));
+    let again = join(command_line.chain(args.repeated_flags(named)));
     if args.act.is_dry_run() {
         let text = format!("The backup and the restore have their own plans. To run all three: {again}");
         context.ui.info(&context.ui.with_cluster_flags(&text));

@@ -16,8 +16,8 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
     let (ui, shown) = (&restorer.context.ui, file.display().to_string());
     let add = Add { name: own_name(file), from: shown.clone(), reuse: true, ..Add::default() };
     let name = if restorer.options.is_dry_run() {
-        let (kept, is_stored) = restorer.backup_store()?.preview(&add).map_err(|error| refused(file, &error))?;
-        let name = kept.manifest.name.clone();
+        let (backup, is_stored) = restorer.backup_store()?.preview(&add).map_err(|error| refused(file, &error))?;
+        let name = backup.manifest.name.clone();
         if !is_stored && restorer.options.plan_out.is_some() {
             return Err(Failure::refused(format!("cannot save the plan: {shown} is not in the backup store"))
                 .cause("nothing was changed")
@@ -27,7 +27,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
                 )));
         } else if !is_stored {
             ui.info(&format!("{shown} is not in the backup store yet. Without --plan it is added first, as {name}."));
-            return Ok(Chosen::Previewed(Box::new(kept)));
+            return Ok(Chosen::Previewed(Box::new(backup)));
         }
         name
     } else {
@@ -36,7 +36,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chose
             .await
             .map_err(|error| refused(file, &error))?
         {
-            BackupStoreResponse::Found(Some(kept)) => kept.manifest.name,
+            BackupStoreResponse::Found(Some(backup)) => backup.manifest.name,
             _ => asked,
         }
     };

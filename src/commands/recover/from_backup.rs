@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{ADDING, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
-use crate::etcd_files::lineage::Whose;
+use crate::etcd_files::lineage::ClusterFilter;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::BackupStoreOp;
 use crate::procedures::backup::store::{BackupStore, PreviewTransport};
@@ -164,11 +164,11 @@ impl Restorer<'_> {
     fn has_v2_data(&self, chosen: &Chosen) -> Result<bool, Failure> {
         let store = backup_list_of(&self.settings.cluster)?;
         if !matches!(chosen, Chosen::Newest) {
-            return Ok(self.find(chosen, &store).is_some_and(|kept| kept.manifest.is_v2_backup()));
+            return Ok(self.find(chosen, &store).is_some_and(|backup| backup.manifest.is_v2_backup()));
         }
         let (own, now) = (&lineage(&store, &self.settings.cluster), self.context.now());
         let Some(v2) = store.newest_v2(own, now) else { return Ok(false) };
-        let snapshot = store.newest_verified(own, now).map_or("NAME", |kept| &kept.manifest.name);
+        let snapshot = store.newest_verified(own, now).map_or("NAME", |backup| &backup.manifest.name);
         Err(Failure::usage(
             "cannot choose a backup: the cluster had data of the v2 API, which snapshots do not contain",
         )
@@ -191,8 +191,8 @@ impl Restorer<'_> {
         let (name, preview) = match chosen {
             Chosen::Newest => (None, None),
             Chosen::Named(name) => (Some(name), None),
-            Chosen::Previewed(kept) => {
-                (Some(kept.manifest.name.clone()), Some(PreviewTransport::new(transport, *kept)))
+            Chosen::Previewed(backup) => {
+                (Some(backup.manifest.name.clone()), Some(PreviewTransport::new(transport, *backup)))
             }
         };
         parameters.extend(non_empty_parameters([("backup", json!(name))]));

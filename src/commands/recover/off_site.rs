@@ -20,25 +20,25 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
         return Ok(None);
     }
     let all = with_copies(restorer, backup_list_of(cluster)?).await;
-    let kept = match wanted {
+    let backup = match wanted {
         None => all.newest_of_any_form(&lineage(&all, cluster), context.now()),
         Some(url) if is_by_url => Some(by_url(&all, url)?),
         Some(name) => all.find(name),
     };
-    let Some(kept) = kept else { return Ok(None) };
-    let name = kept.manifest.name.clone();
-    if !is_url(&kept.path) {
+    let Some(backup) = backup else { return Ok(None) };
+    let name = backup.manifest.name.clone();
+    if !is_url(&backup.path) {
         // The backup store has it, but under its name and not under a URL.
         return Ok(is_by_url.then_some(Chosen::Named(name)));
     }
     if options.manual || options.plan_out.is_some() {
-        return Err(Failure::refused(format!("backup {name} is only in {}, and must be fetched first", kept.path))
+        return Err(Failure::refused(format!("backup {name} is only in {}, and must be fetched first", backup.path))
             .cause("nothing was changed")
             .hint(format!("etcdops backups fetch {name}, then repeat this command")));
     }
     if options.plan {
-        ui.info(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", kept.path));
-        return Ok(Some(Chosen::Previewed(Box::new(kept.clone()))));
+        ui.info(&format!("Backup {name} is only in {}. Without --plan it is fetched first.", backup.path));
+        return Ok(Some(Chosen::Previewed(Box::new(backup.clone()))));
     }
     let op = BackupStoreOp::Download { name: name.clone() };
     let brought = call_backup_store_with_progress(transport, op, ADDING, &TransferProgress::new(ui)).await;
@@ -48,7 +48,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
             .cause("no host was changed")
             .hint("choose another backup: etcdops backups list")
     })?;
-    ui.info(&format!("Fetched backup {name} from {}.", kept.path));
+    ui.info(&format!("Fetched backup {name} from {}.", backup.path));
     Ok(Some(Chosen::Named(name)))
 }
 
@@ -66,11 +66,11 @@ pub(super) async fn with_copies(restorer: &Restorer<'_>, mut all: BackupList) ->
     for place in copies {
         match place.found {
             Ok(found) => {
-                for kept in found.backups {
-                    let own = all.backups.iter_mut().find(|own| own.manifest.name == kept.manifest.name);
+                for backup in found.backups {
+                    let own = all.backups.iter_mut().find(|own| own.manifest.name == backup.manifest.name);
                     match own {
-                        None => all.backups.push(kept),
-                        Some(own) if own.manifest.damage.is_some() => *own = kept,
+                        None => all.backups.push(backup),
+                        Some(own) if own.manifest.damage.is_some() => *own = backup,
                         Some(_) => {}
                     }
                 }

@@ -50,7 +50,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     }
     let path = args.backup.as_ref().and_then(|name| path_of(&backup_list, name));
     let file = path.map(|path| BackupReader::of(context, settings.clone())?.find(Some(&path))).transpose()?;
-    let kept = match &args.backup {
+    let backup = match &args.backup {
         Some(name) => file
             .as_ref()
             .or_else(|| backup_list.find(name))
@@ -58,8 +58,8 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
         None => default_backup(context, cluster, &backup_list)
             .ok_or_else(|| nothing(format!("{} has no verified backup", cluster.name)).hint("etcdops backup"))?,
     };
-    check_readable(context, settings, kept)?;
-    let manifest = &kept.manifest;
+    check_readable(context, settings, backup)?;
+    let manifest = &backup.manifest;
     let voters = manifest.content.members.iter().filter(|member| !member.learner);
     let members = match voters.count() {
         0 => cluster.hosts.len(),
@@ -73,7 +73,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     let parent = args.folder.clone().unwrap_or(default_parent);
     check_free_space(&parent, needed, manifest.size)?;
     let binaries = binaries::find(settings, args, manifest).await?;
-    Ok(Rehearsed { kept: kept.clone(), members, parent, needed, binaries })
+    Ok(Rehearsed { kept: backup.clone(), members, parent, needed, binaries })
 }
 
 /// The one that `recover --from-backup` takes.
@@ -89,19 +89,19 @@ fn default_backup<'a>(
 }
 
 /// On a terminal the recovery asks for what is missing, as a real one does.
-fn check_readable(context: &Context, settings: &Settings, kept: &StoredBackup) -> Result<(), Failure> {
+fn check_readable(context: &Context, settings: &Settings, backup: &StoredBackup) -> Result<(), Failure> {
     if can_prompt() && !context.ui.is_json() {
         return Ok(());
     }
     let backup_store = BackupStore::for_cluster(&settings.cluster);
-    let opened = backup_store.map_or(Ok(()), |backup_store| backup_store.can_decrypt(kept));
+    let opened = backup_store.map_or(Ok(()), |backup_store| backup_store.can_decrypt(backup));
     opened.map_err(|error| {
-        let failure = Failure::refused(format!("backup {} cannot be decrypted here", kept.manifest.name));
+        let failure = Failure::refused(format!("backup {} cannot be decrypted here", backup.manifest.name));
         let failure = failure.cause(error.message);
         if error.fault == Fault::Auth {
             failure.hint("repeat this command with --identity FILE")
         } else {
-            failure.hint(format!("etcdops backups verify {}", kept.manifest.name))
+            failure.hint(format!("etcdops backups verify {}", backup.manifest.name))
         }
     })
 }

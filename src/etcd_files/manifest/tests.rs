@@ -40,10 +40,10 @@ pub(crate) fn keep_last(count: u32) -> Keep {
 
 #[test]
 fn a_manifest_is_one_flat_json_object() {
-    let kept = sample("b", Timestamp::UNIX_EPOCH);
-    let text = serde_json::to_string(&kept.manifest).unwrap();
+    let backup = sample("b", Timestamp::UNIX_EPOCH);
+    let text = serde_json::to_string(&backup.manifest).unwrap();
     assert!(text.contains("\"cluster_id\":\"1a\"") && text.contains("\"revision\":0"), "{text}");
-    assert_eq!(serde_json::from_str::<Manifest>(&text).unwrap(), kept.manifest);
+    assert_eq!(serde_json::from_str::<Manifest>(&text).unwrap(), backup.manifest);
 }
 
 #[test]
@@ -57,11 +57,11 @@ fn the_store_revision_is_at_least_the_compacted_one() {
 
 #[test]
 fn entries_that_a_database_lacks_are_described() {
-    let mut kept = sample("x-db", Timestamp::UNIX_EPOCH);
-    assert_eq!(kept.manifest.lacks(), None);
+    let mut backup = sample("x-db", Timestamp::UNIX_EPOCH);
+    assert_eq!(backup.manifest.lacks(), None);
     let mut lacks = |missing_entries, uncertain_entries| {
         let (from, applied_entries, logical) = ("x".to_owned(), 0, false);
-        kept.manifest.extracted = Some(Extracted {
+        backup.manifest.extracted = Some(Extracted {
             from,
             applied_entries,
             missing_entries,
@@ -69,7 +69,7 @@ fn entries_that_a_database_lacks_are_described() {
             logical,
             ..Extracted::default()
         });
-        kept.manifest.lacks()
+        backup.manifest.lacks()
     };
     let told = |entries: &str| {
         Some(format!(
@@ -86,22 +86,22 @@ fn entries_that_a_database_lacks_are_described() {
 /// Earlier versions did not apply the log.
 #[test]
 fn extracted_backup_reports_wal_replay() {
-    let mut kept = sample("x-db", Timestamp::UNIX_EPOCH);
+    let mut backup = sample("x-db", Timestamp::UNIX_EPOCH);
     let old = r#"{"from":"x","missing_entries":0,"uncertain_entries":0}"#;
     let extracted: Extracted = serde_json::from_str(old).unwrap();
-    kept.manifest.extracted = Some(extracted.clone());
-    assert_eq!(kept.manifest.lacks(), None);
-    kept.manifest.extracted = Some(Extracted { applied_entries: 101, ..extracted });
-    let lacks = kept.manifest.lacks().unwrap();
+    backup.manifest.extracted = Some(extracted.clone());
+    assert_eq!(backup.manifest.lacks(), None);
+    backup.manifest.extracted = Some(Extracted { applied_entries: 101, ..extracted });
+    let lacks = backup.manifest.lacks().unwrap();
     assert!(lacks.contains("also from 101 entries that only the log of backup x had, but no history"), "{lacks}");
 }
 
 #[test]
 fn the_age_of_an_added_file_is_a_minimum() {
-    let mut kept = sample("b", Timestamp::UNIX_EPOCH);
+    let mut backup = sample("b", Timestamp::UNIX_EPOCH);
     let now = Timestamp::from_second(7200).unwrap();
-    assert_eq!(kept.manifest.age(now), "2 hours");
-    assert_eq!(kept.manifest.age(Timestamp::from_second(59).unwrap()), "less than 2 minutes");
-    kept.manifest.how = How::Added;
-    assert_eq!(kept.manifest.age(now), "at least 2 hours (by the time of its file)");
+    assert_eq!(backup.manifest.age(now), "2 hours");
+    assert_eq!(backup.manifest.age(Timestamp::from_second(59).unwrap()), "less than 2 minutes");
+    backup.manifest.how = How::Added;
+    assert_eq!(backup.manifest.age(now), "at least 2 hours (by the time of its file)");
 }

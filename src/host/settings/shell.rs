@@ -141,7 +141,7 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &She
             }
             Some("." | "source") => found.sources(rest.get(1), place, context),
             Some("eval") => {
-                found.doubts.push(Doubt { place, ..Doubt::about_all_settings("an `eval` may set anything") })
+                found.doubts.push(Doubt { place, ..Doubt::about_all_settings("an `eval` may set anything") });
             }
             // `docker start etcd` names a container, not the binary.
             Some(_) if rest.iter().take_while(|word| file_name(word) != "etcd").any(|word| is_engine(word)) => {}

@@ -6,7 +6,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 
 use crate::etcd_files::backup_list::{BackupList, StoredBackup};
-use crate::etcd_files::lineage::{Lineage, Whose};
+use crate::etcd_files::lineage::{ClusterFilter, Lineage};
 use crate::etcd_files::manifest::Manifest;
 
 /// What is known about the cluster to which a backup should belong.
@@ -62,9 +62,9 @@ pub fn doubt(manifest: &Manifest, cluster: &ClusterConfig, whose: ClusterIdentit
 
 impl BackupList {
     /// A warning if a backup has over a fifth fewer keys than the verified one before it.
-    pub fn key_loss_warning(&self, kept: &StoredBackup) -> Option<String> {
-        let before = self.before(kept)?;
-        let (now, then) = (kept.manifest.content.keys, before.manifest.content.keys);
+    pub fn key_loss_warning(&self, backup: &StoredBackup) -> Option<String> {
+        let before = self.before(backup)?;
+        let (now, then) = (backup.manifest.content.keys, before.manifest.content.keys);
         if u128::from(now) * 5 >= u128::from(then) * 4 {
             return None;
         }
@@ -79,21 +79,21 @@ impl BackupList {
 
     /// The last verified backup of the same cluster that was taken before this one; the one that goes furthest, if this one goes less far: then
     /// the cluster began again without its data, and the last ones before are as empty.
-    fn before(&self, kept: &StoredBackup) -> Option<&StoredBackup> {
-        let own = kept.manifest.source.cluster_id;
+    fn before(&self, backup: &StoredBackup) -> Option<&StoredBackup> {
+        let own = backup.manifest.source.cluster_id;
         let is_older = |other: &StoredBackup| {
-            other.manifest.source.cluster_id == own && other.manifest.taken < kept.manifest.taken
+            other.manifest.source.cluster_id == own && other.manifest.taken < backup.manifest.taken
         };
         let is_first = !self.backups.iter().any(is_older);
         let earlier = self.backups.iter().filter(|other| {
             // A cluster that was rebuilt without its data has a new ID and the same peer URLs.
             let is_rebuilt =
-                other.manifest.content.peer_urls().any(|url| kept.manifest.content.peer_urls().any(|own| own == url));
+                other.manifest.content.peer_urls().any(|url| backup.manifest.content.peer_urls().any(|own| own == url));
             let same = own.is_none() || other.manifest.source.cluster_id == own || is_rebuilt && is_first;
-            same && other.manifest.is_good() && other.manifest.taken < kept.manifest.taken
+            same && other.manifest.is_good() && other.manifest.taken < backup.manifest.taken
         });
-        let reach = |kept: &StoredBackup| kept.manifest.content.store_revision();
-        earlier.max_by_key(|other| (reach(other).saturating_sub(reach(kept)), other.manifest.taken))
+        let reach = |backup: &StoredBackup| backup.manifest.content.store_revision();
+        earlier.max_by_key(|other| (reach(other).saturating_sub(reach(backup)), other.manifest.taken))
     }
 }
 
@@ -106,9 +106,9 @@ mod tests {
     use crate::etcd_files::manifest::tests::sample;
 
     fn holding(name: &str, second: i64, keys: u64) -> StoredBackup {
-        let mut kept = sample(name, Timestamp::from_second(second).unwrap());
-        kept.manifest.content.keys = keys;
-        kept
+        let mut backup = sample(name, Timestamp::from_second(second).unwrap());
+        backup.manifest.content.keys = keys;
+        backup
     }
 
     fn member(name: &str, url: &str) -> Member {
@@ -205,12 +205,12 @@ mod tests {
     #[test]
     fn a_backup_with_unknown_member_ids_is_doubted() {
         let cluster = cluster();
-        let mut kept = holding("b", 9, 1);
-        kept.manifest.source.cluster_id = None;
-        kept.manifest.content.members = vec![member("etcd-2", "http://etcd-2:2380")];
+        let mut backup = holding("b", 9, 1);
+        backup.manifest.source.cluster_id = None;
+        backup.manifest.content.members = vec![member("etcd-2", "http://etcd-2:2380")];
         let doubted = |members: &[Id]| {
             let whose = ClusterIdentity { members, ..ClusterIdentity::default() };
-            doubt(&kept.manifest, &cluster, whose)
+            doubt(&backup.manifest, &cluster, whose)
         };
         assert_eq!(doubted(&[]), None, "no member was seen before");
         assert_eq!(doubted(&[Id(6), Id(7)]), None);

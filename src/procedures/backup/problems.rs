@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::base::clock::rfc3339;
 use crate::base::hint::{Hint, etcdops};
-use crate::etcd_files::lineage::Whose;
+use crate::etcd_files::lineage::ClusterFilter;
 use crate::etcd_files::{BackupList, Manifest};
 use crate::findings::problem::{Code, Problem, warning};
 
@@ -12,16 +12,16 @@ use crate::findings::problem::{Code, Problem, warning};
 const OLD: i64 = 25;
 
 /// Reports a missing or old verified backup, and one that is dated in the future, whose age is not judged.
-pub fn problems(backup_list: &BackupList, whose: impl Whose, now: Timestamp) -> Vec<Problem> {
+pub fn problems(backup_list: &BackupList, whose: impl ClusterFilter, now: Timestamp) -> Vec<Problem> {
     let lack = match backup_list.newest_for_monitoring(whose, now) {
         Some(newest) if newest.manifest.is_ahead(now) => None,
         Some(newest) => too_old(now.duration_since(newest.manifest.taken).as_hours())
             .map(|age| (Code::BackupOld, format!("The newest verified backup is {age} old."))),
         None => Some((Code::BackupMissing, "The backup store has no verified backup of this cluster.".to_owned())),
     };
-    let ahead = backup_list.backups.iter().find(|kept| kept.manifest.is_ahead(now));
-    let future = ahead.map(|kept| {
-        let Manifest { name, taken, .. } = &kept.manifest;
+    let ahead = backup_list.backups.iter().find(|backup| backup.manifest.is_ahead(now));
+    let future = ahead.map(|backup| {
+        let Manifest { name, taken, .. } = &backup.manifest;
         warning(
             Code::BackupInFuture,
             format!(

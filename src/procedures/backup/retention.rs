@@ -36,9 +36,9 @@ type Rule = (&'static str, Option<u32>, fn(Timestamp) -> String);
 /// - A backup that is dated after `now` stays and is not counted, because its age is unknown.
 /// - A backup with a [`Protection`] stays.
 pub fn decide(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<BackupDecision> {
-    let (ahead, dated) = backups.split_at(backups.partition_point(|kept| kept.manifest.taken > now));
-    let ahead = ahead.iter().map(|kept| BackupDecision {
-        name: kept.manifest.name.clone(),
+    let (ahead, dated) = backups.split_at(backups.partition_point(|backup| backup.manifest.taken > now));
+    let ahead = ahead.iter().map(|backup| BackupDecision {
+        name: backup.manifest.name.clone(),
         keep: true,
         why: "dated in the future (check the clocks)".to_owned(),
     });
@@ -49,8 +49,8 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
     let mut reasons: Vec<Vec<String>> = vec![Vec::new(); backups.len()];
     let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
     let newest = |fits: fn(&Manifest) -> bool| {
-        backups.iter().position(|kept| {
-            is_own(kept) && kept.manifest.is_good() && kept.manifest.is_original() && fits(&kept.manifest)
+        backups.iter().position(|backup| {
+            is_own(backup) && backup.manifest.is_good() && backup.manifest.is_original() && fits(&backup.manifest)
         })
     };
     let taken = newest(|manifest| manifest.is_restorable() && manifest.source.cluster_id.is_some());
@@ -75,16 +75,16 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
         }
     }
     let no_rules = *keep == Keep::default();
-    let fate = |(kept, reasons): (&StoredBackup, Vec<String>)| {
+    let fate = |(backup, reasons): (&StoredBackup, Vec<String>)| {
         let reason = if no_rules {
             Some("no retention policy is set".to_owned())
         } else if !reasons.is_empty() {
             Some(reasons.join(", "))
         } else {
-            exempt(kept, now).or_else(|| describe_protection(kept))
+            exempt(backup, now).or_else(|| describe_protection(backup))
         };
         BackupDecision {
-            name: kept.manifest.name.clone(),
+            name: backup.manifest.name.clone(),
             keep: reason.is_some(),
             why: reason.unwrap_or_else(|| "no rule keeps it".to_owned()),
         }
@@ -126,8 +126,8 @@ impl Upcoming {
 /// The last backups of each cluster, in case its members start again with empty data directories: the backups of the new cluster are then valid,
 /// but empty. With the same settings the new cluster gets the same ID, so the backup with the highest revision is kept too.
 fn last_of_clusters(backups: &[StoredBackup]) -> Vec<(usize, String)> {
-    let restorable = |kept: &StoredBackup| {
-        is_own(kept) && kept.manifest.is_good() && kept.manifest.is_restorable() && kept.manifest.is_original()
+    let restorable = |backup: &StoredBackup| {
+        is_own(backup) && backup.manifest.is_good() && backup.manifest.is_restorable() && backup.manifest.is_original()
     };
     let mut places: Vec<usize> = (0..backups.len()).filter(|place| restorable(&backups[*place])).collect();
     let newest = first_of_clusters(backups, &places, "newest one");
@@ -168,21 +168,25 @@ fn describe_protection(backup: &StoredBackup) -> Option<String> {
 }
 
 /// Whether the rules apply to this backup.
-fn counts(kept: &StoredBackup) -> bool {
-    let manifest = &kept.manifest;
-    is_own(kept) && manifest.how == How::Live && manifest.is_good() && !manifest.is_altered() && !manifest.is_suspect()
+fn counts(backup: &StoredBackup) -> bool {
+    let manifest = &backup.manifest;
+    is_own(backup)
+        && manifest.how == How::Live
+        && manifest.is_good()
+        && !manifest.is_altered()
+        && !manifest.is_suspect()
 }
 
 /// The reason why no rule may remove this backup.
-fn exempt(kept: &StoredBackup, now: Timestamp) -> Option<String> {
-    let reason = match kept.manifest.how {
-        _ if kept.manifest.damage.is_some() => "corrupt (never pruned)",
-        _ if kept.manifest.is_altered() => "derived from another backup (never pruned)",
-        _ if kept.manifest.is_suspect() => "suspect (never pruned)",
+fn exempt(backup: &StoredBackup, now: Timestamp) -> Option<String> {
+    let reason = match backup.manifest.how {
+        _ if backup.manifest.damage.is_some() => "corrupt (never pruned)",
+        _ if backup.manifest.is_altered() => "derived from another backup (never pruned)",
+        _ if backup.manifest.is_suspect() => "suspect (never pruned)",
         How::Cold => "offline backup (never pruned)",
         How::Added => "imported (never pruned)",
-        How::Live if kept.manifest.verified.is_none() => "not verified (never pruned)",
-        How::History if now.duration_since(kept.manifest.taken).as_hours() < HISTORY_DAYS * 24 => {
+        How::Live if backup.manifest.verified.is_none() => "not verified (never pruned)",
+        How::History if now.duration_since(backup.manifest.taken).as_hours() < HISTORY_DAYS * 24 => {
             return Some(format!("history snapshot (kept for {HISTORY_DAYS} days)"));
         }
         How::Live | How::History => return None,
@@ -329,8 +333,8 @@ mod tests {
     #[test]
     fn history_snapshots_displace_no_backup_and_expire_by_age() {
         let mut backups = hourly(4);
-        for kept in &mut backups[..2] {
-            (kept.manifest.how, kept.manifest.content.revision) = (How::History, 99);
+        for backup in &mut backups[..2] {
+            (backup.manifest.how, backup.manifest.content.revision) = (How::History, 99);
         }
         let after = |days: i64| backups[0].manifest.taken + SignedDuration::from_hours(days * 24);
         assert_eq!(leaving(&backups, &keep_last(2), after(13)), [""; 0]);

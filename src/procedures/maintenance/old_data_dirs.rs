@@ -185,7 +185,7 @@ fn member_covers(observed: &Observed) -> Vec<Cover> {
 }
 
 fn backup_covers(backup_list: &BackupList) -> Vec<Cover> {
-    let manifests = backup_list.backups.iter().map(|kept| &kept.manifest);
+    let manifests = backup_list.backups.iter().map(|backup| &backup.manifest);
     // What was made from damaged data or from another backup may lack keys, or their history.
     let is_original = |manifest: &&Manifest| manifest.salvaged.is_none() && manifest.extracted.is_none();
     let covers = manifests.filter(|manifest| manifest.is_good()).filter(is_original).filter_map(|manifest| {
@@ -228,7 +228,7 @@ fn judge(data_dir: &OldDataDir, covering: Option<&str>, backup_list: &BackupList
         return Ok("left by an interrupted upload or restore".to_owned());
     }
     if let Some(sha256) = &data_dir.backup {
-        let mut manifests = backup_list.backups.iter().map(|kept| &kept.manifest);
+        let mut manifests = backup_list.backups.iter().map(|backup| &backup.manifest);
         return match manifests.find(|manifest| manifest.is_good() && manifest.sha256 == *sha256) {
             Some(manifest) => Ok(format!("made from backup {}", manifest.name)),
             None if data_dir.is_archive() => {

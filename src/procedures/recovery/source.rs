@@ -112,12 +112,12 @@ impl Conversion {
 
     /// The result, as far as it is known without the conversion. It keeps the path of `from`.
     pub fn preview(self, from: &StoredBackup) -> StoredBackup {
-        let mut kept = from.clone();
-        let manifest = &mut kept.manifest;
+        let mut backup = from.clone();
+        let manifest = &mut backup.manifest;
         manifest.name = self.name(&from.manifest.name);
         if !manifest.is_restorable() {
             (manifest.form, manifest.size) = (Form::Database, manifest.content.database_size);
-            (manifest.v2_data, manifest.forced, kept.is_forecast) = (false, None, true);
+            (manifest.v2_data, manifest.forced, backup.is_forecast) = (false, None, true);
         }
         let extracted = manifest.extracted.get_or_insert_default();
         extracted.from.clone_from(&from.manifest.name);
@@ -130,7 +130,7 @@ impl Conversion {
             Self::Logical => extracted.logical = true,
             Self::DisableAuth => (extracted.auth_disabled, manifest.content.auth) = (true, false),
         }
-        kept
+        backup
     }
 
     /// What the new backup contains, for messages.

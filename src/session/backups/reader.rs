@@ -109,26 +109,27 @@ impl<'a> BackupReader<'a> {
         ui.status(Some(&format!("Verifying {path}")));
         let opened = block_in_place(|| self.files.open_file(&path));
         ui.status(None);
-        let kept = opened.map_err(|error| unusable(&path, &error))?;
-        if let Some(warning) = kept.manifest.suspicion() {
+        let backup = opened.map_err(|error| unusable(&path, &error))?;
+        if let Some(warning) = backup.manifest.suspicion() {
             ui.warn(&warning);
         }
-        Ok(kept)
+        Ok(backup)
     }
 
     /// The named backup if it has the revision, or else the newest that has it. `flag` names a backup in the current command.
     pub(crate) fn find_at(&self, name: Option<&str>, wanted: Option<u64>, flag: &str) -> Result<StoredBackup, Failure> {
         let Some(wanted) = wanted else { return self.find(name) };
-        let newest = self.backup_list.backups.iter().find(|kept| !kept.manifest.is_altered());
+        let newest = self.backup_list.backups.iter().find(|backup| !backup.manifest.is_altered());
         let chosen = newest.map(|newest| revision::choose(&self.backup_list, newest, wanted).manifest.name.as_str());
-        let kept = self.find(name.or(chosen))?;
-        revision::check(&self.backup_list, &kept, wanted, flag).map(|()| kept)
+        let backup = self.find(name.or(chosen))?;
+        revision::check(&self.backup_list, &backup, wanted, flag).map(|()| backup)
     }
 
     /// The database of a backup as of a revision or at its last one, decrypted if need be.
-    pub(crate) fn open(&self, kept: &StoredBackup, revision: Option<u64>) -> Result<DatabasePart, Failure> {
-        let name = &kept.manifest.name;
-        let plain = self.backup_store(name).plain(kept).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+    pub(crate) fn open(&self, backup: &StoredBackup, revision: Option<u64>) -> Result<DatabasePart, Failure> {
+        let name = &backup.manifest.name;
+        let plain =
+            self.backup_store(name).plain(backup).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
         let opened = DatabasePart::open(plain.path()).and_then(|database| database.as_of(revision));
         opened.map_err(|damage| unreadable(name, &damage))
     }

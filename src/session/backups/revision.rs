@@ -16,7 +16,7 @@ fn newest_with<'s>(backup_list: &'s BackupList, like: &Manifest, revision: u64) 
         let is_same = like.source.cluster_id.zip(manifest.source.cluster_id).is_none_or(|(one, other)| one == other);
         is_same && manifest.is_good() && !manifest.is_altered() && manifest.revisions().contains(&revision)
     });
-    fitting.min_by_key(|kept| (kept.manifest.is_suspect(), kept.manifest.source.cluster_id.is_none()))
+    fitting.min_by_key(|backup| (backup.manifest.is_suspect(), backup.manifest.source.cluster_id.is_none()))
 }
 
 /// The backup to read if none is named: the newest with the revision, or else `newest`, the newest backup of the cluster.
@@ -25,8 +25,8 @@ pub(crate) fn choose<'s>(backup_list: &'s BackupList, newest: &'s StoredBackup, 
 }
 
 /// Refuses a revision that the backup does not have. `flag` names a backup in the current command; it is `backup` for a positional argument.
-pub(crate) fn check(backup_list: &BackupList, kept: &StoredBackup, revision: u64, flag: &str) -> Result<(), Failure> {
-    let (name, available) = (&kept.manifest.name, kept.manifest.revisions());
+pub(crate) fn check(backup_list: &BackupList, backup: &StoredBackup, revision: u64, flag: &str) -> Result<(), Failure> {
+    let (name, available) = (&backup.manifest.name, backup.manifest.revisions());
     if available.contains(&revision) {
         return Ok(());
     }
@@ -38,7 +38,7 @@ pub(crate) fn check(backup_list: &BackupList, kept: &StoredBackup, revision: u64
         Failure::refused(format!("cannot read revision {revision}: it is newer than the backup"))
             .cause(format!("The last revision in backup {name} is {}.", available.end()))
     };
-    Err(match newest_with(backup_list, &kept.manifest, revision) {
+    Err(match newest_with(backup_list, &backup.manifest, revision) {
         Some(other) => failure
             .cause(format!("The newest backup that has revision {revision} is {}.", other.manifest.name))
             .hint(format!("repeat this command with {flag} {}", other.manifest.name)),

@@ -33,7 +33,7 @@ impl Action for FileWrite {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (Some(path), Some(content)) = (self.path.known(), self.content.known()) else {
+        let (Some(path), Some(text)) = (self.path.known(), self.content.known()) else {
             return unknown("the path or the content is not known yet");
         };
         let stat = observations.stat(context.host_name(), path)?;
@@ -42,7 +42,7 @@ impl Action for FileWrite {
             None => return not_yet("not there"),
             _ => {}
         }
-        if stat.sha256.as_deref() != Some(sha256_hex(content.as_bytes()).as_str()) {
+        if stat.sha256.as_deref() != Some(sha256_hex(text.as_bytes()).as_str()) {
             return not_yet("it has other content");
         }
         if self.mode.as_ref().is_some_and(|mode| !same_mode(mode, &stat.mode)) {

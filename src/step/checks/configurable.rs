@@ -147,7 +147,7 @@ mod tests {
             settings: BTreeMap::new(),
         };
         with_context(|context| {
-            assert_eq!(condition.initial_cluster(context, None, "etcd-4"), "etcd-4=https://10.0.0.4:2380")
+            assert_eq!(condition.initial_cluster(context, None, "etcd-4"), "etcd-4=https://10.0.0.4:2380");
         });
     }
 }

@@ -9,21 +9,21 @@ fn a_cold_copy_is_as_old_as_its_copying_however_late_it_is_fetched() {
     let plan = planned(&world, &cluster, "backup-offline", &host).unwrap_or_else(|reason| panic!("{reason:#?}"));
     let taken = |world: &World| {
         let mut taken = None;
-        world.change_backups(|all| taken = all.first().map(|kept| kept.manifest.taken));
+        world.change_backups(|all| taken = all.first().map(|backup| backup.manifest.taken));
         taken.unwrap()
     };
-    let mut kept = KeptJournal::until(usize::MAX);
+    let mut backup = KeptJournal::until(usize::MAX);
     let at_once = world.fork();
-    carried_out(&at_once, &plan, &kept).unwrap();
+    carried_out(&at_once, &plan, &backup).unwrap();
     let copied =
         |record: &Record| matches!(&record.kind, EventKind::StepEnded { step, .. } if step == "host_work/stopped/take");
-    kept.most = kept.events.lock().unwrap().iter().position(copied).unwrap() + 1;
-    kept.events = Arc::default();
-    assert!(carried_out(&world, &plan, &kept).is_none(), "killed after the copy");
+    backup.most = backup.events.lock().unwrap().iter().position(copied).unwrap() + 1;
+    backup.events = Arc::default();
+    assert!(carried_out(&world, &plan, &backup).is_none(), "killed after the copy");
     world.revive();
     world.pass(Duration::from_hours(6));
-    kept.most = usize::MAX;
-    let ending = carried_out(&world, &plan, &kept).unwrap();
+    backup.most = usize::MAX;
+    let ending = carried_out(&world, &plan, &backup).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     assert_eq!(taken(&world), taken(&at_once));
 }
@@ -39,12 +39,12 @@ fn an_offline_backup_is_kept_if_the_member_does_not_recover() {
         }
         _ => false,
     };
-    let kept = killed_behind(&world, &plan, started);
+    let backup = killed_behind(&world, &plan, started);
     world.isolate_from_peers("etcd-1");
-    let ending = carried_out(&world, &plan, &kept).unwrap();
+    let ending = carried_out(&world, &plan, &backup).unwrap();
     assert_ne!(ending.outcome, RunOutcome::Done, "{ending:?}");
     let mut verified = Vec::new();
-    world.change_backups(|all| verified = all.iter().map(|kept| kept.manifest.is_good()).collect());
+    world.change_backups(|all| verified = all.iter().map(|backup| backup.manifest.is_good()).collect());
     assert_eq!(verified, [true], "{ending:?}");
 }
 

@@ -44,7 +44,7 @@ fn assert_refused(setting: &Setting, runbook: &str, parameters: Value, expected:
 
 fn newest_backup(world: &World) -> Manifest {
     let mut newest = None;
-    world.change_backups(|all| newest = all.last().map(|kept| kept.manifest.clone()));
+    world.change_backups(|all| newest = all.last().map(|backup| backup.manifest.clone()));
     newest.unwrap()
 }
 

@@ -74,7 +74,7 @@ fn collect_warnings(scenario: &Scenario, world: &World, departed: &[String]) -> 
                 observe::execute_query(&Query::BackupStore(BackupStoreOp::List), cluster, world, TIMEOUT).await;
             let store = listed.read::<BackupList>().unwrap();
             // Unlike the real store, the simulation does not verify the safety copy of a survivor while it fetches it.
-            if store.regular().any(|kept| kept.manifest.verified.is_some()) {
+            if store.regular().any(|backup| backup.manifest.verified.is_some()) {
                 found.extend(backup::problems::problems(store, None, world.now()));
             }
             found

@@ -151,7 +151,7 @@ impl CallExecutor<'_, '_, '_> {
         // Most waits end within seconds and need no progress queries.
         if now >= add_duration(tracker.progress_observations.1, PROGRESS_INTERVAL) {
             let watch = |watched: &Observations| {
-                conditions.0.iter().for_each(|one| drop(one.progress(&context, observations, watched)))
+                conditions.0.iter().for_each(|one| drop(one.progress(&context, observations, watched)));
             };
             tracker.progress_observations = (self.driver.observe(watch).await.1, now);
         }

@@ -45,10 +45,10 @@ impl Checker<'_> {
         match parameter.default_value(&self.runbook.parameters) {
             None => {}
             Some(DefaultValue::Value(value)) => {
-                self.check_default_value(parameter, &value, &child_pointer(&pointer, "default"))
+                self.check_default_value(parameter, &value, &child_pointer(&pointer, "default"));
             }
             Some(DefaultValue::Expression(text)) => {
-                self.check_parameter_expression(name, parameter, &text, &child_pointer(&pointer, "default"))
+                self.check_parameter_expression(name, parameter, &text, &child_pointer(&pointer, "default"));
             }
         }
         if let Some(text) = &parameter.suggest {

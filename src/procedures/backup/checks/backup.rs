@@ -80,7 +80,7 @@ impl BackupIs {
         }
         // The newest comes first.
         let backup_store = backup_store.filter(|_| self.restorable);
-        let mut all = backup_store.into_iter().flat_map(BackupList::regular).map(|kept| &kept.manifest);
+        let mut all = backup_store.into_iter().flat_map(BackupList::regular).map(|backup| &backup.manifest);
         let earlier = all.find(|manifest| {
             let is_restorable = manifest.is_restorable() || manifest.is_cold();
             let is_same = manifest.source.cluster_id == damaged.source.cluster_id;
@@ -119,15 +119,15 @@ impl Condition for BackupIs {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let name = self.is.known_text();
-        let kept = if self.verified { observations.checked_backup(name) } else { observations.backup(name) };
+        let backup = if self.verified { observations.checked_backup(name) } else { observations.backup(name) };
         // For the hint and the lineage.
         let backup_store =
             (self.verified || self.known.is_some()).then(|| observations.backup_list()).and_then(Result::ok);
-        let Some(kept) = kept? else {
+        let Some(backup) = backup? else {
             let saw = format!("there is no backup {name}");
             return refuse(saw, "etcdops backups list");
         };
-        let (manifest, undecryptable) = (&kept.manifest, &kept.undecryptable);
+        let (manifest, undecryptable) = (&backup.manifest, &backup.undecryptable);
         let name = &manifest.name;
         if let Some(damage) = manifest.damage.as_ref().filter(|_| !self.asks_only_whose()) {
             return refuse(
@@ -194,9 +194,9 @@ mod tests {
         let ours =
             BackupIs { of_cluster: Some("2b".to_owned()), verified: false, restorable: false, ..verified.clone() };
         let both = BackupIs { of_cluster: Some("2b".to_owned()), ..verified.clone() };
-        let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
-        kept.manifest.damage = Some("page 3".to_owned());
-        let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept))))];
+        let mut backup = sample("b", jiff::Timestamp::UNIX_EPOCH);
+        backup.manifest.damage = Some("page 3".to_owned());
+        let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(backup))))];
         with_context(|context| {
             let acceptable =
                 [&verified, &ours, &both].map(|condition| condition.can_override(context, &Observations::default()));
@@ -231,9 +231,9 @@ mod tests {
             of_ids: Vec::new(),
             known: None,
         };
-        let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
-        kept.manifest.source.cluster_id = None;
-        let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept))))];
+        let mut backup = sample("b", jiff::Timestamp::UNIX_EPOCH);
+        backup.manifest.source.cluster_id = None;
+        let observations = [Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(backup))))];
         with_context(|context| {
             assert!(whose.can_override(context, &Observations::default()));
             let Err(Unmet::Failed { detail, .. }) = whose.evaluate_with(context, &observations) else {

@@ -93,7 +93,7 @@ impl BackupPrune {
 /// present one: other backups with a later date have a wrong date.
 fn expired_in(backup_list: &BackupList, run: &RunId, keep: &Keep) -> Vec<String> {
     let own = || {
-        let all = backup_list.backups.iter().map(|kept| &kept.manifest);
+        let all = backup_list.backups.iter().map(|backup| &backup.manifest);
         all.filter(|manifest| manifest.run.as_ref() == Some(run))
     };
     let now = own().map(|manifest| manifest.taken).max().or(run.latest_start_time());
@@ -127,9 +127,9 @@ mod tests {
         let now: Timestamp = "2026-11-20T12:30:00Z".parse().unwrap();
         let run = RunId::from_parts(now, 7);
         let backups = (-3..4).map(|hours| {
-            let mut kept = sample(&format!("b{hours}"), now - SignedDuration::from_hours(hours));
-            kept.manifest.run = (hours == 0).then(|| run.clone());
-            kept
+            let mut backup = sample(&format!("b{hours}"), now - SignedDuration::from_hours(hours));
+            backup.manifest.run = (hours == 0).then(|| run.clone());
+            backup
         });
         let backup_list = BackupList { backups: backups.collect(), broken: Vec::new() };
         let keep = Keep { last: Some(2), ..Keep::default() };

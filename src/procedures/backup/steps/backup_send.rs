@@ -109,9 +109,9 @@ fn places<'a>(context: &StepContext<'a>) -> impl Iterator<Item = &'a str> {
 }
 
 /// The last update of this place succeeded, and included the newest complete backup.
-fn is_current(record: &Sent, place: &str, backup_store: &BackupList) -> bool {
-    let newest = |kept: &&StoredBackup| kept.manifest.is_good() && kept.manifest.is_original();
-    let newest = backup_store.backups.iter().find(newest).map(|kept| &kept.manifest.name);
+fn is_current(record: &Sent, place: &str, backup_list: &BackupList) -> bool {
+    let newest = |backup: &&StoredBackup| backup.manifest.is_good() && backup.manifest.is_original();
+    let newest = backup_list.backups.iter().find(newest).map(|backup| &backup.manifest.name);
     let known = record.places.get(place).filter(|known| known.failed.is_none());
     known.is_some_and(|known| newest.is_none_or(|name| known.backups.contains(name)))
 }

@@ -47,11 +47,11 @@ const OUTPUT: &[Output] = &[
 ];
 
 /// The output of a backup for later steps.
-pub(super) fn output(kept: &StoredBackup) -> Value {
-    let manifest = &kept.manifest;
+pub(super) fn output(backup: &StoredBackup) -> Value {
+    let manifest = &backup.manifest;
     json!({
         "name": manifest.name,
-        "path": kept.path,
+        "path": backup.path,
         "size": manifest.size,
         "sha256": manifest.sha256,
         "revision": manifest.content.revision,

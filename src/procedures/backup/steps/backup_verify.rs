@@ -41,17 +41,17 @@ impl Action for BackupVerify {
 
     /// Any verification by this run counts, also the one when the backup was taken.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let Some(kept) = observations.backup(self.backup.known_text())? else {
+        let Some(backup) = observations.backup(self.backup.known_text())? else {
             return conflict(format!("there is no backup {}", self.backup.known_text()));
         };
-        let manifest = &kept.manifest;
+        let manifest = &backup.manifest;
         if let Some(damage) = &manifest.damage {
             return conflict(format!("backup {} is damaged: {damage}", manifest.name));
         }
         match &manifest.verified {
             Some(verified) if verified.run.as_ref() == Some(context.run) && (!self.boot || verified.boot.is_some()) => {
                 let boot = verified.boot.as_ref().filter(|_| self.boot);
-                let mut output = output(kept);
+                let mut output = output(backup);
                 let digest = verified.digest.map_or_else(String::new, |digest| format!(", {} matches", digest.name()));
                 let boot = boot.map_or_else(String::new, BootVerification::describe);
                 output[SUMMARY_KEY] = json!(format!("all pages intact{digest}{boot}{}", alarm_note(manifest)));

@@ -63,39 +63,39 @@ fn reports_disk_full(output: &str) -> bool {
 impl BackupStore {
     pub(super) async fn boot(
         &self,
-        kept: &StoredBackup,
+        backup: &StoredBackup,
         watch: &dyn ProgressSink,
     ) -> Result<BootVerification, BootFailure> {
-        let tools = tools::find(kept, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
+        let tools = tools::find(backup, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
         // etcd's binaries can open the file by its path as long as `plain` exists.
-        let plain = self.plain(kept).map_err(BootFailure::Failed)?;
+        let plain = self.plain(backup).map_err(BootFailure::Failed)?;
         let parent = workspace(&self.dir);
         draft::remove_stale_drafts(&parent);
         let draft = DirDraft::begin(&parent, &format!("boot-{}", RunId::new(clock::now())))
             .map_err(|error| BootFailure::Failed(file_error(WHAT, &error)))?;
         let mut file = plain.path().to_owned();
         if parent != self.dir && file.starts_with(&self.dir) {
-            file = tokio::task::block_in_place(|| link_or_copy(kept, &draft.dir().join("backup")))
+            file = tokio::task::block_in_place(|| link_or_copy(backup, &draft.dir().join("backup")))
                 .map_err(|error| BootFailure::Failed(disk_error(WHAT, draft.dir(), &error)))?;
         }
-        let kept = &StoredBackup::new(kept.manifest.clone(), file.display().to_string());
+        let backup = &StoredBackup::new(backup.manifest.clone(), file.display().to_string());
         watch.line("restoring the backup into a temporary directory");
-        process::restore(kept, draft.dir(), &tools).await?;
+        process::restore(backup, draft.dir(), &tools).await?;
         watch.line("starts etcd from it");
         let mut etcd = process::BootedEtcd::from(draft.dir(), &tools)?;
         let served = etcd.serves().await?;
-        compare(kept, &tools, served, draft.dir()).await
+        compare(backup, &tools, served, draft.dir()).await
     }
 }
 
 /// Compares what etcd serves with the manifest, and with our own hash of the file.
 async fn compare(
-    kept: &StoredBackup,
+    backup: &StoredBackup,
     tools: &Tools,
     served: ServedContent,
     dir: &Path,
 ) -> Result<BootVerification, BootFailure> {
-    let content = &kept.manifest.content;
+    let content = &backup.manifest.content;
     let revision = content.store_revision();
     // The log may have more than the database next to it, and leases may end in the meantime.
     if served.revision < revision || (served.revision == revision && served.keys != content.keys) {
@@ -108,7 +108,7 @@ async fn compare(
         .await
         .map_err(|reason| BootFailure::failed(format!("etcd {} was asked for its hash: {reason}", tools.version)))?;
     if let Some(theirs) = theirs
-        && let Some(ours) = own_hash(kept, revision, theirs).await.map_err(BootFailure::Failed)?
+        && let Some(ours) = own_hash(backup, revision, theirs).await.map_err(BootFailure::Failed)?
         && ours != theirs.hash
     {
         return Err(BootFailure::Damage(format!(

@@ -155,10 +155,10 @@ impl ObjectBucket {
             Err(object_store::Error::NotFound { .. }) => None,
             response => Some(response.map_err(|error| self.failed(&what, &error))?.size),
         };
-        let kept = self.kept(manifest, file);
-        match &kept.manifest.damage {
+        let backup = self.kept(manifest, file);
+        match &backup.manifest.damage {
             Some(damage) => Err(useless(damage.clone())),
-            None => Ok(Some(kept)),
+            None => Ok(Some(backup)),
         }
     }
 
@@ -219,12 +219,12 @@ impl ObjectBucket {
     /// Downloads the file of a copy and returns its SHA-256.
     pub(super) async fn get(
         &self,
-        kept: &StoredBackup,
+        backup: &StoredBackup,
         goal: std::fs::File,
         watch: &dyn ProgressSink,
     ) -> Result<String, CallError> {
-        let what = format!("fetch backup {}", kept.manifest.name);
-        let path = self.path(&[&kept.manifest.name, &kept.manifest.file])?;
+        let what = format!("fetch backup {}", backup.manifest.name);
+        let path = self.path(&[&backup.manifest.name, &backup.manifest.file])?;
         let response = self.store.get(&path).await;
         let response = response.map_err(|error| self.failed(&what, &error))?;
         let on_disk = |error: std::io::Error| {

@@ -71,29 +71,29 @@ impl BackupStore {
     /// The manifest with the result of a new check.
     async fn examine(
         &self,
-        kept: &StoredBackup,
+        backup: &StoredBackup,
         boot: bool,
         run: Option<&RunId>,
         watch: &dyn ProgressSink,
     ) -> Result<Manifest, CallError> {
-        let mut checked = self.checked(kept).await?;
-        let mut boot_result = kept.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
-        let is_closed = kept.manifest.encrypted.is_some() && checked.plain.is_none();
-        if is_closed && kept.manifest.was_taken_damaged() {
-            return Ok(kept.manifest.clone());
+        let mut checked = self.checked(backup).await?;
+        let mut boot_result = backup.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
+        let is_closed = backup.manifest.encrypted.is_some() && checked.plain.is_none();
+        if is_closed && backup.manifest.was_taken_damaged() {
+            return Ok(backup.manifest.clone());
         }
         if boot && checked.damage.is_none() && is_closed {
             boot_result =
                 Some(BootVerification::NotTried("it is encrypted, and the private key is not here".to_owned()));
         } else if boot && checked.damage.is_none() {
-            match self.boot(kept, watch).await {
+            match self.boot(backup, watch).await {
                 Ok(found) => boot_result = Some(found),
                 Err(BootFailure::NotTried(reason)) => boot_result = Some(BootVerification::NotTried(reason)),
                 Err(BootFailure::Damage(reason)) => checked.damage = Some(reason),
                 Err(BootFailure::Failed(error)) => return Err(error),
             }
         }
-        let mut manifest = Manifest { damage: checked.damage, ..kept.manifest.clone() };
+        let mut manifest = Manifest { damage: checked.damage, ..backup.manifest.clone() };
         if manifest.damage.is_none() {
             // This digest was computed in the same pass as a matching SHA-256, so it is equally trustworthy.
             manifest.blake3 = manifest.blake3.or(checked.blake3);
@@ -111,49 +111,49 @@ impl BackupStore {
 
     /// One backup whose file was compared with its digest. Damage is recorded if this disk can be written.
     pub(super) async fn find_checked(&self, name: &str) -> Result<Option<StoredBackup>, CallError> {
-        let Some(mut kept) = backup_list::find(&self.dir, name)? else {
+        let Some(mut backup) = backup_list::find(&self.dir, name)? else {
             return Ok(None);
         };
-        if kept.manifest.damage.is_some() {
-            return Ok(Some(kept));
+        if backup.manifest.damage.is_some() {
+            return Ok(Some(backup));
         }
-        let path = Path::new(&kept.path);
-        kept.manifest.damage = match &kept.manifest.encrypted {
+        let path = Path::new(&backup.path);
+        backup.manifest.damage = match &backup.manifest.encrypted {
             Some(encrypted) => changed(path, encrypted).await?,
-            None => checked(&kept.manifest, path).await?.damage,
+            None => checked(&backup.manifest, path).await?.damage,
         };
-        if kept.manifest.damage.is_some() {
+        if backup.manifest.damage.is_some() {
             // The caller learns of the damage in any case.
-            let _ = update_manifest(&self.dir, name, |stored| stored.damage.clone_from(&kept.manifest.damage));
-        } else if kept.manifest.content.clients.is_none() && kept.manifest.is_restorable() {
-            kept.manifest.content.clients = self.client_data(&kept).await;
+            let _ = update_manifest(&self.dir, name, |stored| stored.damage.clone_from(&backup.manifest.damage));
+        } else if backup.manifest.content.clients.is_none() && backup.manifest.is_restorable() {
+            backup.manifest.content.clients = self.client_data(&backup).await;
         }
-        Ok(Some(kept))
+        Ok(Some(backup))
     }
 
     /// Reads the summary that the manifests of older versions lack. `None`: the backup cannot be decrypted here.
-    async fn client_data(&self, kept: &StoredBackup) -> Option<ClientData> {
-        let (backup_store, kept) = (self.clone(), kept.clone());
+    async fn client_data(&self, backup: &StoredBackup) -> Option<ClientData> {
+        let (backup_store, backup) = (self.clone(), backup.clone());
         let read = move || {
-            let plain = backup_store.plain(&kept).ok()?;
+            let plain = backup_store.plain(&backup).ok()?;
             content_of(&DatabasePart::open(plain.path()).ok()?).ok()?.clients
         };
         tokio::task::spawn_blocking(read).await.ok()?
     }
 
     /// Checks the file of an encrypted backup against its digest, and then its content, if there is a private key for it.
-    async fn checked(&self, kept: &StoredBackup) -> Result<CheckResult, CallError> {
-        let path = Path::new(&kept.path);
-        let Some(encrypted) = &kept.manifest.encrypted else {
-            return checked(&kept.manifest, self.plain(kept)?.path()).await;
+    async fn checked(&self, backup: &StoredBackup) -> Result<CheckResult, CallError> {
+        let path = Path::new(&backup.path);
+        let Some(encrypted) = &backup.manifest.encrypted else {
+            return checked(&backup.manifest, self.plain(backup)?.path()).await;
         };
         let damaged = |reason: String| CheckResult::new(Compared::Blake3, Some(reason));
         if let Some(reason) = changed(path, encrypted).await? {
             return Ok(damaged(reason));
         }
-        match tokio::task::block_in_place(|| self.plain(kept)) {
+        match tokio::task::block_in_place(|| self.plain(backup)) {
             Ok(plain) => {
-                let found = checked(&kept.manifest, plain.path()).await?;
+                let found = checked(&backup.manifest, plain.path()).await?;
                 Ok(CheckResult { plain: Some(plain), ..found })
             }
             Err(error) if error.fault == Fault::Auth => Ok(CheckResult::new(Compared::Blake3, None)),
@@ -165,8 +165,8 @@ impl BackupStore {
     /// Clears the suspect mark of each backup for which `is_cleared` holds, and returns their names.
     pub fn clear_suspect_marks(&self, is_cleared: impl Fn(&Manifest) -> bool) -> Result<Vec<String>, CallError> {
         let mut names = Vec::new();
-        for kept in backup_list::list(&self.dir)?.backups.into_iter().filter(|kept| is_cleared(&kept.manifest)) {
-            let cleared = update_manifest(&self.dir, &kept.manifest.name, |stored| stored.source.agreement = None)?;
+        for backup in backup_list::list(&self.dir)?.backups.into_iter().filter(|backup| is_cleared(&backup.manifest)) {
+            let cleared = update_manifest(&self.dir, &backup.manifest.name, |stored| stored.source.agreement = None)?;
             names.extend(cleared.filter(|manifest| !manifest.is_suspect()).map(|manifest| manifest.name));
         }
         Ok(names)

@@ -11,15 +11,15 @@ use crate::etcd_files::{Damage, StoredBackup};
 use crate::op::CallError;
 
 impl BackupStore {
-    pub(super) async fn leased_keys(&self, kept: &StoredBackup) -> Result<Leased, CallError> {
-        self.read_database(kept, Leased::read).await
+    pub(super) async fn leased_keys(&self, backup: &StoredBackup) -> Result<Leased, CallError> {
+        self.read_database(backup, Leased::read).await
     }
 
     /// Empty if the database is too large to read within a minute.
-    pub(super) async fn recent_writes(&self, kept: &StoredBackup) -> Result<Vec<WriteDigest>, CallError> {
+    pub(super) async fn recent_writes(&self, backup: &StoredBackup) -> Result<Vec<WriteDigest>, CallError> {
         let read =
             |source: &DatabasePart| summary::read(source, ReadingDepth::All(Instant::now() + Duration::from_secs(60)));
-        Ok(self.read_database(kept, read).await?.recent_writes)
+        Ok(self.read_database(backup, read).await?.recent_writes)
     }
 
     async fn read_database<T: Send + 'static>(

@@ -42,20 +42,20 @@ impl BackupStore {
     /// because the copy may leave this machine.
     pub(super) fn duplicate(
         &self,
-        kept: StoredBackup,
+        backup: StoredBackup,
         draft: DirDraft,
         what: &str,
         watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
-        let (from, dir) = (Path::new(&kept.path), draft.dir());
+        let (from, dir) = (Path::new(&backup.path), draft.dir());
         let copy = || -> io::Result<(File, String)> {
             let source = directory::open(from)?;
             let total = source.metadata()?.len();
             copy_into(source, total, dir, watch)
         };
         let (file, digest) = copy().map_err(|error| not_copied(what, (from, dir), &error))?;
-        check_digest(&kept, &digest, what)?;
-        let mut manifest = kept.manifest;
+        check_digest(&backup, &digest, what)?;
+        let mut manifest = backup.manifest;
         if manifest.encrypted.is_some() {
             let path = dir.join(&manifest.file);
             unnamed_file::link(&file, &path).map_err(|error| not_copied(what, (from, &path), &error))?;

@@ -16,9 +16,9 @@ impl BackupStore {
         watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
         let what = format!("copy backup {from} with authentication disabled");
-        let kept = self.kept(from, &what)?;
+        let backup = self.kept(from, &what)?;
         let draft = self.begin(name, &what)?;
-        let plain = self.plain(&kept)?;
+        let plain = self.plain(&backup)?;
         watch.line("copying the database");
         let source = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
         let dir = draft.dir();
@@ -27,12 +27,12 @@ impl BackupStore {
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
         let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;
         let counts = |content: &BackupContent| (content.revision, content.keys, content.entries, content.users);
-        if found.content.auth || counts(&found.content) != counts(&kept.manifest.content) {
+        if found.content.auth || counts(&found.content) != counts(&backup.manifest.content) {
             return Err(refused(&what, "the copy does not match the backup"));
         }
-        let before = kept.manifest.extracted.clone().unwrap_or_default();
-        let extracted = Extracted { auth_disabled: true, from: kept.manifest.name.clone(), ..before };
-        let made = Derived { name, file: &file, found, extracted, from: kept.manifest };
+        let before = backup.manifest.extracted.clone().unwrap_or_default();
+        let extracted = Extracted { auth_disabled: true, from: backup.manifest.name.clone(), ..before };
+        let made = Derived { name, file: &file, found, extracted, from: backup.manifest };
         self.store_derived(made, draft, &what, watch)
     }
 }

@@ -100,20 +100,20 @@ impl BackupStore {
     }
 
     /// The content of a backup. Parallel callers share one decrypted file.
-    pub(crate) fn plain(&self, kept: &StoredBackup) -> Result<Plain, CallError> {
-        if let Some(file) = self.unpacked(kept) {
+    pub(crate) fn plain(&self, backup: &StoredBackup) -> Result<Plain, CallError> {
+        if let Some(file) = self.unpacked(backup) {
             return Plain::of_unnamed(file);
         }
-        if kept.manifest.encrypted.is_none() {
-            return Ok(Plain { path: PathBuf::from(&kept.path), _file: None });
+        if backup.manifest.encrypted.is_none() {
+            return Ok(Plain { path: PathBuf::from(&backup.path), _file: None });
         }
         let mut decrypted = lock(&self.decrypted);
-        let known = decrypted.get(&kept.path).and_then(Weak::upgrade);
+        let known = decrypted.get(&backup.path).and_then(Weak::upgrade);
         let file = match known {
             Some(file) => file,
             None => {
-                let file = Arc::new(self.decrypt(kept)?);
-                decrypted.insert(kept.path.clone(), Arc::downgrade(&file));
+                let file = Arc::new(self.decrypt(backup)?);
+                decrypted.insert(backup.path.clone(), Arc::downgrade(&file));
                 file
             }
         };
@@ -127,44 +127,45 @@ impl BackupStore {
         let name = dir.and_then(Path::file_name).and_then(|name| name.to_str());
         let Some(name) = name else { return Ok(None) };
         match backup_list::find(&self.dir, name)? {
-            Some(kept) if kept.path == path && kept.manifest.encrypted.is_some() => self.plain(&kept).map(Some),
+            Some(backup) if backup.path == path && backup.manifest.encrypted.is_some() => self.plain(&backup).map(Some),
             _ => Ok(None),
         }
     }
 
     /// Tries to decrypt the beginning of the file; the error says what is missing.
-    pub fn can_decrypt(&self, kept: &StoredBackup) -> Result<(), CallError> {
-        if kept.manifest.encrypted.is_none() {
+    pub fn can_decrypt(&self, backup: &StoredBackup) -> Result<(), CallError> {
+        if backup.manifest.encrypted.is_none() {
             return Ok(());
         }
-        self.open(kept).map(drop)
+        self.open(backup).map(drop)
     }
 
-    fn open(&self, kept: &StoredBackup) -> Result<Box<dyn Read>, CallError> {
-        unnamed_file::check_paths_supported().map_err(|error| failed(kept, Fault::Unsupported, &error.to_string()))?;
-        let file = directory::open(&kept.path)
-            .map_err(|error| failed(kept, Fault::from_disk_error(&error), &error.to_string()))?;
-        let keys = self.private_keys().map_err(|reason| failed(kept, Fault::Auth, &reason))?;
+    fn open(&self, backup: &StoredBackup) -> Result<Box<dyn Read>, CallError> {
+        unnamed_file::check_paths_supported()
+            .map_err(|error| failed(backup, Fault::Unsupported, &error.to_string()))?;
+        let file = directory::open(&backup.path)
+            .map_err(|error| failed(backup, Fault::from_disk_error(&error), &error.to_string()))?;
+        let keys = self.private_keys().map_err(|reason| failed(backup, Fault::Auth, &reason))?;
         decrypt(file, &keys).map_err(|reason| {
             let fault = match reason {
                 DecryptionError::Damaged(_) => Fault::InvalidResponse,
                 _ => Fault::Auth,
             };
-            failed(kept, fault, &reason.to_string())
+            failed(backup, fault, &reason.to_string())
         })
     }
 
-    fn decrypt(&self, kept: &StoredBackup) -> Result<File, CallError> {
-        let on_disk = |error: &io::Error| failed(kept, Fault::from_disk_error(error), &error.to_string());
-        let mut content = self.open(kept)?;
-        if kept.manifest.encrypted.as_ref().is_some_and(|encrypted| encrypted.compressed) {
+    fn decrypt(&self, backup: &StoredBackup) -> Result<File, CallError> {
+        let on_disk = |error: &io::Error| failed(backup, Fault::from_disk_error(error), &error.to_string());
+        let mut content = self.open(backup)?;
+        if backup.manifest.encrypted.as_ref().is_some_and(|encrypted| encrypted.compressed) {
             content = Box::new(zstd::Decoder::new(content).map_err(|error| on_disk(&error))?);
         }
         let file = unnamed_file::create(&nearest_existing_dir(&self.dir)).map_err(|error| on_disk(&error))?;
         io::copy(&mut content, &mut &file).map_err(|error| match error.kind() {
             // age reports a changed or missing part with these kinds.
             io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => {
-                failed(kept, Fault::InvalidResponse, &format!("it is damaged: {error}"))
+                failed(backup, Fault::InvalidResponse, &format!("it is damaged: {error}"))
             }
             _ => on_disk(&error),
         })?;
@@ -172,16 +173,16 @@ impl BackupStore {
     }
 }
 
-fn failed(kept: &StoredBackup, fault: Fault, reason: &str) -> CallError {
-    let what = format!("decrypt backup {}", kept.manifest.name);
-    let to = kept.manifest.encrypted.iter().flat_map(|encrypted| &encrypted.to);
+fn failed(backup: &StoredBackup, fault: Fault, reason: &str) -> CallError {
+    let what = format!("decrypt backup {}", backup.manifest.name);
+    let to = backup.manifest.encrypted.iter().flat_map(|encrypted| &encrypted.to);
     let to: Vec<&str> = to.map(|key| key_comment(key)).collect();
     let reason = match fault {
         Fault::Auth => format!("{reason}; it is encrypted to {}; {HOW}", to.join(", ")),
         _ => reason.to_owned(),
     };
     // Nothing was sent to a host yet.
-    CallError { maybe_done: false, ..CallError::new(fault, what, &kept.path, reason) }
+    CallError { maybe_done: false, ..CallError::new(fault, what, &backup.path, reason) }
 }
 
 /// The comment of an ssh key, which usually names its owner; other keys unchanged.

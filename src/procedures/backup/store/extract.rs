@@ -24,25 +24,25 @@ impl BackupStore {
     /// content. If only the log has the last writes and leaves no doubt about them, they are in the new database as well.
     pub(super) fn extract(&self, from: &str, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
         let what = format!("extract the database from backup {from}");
-        let kept = self.kept(from, &what)?;
+        let backup = self.kept(from, &what)?;
         let refused = |reason: String| super::refused(&what, reason);
-        if kept.manifest.is_restorable() {
+        if backup.manifest.is_restorable() {
             return Err(refused(format!(
                 "it is a file that a restore takes already: etcdops recover --from-backup {from}"
             )));
         }
         let draft = self.begin(name, &what)?;
         watch.line("reads the archive");
-        let plain = self.plain(&kept)?;
+        let plain = self.plain(&backup)?;
         let archive = plain.path();
-        let (inspected, entries) = read(archive, &kept.manifest)?;
-        if let Some(reason) = difference(&kept.manifest, &inspected) {
+        let (inspected, entries) = read(archive, &backup.manifest)?;
+        if let Some(reason) = difference(&backup.manifest, &inspected) {
             return Err(refused(format!("it is damaged: {reason}")));
         }
         let entry = match entries.iter().find(|entry| entry.path == DATABASE) {
-            None => return Err(refused(v2_restore_hint(&kept, "it holds only what `etcdctl backup` made"))),
+            None => return Err(refused(v2_restore_hint(&backup, "it holds only what `etcdctl backup` made"))),
             Some(_) if only_v2(&inspected) => {
-                return Err(refused(v2_restore_hint(&kept, "it holds data of the v2 API alone")));
+                return Err(refused(v2_restore_hint(&backup, "it holds data of the v2 API alone")));
             }
             Some(entry) => entry,
         };
@@ -66,9 +66,9 @@ impl BackupStore {
         let Unapplied { committed, uncertain } = inspected.unapplied;
         let (applied_entries, missing_entries, uncertain_entries) =
             if has_log { (committed + uncertain, 0, 0) } else { (0, committed, uncertain) };
-        let from = kept.manifest.name.clone();
+        let from = backup.manifest.name.clone();
         let extracted = Extracted { from, applied_entries, missing_entries, uncertain_entries, ..Extracted::default() };
-        let made = Derived { name, file: &file, found, extracted, from: kept.manifest };
+        let made = Derived { name, file: &file, found, extracted, from: backup.manifest };
         self.store_derived(made, draft, &what, watch)
     }
 }
@@ -108,7 +108,7 @@ fn only_v2(inspected: &Inspected) -> bool {
     inspected.v2_data && inspected.content.keys == 0
 }
 
-fn v2_restore_hint(kept: &StoredBackup, what: &str) -> String {
-    let name = &kept.manifest.name;
+fn v2_restore_hint(backup: &StoredBackup, what: &str) -> String {
+    let name = &backup.manifest.name;
     format!("{what}: etcdops recover --from-backup {name} brings that back")
 }

@@ -189,19 +189,19 @@ fn free(dir: &Path, name: &str) -> String {
 
 /// The undamaged backup with the same content as this one.
 fn same_content<'s>(backup_list: &'s BackupList, own: &Manifest) -> Option<&'s StoredBackup> {
-    let mut intact = backup_list.backups.iter().filter(|kept| kept.manifest.damage.is_none());
-    intact.find(|kept| kept.manifest.sha256 == own.sha256)
+    let mut intact = backup_list.backups.iter().filter(|backup| backup.manifest.damage.is_none());
+    intact.find(|backup| backup.manifest.sha256 == own.sha256)
 }
 
 /// The backup with the same bytes.
 fn twin<'s>(backup_list: &'s BackupList, file: &File) -> io::Result<Option<&'s StoredBackup>> {
     let size = file.metadata()?.len();
-    let alike = || backup_list.backups.iter().filter(|kept| kept.manifest.size == size);
+    let alike = || backup_list.backups.iter().filter(|backup| backup.manifest.size == size);
     if alike().next().is_none() {
         return Ok(None);
     }
     let (digest, _) = sha256_reader(from_start(file)?)?;
-    Ok(alike().find(|kept| kept.manifest.sha256 == digest))
+    Ok(alike().find(|backup| backup.manifest.sha256 == digest))
 }
 
 pub(super) fn from_start(file: &File) -> io::Result<File> {
@@ -258,11 +258,11 @@ fn at_rest(file: &File) -> Result<(), String> {
 }
 
 /// Fails if the file of this backup has another digest than the known one.
-pub(super) fn check_digest(kept: &StoredBackup, digest: &str, what: &str) -> Result<(), CallError> {
-    let known = stored_sha256(&kept.manifest);
+pub(super) fn check_digest(backup: &StoredBackup, digest: &str, what: &str) -> Result<(), CallError> {
+    let known = stored_sha256(&backup.manifest);
     if digest == known {
         return Ok(());
     }
     let reason = format!("its SHA-256 is {digest}, not {known}: it is damaged");
-    Err(damaged_error(what.to_owned(), kept.path.clone(), reason))
+    Err(damaged_error(what.to_owned(), backup.path.clone(), reason))
 }

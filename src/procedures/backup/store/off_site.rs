@@ -98,11 +98,11 @@ impl BackupStore {
     ) -> Result<(), CallError> {
         let bucket = self.bucket(place).await?;
         let mut listing = self.list_bucket(&bucket).await?;
-        let backup_store = self.list_protected()?;
+        let backup_list = self.list_protected()?;
         let now = clock::now();
-        let due = due(&backup_store.backups, &listing.backup_list.backups, place.rules(&self.keep), now);
+        let due = due(&backup_list.backups, &listing.backup_list.backups, place.rules(&self.keep), now);
         let mut expired = due.deletions(&listing.abandoned(now));
-        let send = due.send.iter().filter_map(|name| backup_store.find(name));
+        let send = due.send.iter().filter_map(|name| backup_list.find(name));
         let mut result = self.upload_all(&bucket, send.collect(), &mut listing, watch).await;
         if result.is_ok() && !due.send.is_empty() && !expired.is_empty() {
             // A run may have begun during the uploads.
@@ -165,20 +165,20 @@ impl BackupStore {
     async fn upload(
         &self,
         bucket: &ObjectBucket,
-        kept: &StoredBackup,
+        backup: &StoredBackup,
         watch: &dyn ProgressSink,
     ) -> Result<Manifest, CallError> {
-        let what = format!("copy backup {}", kept.manifest.name);
-        let path = Path::new(&kept.path);
-        if kept.manifest.encrypted.is_some() {
-            bucket.put(path, &kept.manifest, watch).await?;
-            return Ok(kept.manifest.clone());
+        let what = format!("copy backup {}", backup.manifest.name);
+        let path = Path::new(&backup.path);
+        if backup.manifest.encrypted.is_some() {
+            bucket.put(path, &backup.manifest, watch).await?;
+            return Ok(backup.manifest.clone());
         }
-        let mut manifest = kept.manifest.clone();
+        let mut manifest = backup.manifest.clone();
         let found = digest(path).await?.map_err(|damage| unreadable(path, damage))?;
         if manifest.blake3.as_ref().is_some_and(|known| *known != found) {
             let reason = format!("its BLAKE3 is {found}, not the known one: it is damaged here, and was not copied");
-            return Err(CallError::new(Fault::Refused, what, &kept.path, reason));
+            return Err(CallError::new(Fault::Refused, what, &backup.path, reason));
         }
         let name = format!("{}.copy", manifest.name);
         let draft = DirDraft::begin(&self.dir, &name).map_err(|error| file_error(&what, &error))?;
@@ -195,20 +195,20 @@ impl BackupStore {
     /// Downloads a backup from the first location with an intact copy, unless the local backup is intact.
     pub(super) async fn bring(&self, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
         let what = format!("fetch backup {name}");
-        if let Some(kept) = self.find_checked(name).await?
-            && kept.manifest.damage.is_none()
+        if let Some(backup) = self.find_checked(name).await?
+            && backup.manifest.damage.is_none()
         {
-            return Ok(kept);
+            return Ok(backup);
         }
         let mut failed = None;
         for place in &self.off_site {
             match self.bring_from(place, name, watch).await {
-                Ok(Some(kept)) => {
+                Ok(Some(backup)) => {
                     // The record only informs `health`, and must not stop a recovery.
-                    if let Err(error) = self.record_fetched(place, &kept.manifest, watch).await {
+                    if let Err(error) = self.record_fetched(place, &backup.manifest, watch).await {
                         watch.line(&error.to_string());
                     }
-                    return Ok(kept);
+                    return Ok(backup);
                 }
                 Ok(None) => {}
                 Err(error) => _ = failed.get_or_insert(error),

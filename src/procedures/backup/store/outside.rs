@@ -45,11 +45,11 @@ impl BackupStore {
 
     /// Unpacks and verifies the file or directory, once.
     pub fn open_file(&self, path: &str) -> Result<StoredBackup, CallError> {
-        if let Some((kept, _)) = lock(&self.files).get(path) {
-            return Ok(kept.clone());
+        if let Some((backup, _)) = lock(&self.files).get(path) {
+            return Ok(backup.clone());
         }
         let what = format!("read {path} as a backup");
-        let (mut kept, file) = match self.own_backup(path, &what)? {
+        let (mut backup, file) = match self.own_backup(path, &what)? {
             Some(own) => (own, None),
             None => {
                 let add = Add { from: path.to_owned(), ..Add::default() };
@@ -58,12 +58,12 @@ impl BackupStore {
                 (StoredBackup::new(manifest, path.to_owned()), Some(Arc::new(content.file)))
             }
         };
-        if let Some(reason) = kept.manifest.damage {
-            return Err(damaged_error(what, kept.path, reason));
+        if let Some(reason) = backup.manifest.damage {
+            return Err(damaged_error(what, backup.path, reason));
         }
-        path.clone_into(&mut kept.manifest.name);
-        lock(&self.files).insert(path.to_owned(), (kept.clone(), file));
-        Ok(kept)
+        path.clone_into(&mut backup.manifest.name);
+        lock(&self.files).insert(path.to_owned(), (backup.clone(), file));
+        Ok(backup)
     }
 
     /// The backup of etcdops at this path, with its manifest, if there is one. Its file must match the manifest.
@@ -78,8 +78,8 @@ impl BackupStore {
     }
 
     /// The unpacked content of a backup from [`Self::open_file`].
-    pub(super) fn unpacked(&self, kept: &StoredBackup) -> Option<Arc<File>> {
-        lock(&self.files).get(&kept.manifest.name)?.1.clone()
+    pub(super) fn unpacked(&self, backup: &StoredBackup) -> Option<Arc<File>> {
+        lock(&self.files).get(&backup.manifest.name)?.1.clone()
     }
 
     /// The backup with this name or path.

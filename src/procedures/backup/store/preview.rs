@@ -55,7 +55,7 @@ impl Transport for PreviewTransport<'_> {
                 let mut reply = self.world.perform(call, watch).await?;
                 if let Reply::BackupStore(BackupStoreResponse::BackupList(backup_list)) = &mut reply {
                     let taken = self.kept.manifest.taken;
-                    let older = |kept: &StoredBackup| kept.manifest.taken <= taken;
+                    let older = |backup: &StoredBackup| backup.manifest.taken <= taken;
                     let place = backup_list.backups.iter().position(older).unwrap_or(backup_list.backups.len());
                     backup_list.backups.insert(place, self.kept.clone());
                 }

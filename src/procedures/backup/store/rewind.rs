@@ -13,14 +13,14 @@ impl BackupStore {
     /// The database of a backup as of `revision`, or at its last revision. `Plain` lets other readers share a decrypted file.
     pub(crate) fn database(
         &self,
-        kept: &StoredBackup,
+        backup: &StoredBackup,
         revision: Option<u64>,
     ) -> Result<(DatabasePart, Plain), CallError> {
-        let (manifest, path) = (&kept.manifest, Path::new(&kept.path));
+        let (manifest, path) = (&backup.manifest, Path::new(&backup.path));
         if manifest.lacks_history() && revision.is_some_and(|revision| !manifest.revisions().contains(&revision)) {
             return Err(unreadable(path, format!("it has only revision {}", manifest.revisions().end())));
         }
-        let plain = self.plain(kept)?;
+        let plain = self.plain(backup)?;
         let opened = DatabasePart::open(plain.path()).and_then(|database| database.as_of(revision));
         Ok((opened.map_err(|damage| unreadable(path, damage))?, plain))
     }
@@ -33,13 +33,13 @@ impl BackupStore {
         watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
         let what = format!("copy backup {from} as of revision {revision}");
-        let kept = self.find_checked(from).await?.ok_or_else(|| refused(&what, "the backup was not found"))?;
-        if let Some(damage) = &kept.manifest.damage {
+        let backup = self.find_checked(from).await?.ok_or_else(|| refused(&what, "the backup was not found"))?;
+        if let Some(damage) = &backup.manifest.damage {
             return Err(refused(&what, format!("the backup is corrupt: {damage}")));
         }
         tokio::task::block_in_place(|| {
             let draft = self.begin(name, &what)?;
-            let (source, _plain) = self.database(&kept, Some(revision))?;
+            let (source, _plain) = self.database(&backup, Some(revision))?;
             watch.line("copying the database");
             let dir = draft.dir();
             let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
@@ -49,12 +49,12 @@ impl BackupStore {
             if found.content.store_revision() > revision {
                 return Err(refused(&what, "the copy has later revisions"));
             }
-            let rewound = Some(Rewound { revision, source_revision: kept.manifest.highest_seen_revision() });
-            let before = kept.manifest.extracted.clone().unwrap_or_default();
+            let rewound = Some(Rewound { revision, source_revision: backup.manifest.highest_seen_revision() });
+            let before = backup.manifest.extracted.clone().unwrap_or_default();
             // The entries that the source lacks come after the revision.
             let extracted =
                 Extracted { from: from.to_owned(), rewound, missing_entries: 0, uncertain_entries: 0, ..before };
-            let made = Derived { name, file: &file, found, extracted, from: kept.manifest };
+            let made = Derived { name, file: &file, found, extracted, from: backup.manifest };
             self.store_derived(made, draft, &what, watch)
         })
     }

@@ -14,9 +14,9 @@ impl BackupStore {
     /// The new backup is read again, and must have the same number of keys.
     pub(super) fn rewrite(&self, from: &str, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
         let what = format!("write the keys of backup {from} into a new one");
-        let kept = self.kept(from, &what)?;
+        let backup = self.kept(from, &what)?;
         let draft = self.begin(name, &what)?;
-        let plain = self.plain(&kept)?;
+        let plain = self.plain(&backup)?;
         watch.line("writes its keys into a new database");
         let source = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
         let dir = draft.dir();
@@ -24,17 +24,17 @@ impl BackupStore {
         let file = rewrite(&source, to).map_err(|damage| refused(&what, damage))?;
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
         let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;
-        let (had, has) = (kept.manifest.content.keys, found.content.keys);
+        let (had, has) = (backup.manifest.content.keys, found.content.keys);
         if had != has {
             return Err(refused(&what, format!("it has {had} keys, and {has} were written")));
         }
-        let before = kept.manifest.extracted.clone().unwrap_or_default();
+        let before = backup.manifest.extracted.clone().unwrap_or_default();
         let made = Derived {
             name,
             file: &file,
             found,
-            extracted: Extracted { logical: true, from: kept.manifest.name.clone(), ..before },
-            from: kept.manifest,
+            extracted: Extracted { logical: true, from: backup.manifest.name.clone(), ..before },
+            from: backup.manifest,
         };
         self.store_derived(made, draft, &what, watch)
     }

@@ -66,11 +66,11 @@ impl BackupStore {
         publish_backup(draft, manifest, what)
     }
 
-    pub(super) fn open_damaged(&self, kept: &StoredBackup) -> Result<DamagedReplica, CallError> {
-        let plain = self.plain(kept)?;
+    pub(super) fn open_damaged(&self, backup: &StoredBackup) -> Result<DamagedReplica, CallError> {
+        let plain = self.plain(backup)?;
         let opened =
-            directory::open(plain.path()).and_then(|file| DamagedReplica::from_file(&kept.manifest.name, file));
-        opened.map_err(|error| unreadable(Path::new(&kept.path), error))
+            directory::open(plain.path()).and_then(|file| DamagedReplica::from_file(&backup.manifest.name, file));
+        opened.map_err(|error| unreadable(Path::new(&backup.path), error))
     }
 
     /// The damaged files, copied from their hosts.
@@ -85,10 +85,10 @@ impl BackupStore {
         for from in &wanted.from {
             wrecks.push(match (&from.host, hosts) {
                 (None, _) => match backup_list::outside(Path::new(&from.data)).ok().flatten() {
-                    Some(kept) if kept.manifest.encrypted.is_some() || kept.manifest.form.is_archive() => {
-                        tokio::task::block_in_place(|| self.open_damaged(&kept))?
+                    Some(backup) if backup.manifest.encrypted.is_some() || backup.manifest.form.is_archive() => {
+                        tokio::task::block_in_place(|| self.open_damaged(&backup))?
                     }
-                    kept => local(from, kept.as_ref().map_or(&from.data, |kept| &kept.path))
+                    backup => local(from, backup.as_ref().map_or(&from.data, |backup| &backup.path))
                         .map_err(|reason| refused(what, reason))?,
                 },
                 (Some(host), Some(hosts)) => {

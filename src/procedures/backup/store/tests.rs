@@ -73,9 +73,9 @@ fn a_backup_of_etcdops_from_elsewhere_keeps_what_is_known_of_it() {
     put(usb.path(), "b", 2);
     let dir = add(&usb.path().join("a"), "a", false).unwrap();
     let file = add(&usb.path().join("b/snapshot.db"), "b", false).unwrap();
-    for (kept, second) in [(dir, 1), (file, 2)] {
-        let there = list(root.path()).unwrap().find(&kept.manifest.name).cloned().unwrap();
-        assert_eq!(there, kept);
+    for (backup, second) in [(dir, 1), (file, 2)] {
+        let there = list(root.path()).unwrap().find(&backup.manifest.name).cloned().unwrap();
+        assert_eq!(there, backup);
         assert_eq!((there.manifest.taken.as_second(), there.manifest.how), (second, How::Live));
         assert!(there.manifest.source.cluster_id.is_some() && there.manifest.damage.is_none());
     }

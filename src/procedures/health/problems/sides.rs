@@ -65,7 +65,7 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
     }
     for side in sides.iter().filter(|side| !side.is_majority) {
         let restore = match side.find_backup(store, &loss) {
-            Some(kept) => etcdops("recover").args(["--from-backup", &kept.manifest.name]),
+            Some(backup) => etcdops("recover").args(["--from-backup", &backup.manifest.name]),
             None => etcdops("recover").arg("--from-copy").args(side.locations.first()),
         };
         lines.push(Hint::when(format!("To keep the data of {}", and_list(&side.locations)), restore));

@@ -61,7 +61,7 @@ impl KeyRestorer<'_> {
 
     async fn make_list(
         self,
-        (kept, stored): (&StoredBackup, &DatabasePart),
+        (backup, stored): (&StoredBackup, &DatabasePart),
         compare: &CompareKeys,
         member: MemberClient<'_>,
     ) -> Result<KeysCompared, CallError> {
@@ -76,7 +76,7 @@ impl KeyRestorer<'_> {
             return Box::pin(objects::prepare(found, &dir, [stored, stored], compare, member)).await;
         };
         let damaged = |damage| refused(WHAT, damage);
-        let query = HistoryQuery::for_backup(&kept.manifest, stored, &compare.selection).map_err(damaged)?;
+        let query = HistoryQuery::for_backup(&backup.manifest, stored, &compare.selection).map_err(damaged)?;
         let Some((mut row, mut members)) = block_in_place(|| find_row(stored, &query, change)).map_err(damaged)? else {
             return Ok(KeysCompared::default());
         };
@@ -86,7 +86,7 @@ impl KeyRestorer<'_> {
         }
         // The objects that the row needs are looked up as they were before it.
         let revision = Some(row.saturating_sub(1).max(*query.revisions.start()));
-        let (earlier, _plain) = block_in_place(|| self.0.database(kept, revision))?;
+        let (earlier, _plain) = block_in_place(|| self.0.database(backup, revision))?;
         let compare = &CompareKeys { revision, ..compare.clone() };
         let sources = [stored, &earlier];
         let found = Box::pin(revert::compare(members, sources, compare, member, ListDraft::begin(&dir)?)).await?;

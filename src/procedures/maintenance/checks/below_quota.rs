@@ -145,7 +145,7 @@ mod tests {
             let responses = cluster_observations(members);
             let mut message = None;
             with_context(|context| {
-                message = Some(BelowQuota { needed: true, defragmented }.evaluate_with(context, &responses))
+                message = Some(BelowQuota { needed: true, defragmented }.evaluate_with(context, &responses));
             });
             message.unwrap()
         };

@@ -98,7 +98,7 @@ mod tests {
             let mut verdict = None;
             with_context(|context| {
                 verdict =
-                    Some(QuotaHeadroom { more }.evaluate_with(context, &cluster_observations(vec![member.clone()])))
+                    Some(QuotaHeadroom { more }.evaluate_with(context, &cluster_observations(vec![member.clone()])));
             });
             verdict.unwrap()
         };

@@ -156,7 +156,7 @@ mod tests {
             let mut verdict = None;
             with_context(|context| {
                 verdict =
-                    Some(LogLevelRevertible { of: vec!["etcd-1".to_owned()] }.evaluate_with(context, &observations))
+                    Some(LogLevelRevertible { of: vec!["etcd-1".to_owned()] }.evaluate_with(context, &observations));
             });
             verdict.unwrap()
         };

@@ -28,8 +28,8 @@ const TIMEOUT: Span = Span::seconds(900);
 
 /// The ID of the present boot.
 fn boot<'s>(context: &StepContext<'_>, observations: &'s Observations) -> Result<&'s str, String> {
-    let content = observations.stat(context.host_name(), BOOT_ID)?.content.as_deref();
-    let id = content.map(str::trim).filter(|id| !id.is_empty());
+    let text = observations.stat(context.host_name(), BOOT_ID)?.content.as_deref();
+    let id = text.map(str::trim).filter(|id| !id.is_empty());
     id.ok_or_else(|| format!("the host has no {BOOT_ID}"))
 }
 

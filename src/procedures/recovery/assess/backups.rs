@@ -34,17 +34,17 @@ pub struct BackupRevision {
 
 impl BackupRevision {
     /// A backup that is not among the candidates.
-    pub fn other(kept: &StoredBackup) -> Self {
+    pub fn other(backup: &StoredBackup) -> Self {
         Self {
-            cluster: kept.manifest.source.cluster_id,
-            revision: kept.manifest.content.store_revision(),
+            cluster: backup.manifest.source.cluster_id,
+            revision: backup.manifest.content.store_revision(),
             standing: BackupStanding::Other,
-            replay_index: kept.manifest.replay_index(),
+            replay_index: backup.manifest.replay_index(),
         }
     }
 
     pub(super) fn newest_of_each_cluster(store: &BackupList, now: Timestamp) -> Vec<Self> {
-        let ids: BTreeSet<Id> = store.backups.iter().filter_map(|kept| kept.manifest.source.cluster_id).collect();
+        let ids: BTreeSet<Id> = store.backups.iter().filter_map(|backup| backup.manifest.source.cluster_id).collect();
         ids.into_iter().filter_map(|id| store.newest_of_any_form(Some(id), now)).map(Self::other).collect()
     }
 }

@@ -262,7 +262,7 @@ mod tests {
         let dead: Vec<String> = dead.iter().map(ToString::to_string).collect();
         let mut found = UnmanagedVoters::default();
         with_context(|context| {
-            found = UnmanagedVoters::of(context.cluster, &dead, &data_dirs, &before, &members(backup))
+            found = UnmanagedVoters::of(context.cluster, &dead, &data_dirs, &before, &members(backup));
         });
         assert_eq!(found.refusal().is_some(), found.could_serve());
         assert_eq!(found.elsewhere, data_dir.is_none() && observed.is_empty());

@@ -31,14 +31,14 @@ impl Condition for V2Data {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let (kept, read) = (
+        let (backup, read) = (
             observations.backup(&self.backup),
             Assessment::from_observations(context.cluster, observations, &self.on, History::default()),
         );
-        let Some(kept) = kept? else {
+        let Some(backup) = backup? else {
             return Err(Unmet::Unknown(format!("there is no backup {}", self.backup)));
         };
-        if kept.manifest.is_v2_backup() {
+        if backup.manifest.is_v2_backup() {
             return Ok("it brings v2 data back".to_owned());
         }
         let data_dirs = read.data_dirs();
@@ -83,28 +83,28 @@ mod tests {
             let data_dir = DataDirState { v2_data, ..DataDirState::default() };
             Observation::Host(HostResponse::DataDir(Box::new(data_dir)))
         };
-        let mut kept = sample("b", jiff::Timestamp::UNIX_EPOCH);
-        let judged = |kept: &crate::etcd_files::StoredBackup, second: bool| {
-            let found = Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(kept.clone()))));
+        let mut backup = sample("b", jiff::Timestamp::UNIX_EPOCH);
+        let judged = |backup: &crate::etcd_files::StoredBackup, second: bool| {
+            let found = Observation::BackupStore(BackupStoreResponse::Found(Some(Box::new(backup.clone()))));
             let mut verdict = None;
             with_context(|context| {
-                verdict = Some(condition.evaluate_with(context, &[found.clone(), copy(false), copy(second)]))
+                verdict = Some(condition.evaluate_with(context, &[found.clone(), copy(false), copy(second)]));
             });
             verdict.unwrap()
         };
-        assert!(judged(&kept, false).is_ok());
-        let Err(Unmet::Failed { detail, .. }) = judged(&kept, true) else {
+        assert!(judged(&backup, false).is_ok());
+        let Err(Unmet::Failed { detail, .. }) = judged(&backup, true) else {
             panic!("it would be lost without a word");
         };
         assert!(detail.starts_with("data of the v2 API on etcd-2,"), "{detail}");
         // The data directory of a member that held some.
-        (kept.manifest.form, kept.manifest.v2_data) = (Form::DataDir, true);
-        kept.manifest.source.member_id = Some(Id(1));
-        assert!(judged(&kept, true).is_ok());
-        kept.manifest.source.version = Some(Version::new(3, 6, 16));
-        assert!(matches!(judged(&kept, true), Err(Unmet::Failed { .. })), "3.6 serves none of it");
-        kept.manifest.form = Form::V2Backup;
-        kept.manifest.forced = Some(Forced { member_id: Id(1), cluster_id: Id(2) });
-        assert!(judged(&kept, true).is_ok());
+        (backup.manifest.form, backup.manifest.v2_data) = (Form::DataDir, true);
+        backup.manifest.source.member_id = Some(Id(1));
+        assert!(judged(&backup, true).is_ok());
+        backup.manifest.source.version = Some(Version::new(3, 6, 16));
+        assert!(matches!(judged(&backup, true), Err(Unmet::Failed { .. })), "3.6 serves none of it");
+        backup.manifest.form = Form::V2Backup;
+        backup.manifest.forced = Some(Forced { member_id: Id(1), cluster_id: Id(2) });
+        assert!(judged(&backup, true).is_ok());
     }
 }

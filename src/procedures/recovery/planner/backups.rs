@@ -48,19 +48,19 @@ impl BackupFound {
     /// The backups to choose from: see [`BackupCandidate::all`].
     pub fn of(backup_list: &BackupList, cluster: &ClusterConfig, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
         let found = BackupCandidate::all(backup_list, cluster, known, now).into_iter().map(|candidate| {
-            let (kept, revision) = (candidate.kept, candidate.revision());
+            let (backup, revision) = (candidate.kept, candidate.revision());
             Self {
-                name: kept.manifest.name.clone(),
-                taken: kept.manifest.taken,
-                age: kept.manifest.age(now),
+                name: backup.manifest.name.clone(),
+                taken: backup.manifest.taken,
+                age: backup.manifest.age(now),
                 revision,
-                v2: kept.manifest.is_v2_backup(),
+                v2: backup.manifest.is_v2_backup(),
                 doubt: candidate.doubt,
-                fell: backup_list.key_loss_warning(kept),
-                lacks: kept.manifest.lacks(),
-                members: kept.manifest.content.members.clone(),
+                fell: backup_list.key_loss_warning(backup),
+                lacks: backup.manifest.lacks(),
+                members: backup.manifest.content.members.clone(),
                 data: DataDirState {
-                    alarms: kept.manifest.content.alarms.clone(),
+                    alarms: backup.manifest.content.alarms.clone(),
                     ..DataDirState::from_database(revision.cluster, revision.revision, Vec::new())
                 },
             }

@@ -7,7 +7,7 @@ use super::{BackupFound, Choices, Findings};
 use crate::base::humanize::format_seconds;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::lineage::Whose as _;
+use crate::etcd_files::lineage::ClusterFilter as _;
 use crate::etcd_files::{BackupList, Lineage};
 use crate::observe::READ_DATA_DIR_TIMEOUT;
 use crate::op;

@@ -96,12 +96,12 @@ impl<'a> Remains<'a> {
         &self,
         context: &StepContext<'_>,
         known: &LastKnownState,
-        kept: &StoredBackup,
+        backup: &StoredBackup,
     ) -> BackupRevision {
         let now = context.run.reference_time();
         let candidates = self.backup_store.map(|all| BackupCandidate::all(all, context.cluster, known, now));
-        let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == kept);
-        candidate.map_or_else(|| BackupRevision::other(kept), BackupCandidate::revision)
+        let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == backup);
+        candidate.map_or_else(|| BackupRevision::other(backup), BackupCandidate::revision)
     }
 
     /// The newest backup with data of the v2 API.
@@ -110,8 +110,8 @@ impl<'a> Remains<'a> {
     }
 
     /// What the restore of a backup loses.
-    pub(super) fn backup_loss(&self, context: &StepContext<'a>, known: &LastKnownState, kept: &StoredBackup) -> Loss {
-        let (assessment, manifest) = (self.assess(context, known), &kept.manifest);
+    pub(super) fn backup_loss(&self, context: &StepContext<'a>, known: &LastKnownState, backup: &StoredBackup) -> Loss {
+        let (assessment, manifest) = (self.assess(context, known), &backup.manifest);
         let voters = UnmanagedVoters::of(
             context.cluster,
             context.dead_hosts,
@@ -122,13 +122,13 @@ impl<'a> Remains<'a> {
         let has_v2_data = self.data_dirs().any(|data_dir| data_dir.v2_data) || self.v2_backup(context, known).is_some();
         let fewer_keys = self
             .backup_store
-            .filter(|_| !kept.is_forecast)
-            .and_then(|backup_store| backup_store.key_loss_warning(kept));
-        let is_comparable = !kept.is_forecast && !manifest.is_altered() && manifest.salvaged.is_none();
-        let data = is_comparable.then(|| self.data_of(&assessment, kept));
+            .filter(|_| !backup.is_forecast)
+            .and_then(|backup_store| backup_store.key_loss_warning(backup));
+        let is_comparable = !backup.is_forecast && !manifest.is_altered() && manifest.salvaged.is_none();
+        let data = is_comparable.then(|| self.data_of(&assessment, backup));
         assessment.backup_loss(RestoredBackup {
             data,
-            revision: self.revision_of(context, known, kept),
+            revision: self.revision_of(context, known, backup),
             age: manifest.age(context.run.reference_time()),
             rewound: manifest.rewound(),
             empty_hosts: voters.bare,
@@ -138,20 +138,20 @@ impl<'a> Remains<'a> {
     }
 
     /// The backup's file is read only if its revision does not show whether it includes the data on the hosts.
-    fn data_of(&self, assessment: &Assessment<'_>, kept: &StoredBackup) -> DataDirState {
-        let revision = kept.manifest.content.store_revision();
+    fn data_of(&self, assessment: &Assessment<'_>, backup: &StoredBackup) -> DataDirState {
+        let revision = backup.manifest.content.store_revision();
         let is_idle = self.model.has_quorum()
             && self.data_dirs().all(|data_dir| {
                 !data_dir.has_data
                     || data_dir.running
                         && data_dir.revision == revision
-                        && data_dir.cluster == kept.manifest.source.cluster_id
+                        && data_dir.cluster == backup.manifest.source.cluster_id
             });
-        let query = Query::BackupStore(BackupStoreOp::RecentWrites(Box::new(kept.clone())));
+        let query = Query::BackupStore(BackupStoreOp::RecentWrites(Box::new(backup.clone())));
         let writes =
             (!is_idle && assessment.has_data_up_to(revision)).then(|| self.seen.read::<Vec<WriteDigest>>(&query).ok());
         DataDirState::from_database(
-            kept.manifest.source.cluster_id,
+            backup.manifest.source.cluster_id,
             revision,
             writes.flatten().cloned().unwrap_or_default(),
         )
@@ -168,7 +168,7 @@ impl<'a> Remains<'a> {
     }
 
     pub(super) fn backups(&self) -> &'a [StoredBackup] {
-        self.backup_store.map_or(&[], |backup_store| &backup_store.backups)
+        self.backup_store.map_or(&[], |backup_list| &backup_list.backups)
     }
 
     pub(super) fn backup(&self, name: &str) -> Result<&'a StoredBackup, NotDone> {
@@ -189,7 +189,7 @@ impl<'a> Remains<'a> {
 
     /// Whether data that could not be read in full is probably that of Kubernetes.
     pub(super) fn suggests_kubernetes(&self) -> bool {
-        self.has_static_pods() || self.backups().iter().any(|kept| kept.manifest.client_data().kubernetes)
+        self.has_static_pods() || self.backups().iter().any(|backup| backup.manifest.client_data().kubernetes)
     }
 
     pub(super) fn has_static_pods(&self) -> bool {

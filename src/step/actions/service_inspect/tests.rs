@@ -177,7 +177,7 @@ fn inventory_peer_url_is_preferred_to_loopback() {
     ] {
         let host = Host { peer_url: peer_url.map(str::to_owned), ..Host::named("etcd-1") };
         with_context(|context| {
-            assert_eq!(initial_cluster_entry(&unit, &StepContext { host: Some(&host), ..*context }), member)
+            assert_eq!(initial_cluster_entry(&unit, &StepContext { host: Some(&host), ..*context }), member);
         });
     }
 }

@@ -30,20 +30,21 @@ const START: &str = r#"cd "$0" && exec 3<&0 && { (cat <&3; kill -s KILL 0) >/dev
 exec env -i PATH="$PATH" ETCD_UNSUPPORTED_ARCH=arm64 "$@" >log 2>&1 </dev/null 3<&-"#;
 
 /// Restores the backup into the directory `data`.
-pub(super) async fn restore(kept: &StoredBackup, dir: &Path, tools: &Tools) -> Result<(), BootFailure> {
+pub(super) async fn restore(backup: &StoredBackup, dir: &Path, tools: &Tools) -> Result<(), BootFailure> {
     let data = dir.join("data");
     let binary = match &tools.restore {
         RestoreMethod::Binary(binary) => binary,
         RestoreMethod::Unpack(of) => {
-            let (from, of) = (kept.path.clone(), *of);
+            let (from, of) = (backup.path.clone(), *of);
             let unpacking = tokio::task::spawn_blocking(move || unpack(Path::new(&from), of, &data));
             let unpacked = unpacking.await.map_err(io::Error::other).flatten();
-            return unpacked.map_err(|error| BootFailure::failed(format!("{} cannot be unpacked: {error}", kept.path)));
+            return unpacked
+                .map_err(|error| BootFailure::failed(format!("{} cannot be unpacked: {error}", backup.path)));
         }
     };
     let goal = data.display().to_string();
-    let mut argv = vec![binary.as_str(), "snapshot", "restore", &kept.path, "--data-dir", &goal];
-    if kept.manifest.form == Form::Database {
+    let mut argv = vec![binary.as_str(), "snapshot", "restore", &backup.path, "--data-dir", &goal];
+    if backup.manifest.form == Form::Database {
         argv.push("--skip-hash-check");
     }
     // Only etcdctl reads it.

@@ -44,8 +44,8 @@ impl Tools {
 }
 
 /// Finds the binaries for this backup, preferring those in `dir`. The error explains why it cannot be booted.
-pub(super) async fn find(kept: &StoredBackup, dir: Option<&Path>) -> Result<Tools, String> {
-    let manifest = &kept.manifest;
+pub(super) async fn find(backup: &StoredBackup, dir: Option<&Path>) -> Result<Tools, String> {
+    let manifest = &backup.manifest;
     let etcd = find_binary("etcd", dir).ok_or("no etcd here")?;
     let version = version_of(&[&etcd, "--version"]).await.ok_or("no etcd here")?;
     if version < OLDEST {

@@ -123,9 +123,9 @@ fn if_no_host_has_data_the_disks_are_mentioned_before_a_backup_is_used() {
 
 #[test]
 fn a_backup_under_another_id_needs_acceptance_unless_it_is_in_the_lineage() {
-    let mut kept = crate::etcd_files::manifest::tests::sample("old", Timestamp::UNIX_EPOCH);
-    kept.manifest.cluster = cluster().name;
-    let backup_list = BackupList { backups: vec![kept], broken: Vec::new() };
+    let mut backup = crate::etcd_files::manifest::tests::sample("old", Timestamp::UNIX_EPOCH);
+    backup.manifest.cluster = cluster().name;
+    let backup_list = BackupList { backups: vec![backup], broken: Vec::new() };
     let known = LastKnownState { cluster_id: Some(Id(0x2b)), ..LastKnownState::default() };
     let backups = BackupFound::of(&backup_list, &cluster(), &known, Timestamp::UNIX_EPOCH);
     let empty = found(&[Some(DataDirState::default()), Some(DataDirState::default()), Some(DataDirState::default())]);
