@@ -203,7 +203,7 @@ impl<'a> Survey<'a> {
             let entry = &mut self.responses.endpoints[endpoint];
             if query == EndpointQuery::Status && entry.status.is_none() {
                 let text = format!(
-                    "no answer within {}, although other members responded",
+                    "no response within {}, although other members responded",
                     format_elapsed(shortest.max(wait))
                 );
                 entry.status = Some(Err(CallError::new(Fault::Timeout, "query the status", &entry.url, text)));

@@ -31,12 +31,20 @@ struct Delayed {
     delay: fn(&CallTarget) -> Duration,
     /// The host of each call over SSH.
     visits: Mutex<Vec<String>>,
+    /// The host whose ports ignore TCP handshakes.
+    silent: Option<&'static str>,
 }
 
 impl Delayed {
     fn new(version: &str, spares: usize, delay: fn(&CallTarget) -> Duration) -> Self {
         let (world, cluster) = World::of(version.parse().unwrap(), 3).spare(spares).build();
-        Self { world, cluster: ClusterConfig { name: "prod".to_owned(), ..cluster }, delay, visits: Mutex::default() }
+        Self {
+            world,
+            cluster: ClusterConfig { name: "prod".to_owned(), ..cluster },
+            delay,
+            visits: Mutex::default(),
+            silent: None,
+        }
     }
 
     fn examine(&self, request: Request<'_>) -> Examined {
@@ -70,6 +78,10 @@ impl Transport for Delayed {
             }
             self.world.perform(call, watch).await
         })
+    }
+
+    fn silent_for(&self, url: &str) -> Duration {
+        if self.silent.is_some_and(|host| url.contains(host)) { FOREVER } else { Duration::ZERO }
     }
 
     fn now(&self) -> jiff::Timestamp {
@@ -140,6 +152,23 @@ fn a_host_that_times_out_is_named_and_the_cluster_is_not_plainly_healthy() {
     assert_eq!(headline(&found), "is healthy (partly checked): 3 of 3 members up, can lose 1 (unverified)");
     let line = nagios_line(&prod.cluster, &found.evidence.observed, &found.health, 1);
     assert!(line.contains("; not checked: ") && line.contains("of etcd-3 (SSH timed out after 10s)"), "{line}");
+}
+
+#[test]
+fn a_dead_host_does_not_use_up_a_long_time_limit_but_a_slow_member_may() {
+    let delay = |to: &CallTarget| {
+        let is_etcd = !matches!(to, CallTarget::Host { .. }) && format!("{to:?}").contains("etcd-3");
+        if is_etcd { Duration::from_secs(20) } else { Duration::ZERO }
+    };
+    for (silent, seconds) in [(Some("etcd-3"), 3..5), (None, 20..40)] {
+        let prod = Delayed { silent, ..Delayed::new("3.5.35", 0, delay) };
+        prod.world.power_off("etcd-3");
+        let started = prod.world.now();
+        let found = prod.examine(Request::new(Span::seconds(30), Depth::Thorough));
+        let took = prod.world.now().duration_since(started).as_secs();
+        assert!(seconds.contains(&took), "{silent:?}: {took} simulated seconds");
+        assert_eq!(found.health.verdict, ClusterVerdict::Degraded);
+    }
 }
 
 #[test]

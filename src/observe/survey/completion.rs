@@ -6,6 +6,7 @@ use crate::cluster::version::Version;
 use crate::observe::responses::{EndpointQuery, EndpointResponses};
 use crate::observe::{Depth, rows};
 use crate::op::Fault;
+use crate::transport::SILENCE_THRESHOLD;
 
 impl Survey<'_> {
     /// Whether quorum is verified, and all pending queries are to endpoints that have not responded at all.
@@ -59,9 +60,23 @@ impl Survey<'_> {
         })
     }
 
+    /// Whether the client port ignores TCP handshakes. The kernel completes them even for a slow or hung etcd.
+    pub(super) fn drops_connections(&self, endpoint: usize) -> bool {
+        self.transport.silent_for(&self.responses.endpoints[endpoint].url) >= SILENCE_THRESHOLD
+    }
+
+    /// Whether neither the client port nor SSH is reachable.
+    fn is_host_down(&self, endpoint: usize) -> bool {
+        let service = self.host(endpoint).and_then(|host| self.responses.services.get(&host.name));
+        matches!(service, Some(Err(error)) if error.is_unreachable()) && self.drops_connections(endpoint)
+    }
+
     /// Whether the survey can finish without the response to this query.
     fn can_skip(&self, endpoint: usize, query: EndpointQuery, has_quorum: bool) -> bool {
         let entry = &self.responses.endpoints[endpoint];
+        if has_quorum && entry.status_error().is_some() && self.is_host_down(endpoint) {
+            return true;
+        }
         // For a grpc-proxy, only the read matters.
         if entry.is_proxy() {
             return query != EndpointQuery::Read;

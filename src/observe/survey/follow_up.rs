@@ -36,8 +36,9 @@ impl Survey<'_> {
                 if self.retried.insert((endpoint, EndpointQuery::Status)) {
                     self.send(endpoint, EndpointQuery::Status, self.timeout);
                 }
-                self.send(endpoint, EndpointQuery::PeerVersion, self.timeout);
-                self.send(endpoint, EndpointQuery::PeerMembers, self.timeout);
+                let peer_timeout = if self.drops_connections(endpoint) { self.short_timeout() } else { self.timeout };
+                self.send(endpoint, EndpointQuery::PeerVersion, peer_timeout);
+                self.send(endpoint, EndpointQuery::PeerMembers, peer_timeout);
                 // Authenticated requests may hang without quorum, but this one does not.
                 self.send(endpoint, EndpointQuery::Live, self.short_timeout());
             }
