@@ -58,7 +58,8 @@ steps:
       title: Defragment ${{ item.name }}
       running: Defragmenting ${{ item.name }}
       done: Defragmented ${{ item.name }}
-    for_each: voters | sort(attribute='leads, name')
+    for_each: members | rejectattr('learner') | sort(attribute='leads, name')
+    when: item.db_free_percent >= threshold
     steps:
       - id: hand_over
         guard: [{defrag_room: {on: "${{ measured_host }}"}}]
@@ -88,12 +89,12 @@ steps:
     do: {etcd.alarm_disarm: {alarm: nospace}}
   - id: result
     when: selected | length > 0
-    do: {plan.result: {text: "Defragmented ${{ selected | names | join(', ') }}"}}
+    do: {plan.result: {text: "Defragmented ${{ selected | join(', ') }}"}}
 
 requires:
   - cluster: {quorum: "${{ not recovering }}"}
   # Compaction reduces the space that is needed, so only the guards can check it then.
-  - defrag_room: {on: "${{ [] if compact else worthwhile | map(attribute='host') | select('in', measured) | list }}"}
+  - defrag_room: {on: "${{ [] if compact else hosts | select('in', measured) | list }}"}
 facts:
   disks:
     hosts: "${{ members | selectattr('host') | map(attribute='host') | list }}"
@@ -106,9 +107,9 @@ facts:
 let:
   # Members report the pages that a compaction frees with a delay, so none is skipped after one.
   threshold: ${{ 0 if compact else min_gain }}
-  worthwhile: ${{ members | selectattr('db_free_percent', 'ge', threshold) | list }}
-  voters: ${{ worthwhile | rejectattr('learner') | list }}
-  learners: ${{ worthwhile | selectattr('learner') | selectattr('host', 'in', stoppable) | list }}
+  hosts: ${{ members | selectattr('db_free_percent', 'ge', threshold) | map(attribute='host') | list }}
+  voters: ${{ members | selectattr('db_free_percent', 'ge', threshold) | rejectattr('learner') | list }}
+  learners: ${{ members | selectattr('db_free_percent', 'ge', threshold) | selectattr('learner') | selectattr('host', 'in', stoppable) | list }}
   selected: ${{ voters + learners }}
   stoppable: ${{ facts.etcd.all | selectattr('exists') | map(attribute='host') | list }}
   # The hosts whose free disk space is known.

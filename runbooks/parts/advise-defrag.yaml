@@ -50,7 +50,7 @@ steps:
         text: "To defragment the skipped members anyway"
         command: "etcdops defrag ${{ skipped | map('quote') | join(' ') }} --min-gain 0"
 let:
-  voters: ${{ selected | rejectattr('learner') | list }}
+  voters: ${{ selected | rejectattr('learner') | names }}
   skipped: ${{ members | rejectattr('db_free_percent', 'ge', min_gain) | names }}
-  unmeasured: ${{ voters | rejectattr('host', 'in', measured) | names }}
+  unmeasured: ${{ selected | rejectattr('learner') | rejectattr('host', 'in', measured) | names }}
   unreachable_learners: ${{ members | selectattr('learner') | rejectattr('host', 'in', stoppable) | names }}

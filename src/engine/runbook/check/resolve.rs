@@ -184,6 +184,7 @@ impl VisibleNames<'_> {
         };
         let kind = fact.action.keys().next().and_then(|name| crate::engine::registry::action_kind(name));
         let ty = match (rest, kind) {
+            ([], _) => Type::Fields(&[]),
             (["all"], _) => Type::List(&Type::Any),
             (_, Some(kind)) => resolve_output_field(kind, rest, path)?,
             (_, None) => Type::Any,
