@@ -6,10 +6,10 @@ use crate::etcd_files::{BackupList, How, StoredBackup};
 use crate::procedures::keys::history::{HistoryQuery, Listing, search};
 use crate::procedures::keys::lookup::{Among, Found, find};
 use crate::session::backups::history_snapshot;
-use crate::session::backups::reader::{BackupReader, unreadable};
-use crate::session::backups::revision::described;
+use crate::session::backups::reader::{BackupReader, unreadable_backup_error};
+use crate::session::backups::revision::describe_backup;
 use crate::session::backups::selection::{SelectionArgs, key_parser, resolve_key};
-use crate::session::backups::selection::{ambiguous, check_namespace};
+use crate::session::backups::selection::{ambiguous_name_error, check_namespace};
 use crate::session::{Context, Exit, Failure};
 use crate::ui::Ui;
 use crate::ui::history_view::HistoryView;
@@ -41,14 +41,14 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
         None => {
             let settings = context.settings().await?;
             let name = history_snapshot::save(context, &settings, &context.connect(&settings).await?).await?;
-            (BackupReader::of(context, settings)?, name)
+            (BackupReader::for_cluster(context, settings)?, name)
         }
     };
     let backup = reader.find(Some(&name))?;
     let manifest = &backup.manifest;
     ui.status(Some("Reading the history"));
     let source = reader.open(&backup, None)?;
-    let damaged = |damage| unreadable(&manifest.name, &damage);
+    let damaged = |damage| unreadable_backup_error(&manifest.name, &damage);
     let (selection, similar) = select(ui, args, &source, &manifest.name)?;
     let query = HistoryQuery::for_backup(manifest, &source, &selection).map_err(damaged)?;
     let is_one_key = selection.key.is_some();
@@ -67,14 +67,14 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
 type Similar = Option<Vec<Vec<u8>>>;
 
 fn select(ui: &Ui, args: &HistoryArgs, source: &DatabasePart, backup: &str) -> Result<(Selection, Similar), Failure> {
-    let damaged = |damage| unreadable(backup, &damage);
+    let damaged = |damage| unreadable_backup_error(backup, &damage);
     let selection = args.keys.resolve(ui, &[source], Among::History).map_err(damaged)?;
     let Some(key) = &args.key else { return Ok((selection, None)) };
     let name = resolve_key(ui, key, args.keys.escaped, source, Among::History).map_err(damaged)?;
     match find(source, &name, args.keys.namespace.as_deref(), Among::History).map_err(damaged)? {
         Found::Key(key) => Ok((Selection { key: Some(escape_key(&key)), ..Selection::default() }, None)),
         Found::Missing(similar) => Ok((Selection { key: Some(name), ..selection }, Some(similar))),
-        Found::Ambiguous(keys) => Err(ambiguous(&name, &described(backup, None), &keys)),
+        Found::Ambiguous(keys) => Err(ambiguous_name_error(&name, &describe_backup(backup, None), &keys)),
     }
 }
 

@@ -19,7 +19,7 @@ use crate::base::size::format_bytes;
 use crate::etcd_files::BackupList;
 use crate::procedures::recovery::rehearsal::{Rehearsal, SCHEMA};
 use crate::session::act_options::ActOptions;
-use crate::session::backups::reader::path_of;
+use crate::session::backups::reader::resolve_file_path;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};
 use crate::session::{Context, Exit, Failure, dirs, signals};
@@ -62,7 +62,7 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
     if args.remove_timer {
         return timer::remove(context, TimerTask::Rehearse, &options).await;
     }
-    let is_file = args.backup.as_ref().is_some_and(|name| path_of(&BackupList::default(), name).is_some());
+    let is_file = args.backup.as_ref().is_some_and(|name| resolve_file_path(&BackupList::default(), name).is_some());
     let settings = if is_file { context.settings_or_standalone().await? } else { context.settings().await? };
     let chosen = choice::chosen(context, &settings, args).await?;
     if let Some(every) = args.install_timer {

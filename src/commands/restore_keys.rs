@@ -15,7 +15,7 @@ use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::session::act::{ConfirmMode, confirm_and_execute, make_plan, non_empty_parameters, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::backups::reader::{path_of, unusable};
+use crate::session::backups::reader::{resolve_file_path, unusable_file_error};
 use crate::session::backups::revision;
 use crate::session::backups::selection::{SelectionArgs, key_parser};
 use crate::session::backups::{self, history_snapshot};
@@ -143,10 +143,10 @@ fn backup(
     args: &RestoreKeysArgs,
 ) -> Result<(String, Option<StoredBackup>), Failure> {
     let backup_list = backups::backup_list_of(cluster)?;
-    let found = match path_of(&backup_list, name) {
+    let found = match resolve_file_path(&backup_list, name) {
         Some(path) => {
             let path = std::path::absolute(&path).map_or(path, |absolute| absolute.display().to_string());
-            Some(block_in_place(|| backup_store.open_file(&path)).map_err(|error| unusable(name, &error))?)
+            Some(block_in_place(|| backup_store.open_file(&path)).map_err(|error| unusable_file_error(name, &error))?)
         }
         None => backup_list.find(name).cloned(),
     };
@@ -163,7 +163,7 @@ fn check_selection(cluster: &ClusterConfig, args: &RestoreKeysArgs) -> Result<()
     let backup_list = backups::backup_list_of(cluster)?;
     let hint = match &args.from {
         None => "list the recent deletions: etcdops history".to_owned(),
-        Some(name) if backup_list.find(name).is_some() || path_of(&backup_list, name).is_some() => {
+        Some(name) if backup_list.find(name).is_some() || resolve_file_path(&backup_list, name).is_some() => {
             format!("list the keys in the backup: {}", etcdops("backups keys").arg(name))
         }
         Some(name) => format!("backup {name} was not found: etcdops backups list"),

@@ -9,7 +9,7 @@ use crate::base::printable::escape_key;
 use crate::etcd_files::keys::{DatabasePart, Selection, SpaceUsage, Weight, Weights, weigh};
 use crate::op::{Call, CallTarget, EtcdOp, NoProgress};
 use crate::procedures::keys::lookup::Among;
-use crate::session::backups::reader::{BackupReader, unreadable};
+use crate::session::backups::reader::{BackupReader, unreadable_backup_error};
 use crate::session::backups::selection::SelectionArgs;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
@@ -67,7 +67,9 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         weighed(name, source, &selection).map(|usage| (selection, usage))
     };
     let (selection, usage) = match args.backup.as_deref().map(open).transpose()? {
-        Some((name, source)) => select_and_weigh(&name, &source).map_err(|damage| unreadable(&name, &damage))?,
+        Some((name, source)) => {
+            select_and_weigh(&name, &source).map_err(|damage| unreadable_backup_error(&name, &damage))?
+        }
         None => {
             let settings = reader.settings()?;
             let dir = snapshot(context, settings).await?;
@@ -79,7 +81,9 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         }
     };
     let before = earlier
-        .map(|(name, source)| weighed(&name, &source, &selection).map_err(|damage| unreadable(&name, &damage)))
+        .map(|(name, source)| {
+            weighed(&name, &source, &selection).map_err(|damage| unreadable_backup_error(&name, &damage))
+        })
         .transpose()?;
     show(context, args, &usage, before.as_ref().map(|before| &before.prefixes));
     Ok(Exit::Done)

@@ -163,12 +163,12 @@ impl BackupStoreOp {
     pub fn description(&self) -> String {
         match self {
             Self::List => "list the backups".to_owned(),
-            Self::Find { name } => format!("look for backup {name}"),
+            Self::Find { name } => format!("find backup {name}"),
             Self::Check { name } => format!("check backup {name}"),
             Self::RecentWrites(backup) => format!("read the last writes of backup {}", backup.manifest.name),
             Self::LeasedKeys(backup) => format!("read the leased keys of backup {}", backup.manifest.name),
             Self::FreeSpace => "check the disk space for backups".to_owned(),
-            Self::Tool { name } => format!("look for {name} on this machine"),
+            Self::Tool { name } => format!("find {name} on this machine"),
             Self::UploadRecord => "read the record of off-site copies".to_owned(),
             Self::OffSiteCopies => "list the off-site copies".to_owned(),
             Self::SyncOffSite { .. } => "sync the off-site copies".to_owned(),

@@ -19,14 +19,14 @@ pub(crate) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Fail
     found.map_err(|error| Failure::from_error(Exit::Refused, &error))
 }
 
-/// The backup with this name, or with this unique beginning.
+/// The backup with this name, or with this unique prefix.
 pub(crate) fn find<'s>(cluster: &str, backup_list: &'s BackupList, name: &str) -> Result<&'s StoredBackup, Failure> {
     let mut begin = backup_list.backups.iter().filter(|backup| backup.manifest.name.starts_with(name));
     let only = begin.next().filter(|_| begin.next().is_none());
-    backup_list.find(name).or(only).ok_or_else(|| no_such_backup(cluster, backup_list, name))
+    backup_list.find(name).or(only).ok_or_else(|| unknown_backup_error(cluster, backup_list, name))
 }
 
-pub(crate) fn no_such_backup(cluster: &str, backup_list: &BackupList, name: &str) -> Failure {
+pub(crate) fn unknown_backup_error(cluster: &str, backup_list: &BackupList, name: &str) -> Failure {
     let failure = Failure::usage(format!("backup `{name}` not found in cluster {cluster}"));
     match closest_match(name, backup_list.backups.iter().map(|backup| backup.manifest.name.as_str())) {
         Some(close) => failure.hint(format!("did you mean `{close}`?")),
@@ -43,7 +43,9 @@ pub(crate) fn newest_or_named<'s>(
 ) -> Result<&'s StoredBackup, Failure> {
     let backup = match name {
         Some(name) => find(cluster, backup_list, name)?,
-        None => backup_list.regular().next().or(backup_list.backups.first()).ok_or_else(|| no_backups(cluster))?,
+        None => {
+            backup_list.regular().next().or(backup_list.backups.first()).ok_or_else(|| no_backups_error(cluster))?
+        }
     };
     if let Some(warning) = backup.manifest.suspicion() {
         ui.warn(&warning);
@@ -51,7 +53,7 @@ pub(crate) fn newest_or_named<'s>(
     Ok(backup)
 }
 
-pub(crate) fn no_backups(cluster: &str) -> Failure {
+pub(crate) fn no_backups_error(cluster: &str) -> Failure {
     Failure::usage(format!("no backups found for cluster {cluster}"))
         .hint("take a backup: etcdops backup\nor import a snapshot: etcdops backups add FILE")
 }

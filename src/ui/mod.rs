@@ -1,7 +1,7 @@
 //! Terminal output: results on stdout, messages on stderr. Output is readable without colour, and a closed stream never
 //! causes a panic.
 //!
-//! All text passes through `printable` (`in_json` for JSON), so that text from a server, host or file cannot inject
+//! All text passes through `printable` (`escape_hidden_in_json` for JSON), so that text from a server, host or file cannot inject
 //! control sequences or hidden characters.
 
 pub mod backups_view;

@@ -103,6 +103,6 @@ fn a_newer_record_is_refused_with_the_version_to_install() {
     let place = lines.iter().position(|line| line.contains("step-ended")).unwrap();
     let forged = text.replace(lines[place], &lines[place].replace("\"outcome\":\"done\"", "\"outcome\":\"failed\""));
     world.0.write(&format!("../state/etcdops/runs/{run}/journal.jsonl"), &forged);
-    let message = format!("line {}: the end of step take does not fit", place + 1);
+    let message = format!("line {}: the outcome of step take does not match", place + 1);
     says(&world.0.run(["runs", "show"]).code(2), &[&message]);
 }

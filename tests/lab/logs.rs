@@ -115,7 +115,7 @@ fn logs_are_read_and_followed_in_files_and_in_the_journal() {
     assert!(rest.stdout.contains(" etcd-2 N | embed: serving"), "{}", rest.stdout);
     assert!(!rest.stdout.contains(" etcd-3 "), "{}", rest.stdout);
     assert!(
-        rest.stderr.contains("etcd-3") && (rest.stderr.contains("no answer") || rest.stderr.contains("timed out")),
+        rest.stderr.contains("etcd-3") && (rest.stderr.contains("no response") || rest.stderr.contains("timed out")),
         "{}",
         rest.stderr
     );

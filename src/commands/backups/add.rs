@@ -3,14 +3,14 @@
 use super::{AddBackupArgs, BackupCommands, NOTHING_ADDED};
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse};
-use crate::session::backups::import::{import_hint, own_name};
+use crate::session::backups::import::{import_hint, name_after_file};
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 
 impl BackupCommands<'_> {
     pub(super) async fn add(&self, args: &AddBackupArgs) -> Result<Exit, Failure> {
         let add = Add {
-            name: args.name.clone().unwrap_or_else(|| own_name(&args.file)),
+            name: args.name.clone().unwrap_or_else(|| name_after_file(&args.file)),
             from: args.file.display().to_string(),
             wal_dir: args.wal_dir.as_ref().map(|dir| dir.display().to_string()),
             v2_backup: args.v2_backup,

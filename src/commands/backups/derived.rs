@@ -7,7 +7,7 @@ use crate::base::files::sanitize_file_name;
 use crate::base::quote::quote;
 use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
-use crate::session::backups::import::own_name;
+use crate::session::backups::import::name_after_file;
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 
@@ -25,7 +25,8 @@ impl BackupCommands<'_> {
     }
 
     pub(super) async fn salvage(&self, path: &Path, log: Option<&Path>, name: Option<&str>) -> Result<Exit, Failure> {
-        let name = name.map_or_else(|| sanitize_file_name(&format!("{}-salvaged", own_name(path))), str::to_owned);
+        let name =
+            name.map_or_else(|| sanitize_file_name(&format!("{}-salvaged", name_after_file(path))), str::to_owned);
         let store = if path.exists() { None } else { self.list_backups().await.ok() };
         let stored = store.as_ref().and_then(|store| store.find(path.to_str()?));
         let data = stored.map_or_else(|| path.display().to_string(), |backup| backup.path.clone());

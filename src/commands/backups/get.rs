@@ -10,9 +10,11 @@ use crate::etcd_files::keys::{DatabasePart, read_value};
 use crate::etcd_files::kubernetes::{KeyPath, Object, Value, to_yaml};
 use crate::procedures::keys::command::{for_key, source_flags};
 use crate::procedures::keys::lookup::{Among, Found, find};
-use crate::session::backups::reader::{BackupReader, unreadable};
-use crate::session::backups::revision::{self, described};
-use crate::session::backups::selection::{ambiguous, check_namespace, key_parser, resolve_key, suggestions};
+use crate::session::backups::reader::{BackupReader, unreadable_backup_error};
+use crate::session::backups::revision::{self, describe_backup};
+use crate::session::backups::selection::{
+    ambiguous_name_error, check_namespace, key_parser, resolve_key, suggest_keys,
+};
 use crate::session::{Context, Exit, Failure};
 use crate::ui::text::{escape_invalid_utf8, escape_line};
 use crate::ui::{Format, Ui, object_view};
@@ -73,15 +75,15 @@ pub(super) async fn run(context: &Context, args: &GetArgs) -> Result<Exit, Failu
 }
 
 fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) -> Result<Entry<'b>, Failure> {
-    let damaged = |damage: Damage| unreadable(backup, &damage);
-    let place = described(backup, args.revision);
+    let damaged = |damage: Damage| unreadable_backup_error(backup, &damage);
+    let place = describe_backup(backup, args.revision);
     let wanted = resolve_key(ui, &args.key, args.escaped, source, Among::Present).map_err(damaged)?;
     let similar = match find(source, &wanted, args.namespace.as_deref(), Among::Present).map_err(damaged)? {
         Found::Key(key) => {
             let value = read_value(source, &key).map_err(damaged)?.unwrap_or_default();
             return Ok(Entry { backup, revision: args.revision, key, value });
         }
-        Found::Ambiguous(keys) => return Err(ambiguous(&args.key, &place, &keys)),
+        Found::Ambiguous(keys) => return Err(ambiguous_name_error(&args.key, &place, &keys)),
         Found::Missing(similar) => similar,
     };
     let revision = args.revision.into_iter().flat_map(|revision| ["--revision".to_owned(), revision.to_string()]);
@@ -93,7 +95,7 @@ fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) 
         ),
         None => (format!("key {wanted} not found in {place}"), list),
     };
-    let mut hints = suggestions(&similar);
+    let mut hints = suggest_keys(&similar);
     hints.push(list.to_string());
     Err(Failure::refused(what).hint(hints.join("\n")))
 }

@@ -10,8 +10,8 @@ use crate::base::printable::escape_key;
 use crate::etcd_files::Damage;
 use crate::etcd_files::keys::{KeyDifference, Keys, Mark, Sorted, Sorter, difference, sort_error};
 use crate::procedures::keys::lookup::Among;
-use crate::session::backups::reader::{BackupReader, unreadable};
-use crate::session::backups::revision::described;
+use crate::session::backups::reader::{BackupReader, unreadable_backup_error};
+use crate::session::backups::revision::describe_backup;
 use crate::session::backups::selection::SelectionArgs;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::Ui;
@@ -60,7 +60,7 @@ pub(super) async fn list(
     let ui = &context.ui;
     let source = reader.open(&backup, revision)?;
     ui.status(Some(&format!("Reading {name}")));
-    let damaged = |damage: Damage| unreadable(name, &damage);
+    let damaged = |damage: Damage| unreadable_backup_error(name, &damage);
     let selection = selection.resolve(ui, &[&source], Among::Present).map_err(damaged)?;
     let mut keys = Keys::read(&source, &selection).map_err(damaged)?;
     ui.status(None);
@@ -76,7 +76,7 @@ pub(super) async fn list(
         count += 1;
     }
     drop(lines);
-    ui.info(&format!("{} in {}.", text::count(count, "key"), described(name, revision)));
+    ui.info(&format!("{} in {}.", text::count(count, "key"), describe_backup(name, revision)));
     Ok(Exit::Done)
 }
 

@@ -10,7 +10,7 @@ use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::etcd_files::{BackupList, Manifest, StoredBackup};
 use crate::op::BackupStoreOp;
 use crate::procedures::backup::retention;
-use crate::session::backups::no_such_backup;
+use crate::session::backups::unknown_backup_error;
 use crate::session::confirm::{confirm, confirm_yes_no};
 use crate::session::{Exit, Failure};
 use crate::ui::{backups_view, text};
@@ -46,7 +46,7 @@ impl BackupCommands<'_> {
         let mut leaving: Vec<String> = Vec::new();
         for name in names {
             if found.find(name).is_none() && !found.broken.iter().any(|(broken, _)| broken == name) {
-                return Err(no_such_backup(&self.settings.cluster.name, &found, name));
+                return Err(unknown_backup_error(&self.settings.cluster.name, &found, name));
             }
             self.check_ownership(name)?;
             if let Some(run) = self.transport.backup_store().and_then(|store| store.pinned_by(name)) {

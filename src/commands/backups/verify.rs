@@ -9,8 +9,8 @@ use crate::etcd_files::StoredBackup;
 use crate::op::{CallError, Fault, THIS_MACHINE};
 use crate::procedures::backup::store::is_path;
 use crate::session::backups::import::import_hint;
-use crate::session::backups::reader::{BackupReader, path_of, unusable};
-use crate::session::backups::{backup_list_of, no_backups};
+use crate::session::backups::reader::{BackupReader, resolve_file_path, unusable_file_error};
+use crate::session::backups::{backup_list_of, no_backups_error};
 use crate::session::{Context, Exit, Failure, signals};
 use crate::ui::{backups_view, text};
 
@@ -22,7 +22,7 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
     wanted.extend(names.is_empty().then_some(None));
     let reader = BackupReader::new(context, &wanted).await?;
     let backup_list = &reader.backup_list;
-    let full_name = |name: Option<&str>| match name.and_then(|name| path_of(backup_list, name)) {
+    let full_name = |name: Option<&str>| match name.and_then(|name| resolve_file_path(backup_list, name)) {
         Some(path) => Ok(path),
         None => reader.find(name).map(|backup| backup.manifest.name),
     };
@@ -36,7 +36,7 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
     };
     let mut results: Vec<Verified> = backup_list.broken.iter().filter(|_| all).map(unreadable).collect();
     if chosen.is_empty() && results.is_empty() {
-        return Err(no_backups(reader.cluster_name()));
+        return Err(no_backups_error(reader.cluster_name()));
     }
     for name in chosen {
         context.ui.status(Some(&format!("Verifying {name}")));
@@ -49,7 +49,9 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
         context.ui.status(None);
         match ended {
             None => return Err(Failure::new(Exit::Declined, format!("interrupted before {name} was verified"))),
-            Some(Err(error)) if is_path(&name) && !Path::new(&name).exists() => return Err(unusable(&name, &error)),
+            Some(Err(error)) if is_path(&name) && !Path::new(&name).exists() => {
+                return Err(unusable_file_error(&name, &error));
+            }
             Some(ended) => results.push((name, ended)),
         }
     }

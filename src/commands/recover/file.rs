@@ -7,14 +7,14 @@ use super::{ADDING, Restorer};
 use crate::base::quote::quote;
 use crate::op::backup_store::Add;
 use crate::op::{BackupStoreOp, BackupStoreResponse, CallError};
-use crate::session::backups::import::{import_hint, own_name};
+use crate::session::backups::import::{import_hint, name_after_file};
 use crate::session::calls::call_backup_store;
 use crate::session::{Exit, Failure};
 
 /// Adds the file to the backup store, which verifies it, unless it is already there or the plan is only shown.
 pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chosen, Failure> {
     let (ui, shown) = (&restorer.context.ui, file.display().to_string());
-    let add = Add { name: own_name(file), from: shown.clone(), reuse: true, ..Add::default() };
+    let add = Add { name: name_after_file(file), from: shown.clone(), reuse: true, ..Add::default() };
     let name = if restorer.options.is_dry_run() {
         let (backup, is_stored) = restorer.backup_store()?.preview(&add).map_err(|error| refused(file, &error))?;
         let name = backup.manifest.name.clone();

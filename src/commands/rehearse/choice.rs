@@ -11,7 +11,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::Fault;
 use crate::procedures::backup::store::{BackupStore, is_path, list, workspace};
-use crate::session::backups::reader::{BackupReader, path_of};
+use crate::session::backups::reader::{BackupReader, resolve_file_path};
 use crate::session::remembered::lineage;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, other_stores};
@@ -48,8 +48,8 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     if args.backup.is_none() {
         other_stores::warn_of_newer(context, settings).await;
     }
-    let path = args.backup.as_ref().and_then(|name| path_of(&backup_list, name));
-    let file = path.map(|path| BackupReader::of(context, settings.clone())?.find(Some(&path))).transpose()?;
+    let path = args.backup.as_ref().and_then(|name| resolve_file_path(&backup_list, name));
+    let file = path.map(|path| BackupReader::for_cluster(context, settings.clone())?.find(Some(&path))).transpose()?;
     let backup = match &args.backup {
         Some(name) => file
             .as_ref()

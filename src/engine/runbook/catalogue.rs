@@ -40,7 +40,7 @@ impl std::fmt::Display for RunbookOrigin {
 pub struct CatalogueEntry {
     pub name: String,
     pub origin: RunbookOrigin,
-    /// It replaces an embedded one of the same name.
+    /// The file overrides a built-in runbook of the same name.
     pub is_override: bool,
     pub source: SourceFile,
     /// The runbook, or its parse errors.

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::printable::unescape_key;
 
-/// Keys and prefixes are in the form of `key_text`.
+/// Keys and prefixes are in the form of `escape_key`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection {
     pub prefix: Option<String>,

@@ -305,7 +305,7 @@ fn other_wal_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
     let to = next.cloned().or(usual)?;
     let message = match next {
         Some(_) => format!(
-            "{}={to}: etcd writes its log to {now}, the next start looks for it in {to}",
+            "{}={to}: etcd writes its WAL to {now}, but the next start reads it from {to}",
             name_in_source(config, LOG)
         ),
         None => format!("wal-dir is no longer set: etcd writes its WAL to {now}, but the next start would use {to}"),

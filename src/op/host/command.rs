@@ -58,7 +58,7 @@ impl RunOutput {
         const LINES: usize = 20;
         let printed = self.stdout.lines().chain(self.stderr.lines());
         let printed: Vec<&str> = printed.filter(|line| !line.trim().is_empty()).collect();
-        let ended = format!("the command ended with status {}", self.code);
+        let ended = format!("the command exited with status {}", self.code);
         match &printed[printed.len().saturating_sub(LINES)..] {
             [] => ended,
             [only] => format!("{ended}: {only}"),

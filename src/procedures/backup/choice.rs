@@ -69,7 +69,7 @@ impl BackupList {
             return None;
         }
         Some(format!(
-            "it holds {}, and backup {} before it (taken {}) {}: more than a fifth is gone, as after a mistake",
+            "it holds {}, and backup {} before it (taken {}) {}: more than a fifth is gone, possibly by accident",
             format_count(now, "key", "keys"),
             before.manifest.name,
             rfc3339(before.manifest.taken),

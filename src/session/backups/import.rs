@@ -21,12 +21,12 @@ pub(crate) fn import_hint(file: &Path, error: &CallError, then: &str) -> Option<
     unpack_hint(file, then).or_else(|| is_damaged().then(salvage))
 }
 
-/// Endings that concern only the form of a file.
+/// The extensions that are removed from the name.
 const ENDINGS: &[&str] = &["db", "snapshot", "gz", "gzip", "tgz", "tar", "zip", "zst", "zstd", "tzst", "age"];
 
 /// The name of a file in the backup store. For a `member` directory the data directory counts, and for the file of a
 /// backup of etcdops its directory.
-pub(crate) fn own_name(file: &Path) -> String {
+pub(crate) fn name_after_file(file: &Path) -> String {
     let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_owned());
     let named = match absolute.file_name() {
         Some(name) if name == "member" && file.is_dir() => absolute.parent().unwrap_or(&absolute),
@@ -60,7 +60,7 @@ mod tests {
             ("nightly.tar.GZ", "nightly"),
             ("2026.12.21", "2026.12.21"),
         ] {
-            assert_eq!(own_name(Path::new(file)), name);
+            assert_eq!(name_after_file(Path::new(file)), name);
         }
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct BackupReader<'a> {
 }
 
 /// The name as a path, unless it names a backup in the store. A path always has a slash.
-pub(crate) fn path_of(backup_list: &BackupList, name: &str) -> Option<String> {
+pub(crate) fn resolve_file_path(backup_list: &BackupList, name: &str) -> Option<String> {
     if is_path(name) {
         return Some(name.to_owned());
     }
@@ -31,7 +31,7 @@ pub(crate) fn path_of(backup_list: &BackupList, name: &str) -> Option<String> {
 }
 
 /// The error for a path that cannot be read as a backup.
-pub(crate) fn unusable(path: &str, error: &CallError) -> Failure {
+pub(crate) fn unusable_file_error(path: &str, error: &CallError) -> Failure {
     if !Path::new(path).exists() {
         return Failure::usage(format!("file {path} not found"))
             .hint("check the path, or list the backups: etcdops backups list");
@@ -43,7 +43,7 @@ pub(crate) fn unusable(path: &str, error: &CallError) -> Failure {
     }
 }
 
-pub(crate) fn unreadable(name: &str, damage: &Damage) -> Failure {
+pub(crate) fn unreadable_backup_error(name: &str, damage: &Damage) -> Failure {
     Failure::refused(format!("cannot read backup {name}: {damage}"))
         .hint(etcdops("backups verify").arg(name).to_string())
 }
@@ -51,13 +51,14 @@ pub(crate) fn unreadable(name: &str, damage: &Damage) -> Failure {
 impl<'a> BackupReader<'a> {
     /// `names` are the backups to read. `None` stands for the newest.
     pub(crate) async fn new(context: &'a Context, names: &[Option<&str>]) -> Result<Self, Failure> {
-        let is_file = |name: Option<&str>| name.is_some_and(|name| path_of(&BackupList::default(), name).is_some());
+        let is_file =
+            |name: Option<&str>| name.is_some_and(|name| resolve_file_path(&BackupList::default(), name).is_some());
         if !names.iter().copied().all(is_file) {
             let settings = context.settings().await?;
             if names.contains(&None) {
                 other_stores::warn_of_newer(context, &settings).await;
             }
-            return Self::of(context, settings);
+            return Self::for_cluster(context, settings);
         }
         // An inventory is optional. It may name the private key.
         let settings = resolve(&context.global, &context.process_env()).await;
@@ -69,15 +70,15 @@ impl<'a> BackupReader<'a> {
         let is_any_name = names.iter().flatten().any(|name| !is_path(name));
         let backup_list =
             settings.as_ref().filter(|_| is_any_name).and_then(|settings| backup_list_of(&settings.cluster).ok());
-        Ok(Self::with(context, settings, backup_list.unwrap_or_default()))
+        Ok(Self::from_parts(context, settings, backup_list.unwrap_or_default()))
     }
 
-    pub(crate) fn of(context: &'a Context, settings: Settings) -> Result<Self, Failure> {
+    pub(crate) fn for_cluster(context: &'a Context, settings: Settings) -> Result<Self, Failure> {
         let backup_list = backup_list_of(&settings.cluster)?;
-        Ok(Self::with(context, Some(settings), backup_list))
+        Ok(Self::from_parts(context, Some(settings), backup_list))
     }
 
-    fn with(context: &'a Context, settings: Option<Settings>, backup_list: BackupList) -> Self {
+    fn from_parts(context: &'a Context, settings: Option<Settings>, backup_list: BackupList) -> Self {
         let files = match settings.as_ref().map(|settings| &settings.cluster) {
             Some(cluster) => BackupStore::for_files(cluster.backups.encrypt.identity.clone(), cluster.tools.clone()),
             None => BackupStore::for_files(context.given_identity(), None),
@@ -103,13 +104,13 @@ impl<'a> BackupReader<'a> {
     /// The named backup, or the newest.
     pub(crate) fn find(&self, name: Option<&str>) -> Result<StoredBackup, Failure> {
         let ui = &self.context.ui;
-        let Some(path) = name.and_then(|name| path_of(&self.backup_list, name)) else {
+        let Some(path) = name.and_then(|name| resolve_file_path(&self.backup_list, name)) else {
             return newest_or_named(ui, self.cluster_name(), &self.backup_list, name).cloned();
         };
         ui.status(Some(&format!("Verifying {path}")));
         let opened = block_in_place(|| self.files.open_file(&path));
         ui.status(None);
-        let backup = opened.map_err(|error| unusable(&path, &error))?;
+        let backup = opened.map_err(|error| unusable_file_error(&path, &error))?;
         if let Some(warning) = backup.manifest.suspicion() {
             ui.warn(&warning);
         }
@@ -131,6 +132,6 @@ impl<'a> BackupReader<'a> {
         let plain =
             self.backup_store(name).plain(backup).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
         let opened = DatabasePart::open(plain.path()).and_then(|database| database.as_of(revision));
-        opened.map_err(|damage| unreadable(name, &damage))
+        opened.map_err(|damage| unreadable_backup_error(name, &damage))
     }
 }

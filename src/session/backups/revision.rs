@@ -50,7 +50,7 @@ pub(crate) fn check(backup_list: &BackupList, backup: &StoredBackup, revision: u
 }
 
 /// `backup NAME`, or `backup NAME at revision 7`.
-pub(crate) fn described(name: &str, revision: Option<u64>) -> String {
+pub(crate) fn describe_backup(name: &str, revision: Option<u64>) -> String {
     match revision {
         Some(revision) => format!("backup {name} at revision {revision}"),
         None => format!("backup {name}"),

@@ -67,10 +67,10 @@ pub(crate) fn check_namespace(key: &str, namespace: Option<&str>) -> Result<(), 
     Ok(())
 }
 
-pub(crate) fn ambiguous(name: &str, place: &str, keys: &[Vec<u8>]) -> Failure {
-    Failure::usage(format!("{name} matches more than one object in {place}")).hint(suggestions(keys).join("\n"))
+pub(crate) fn ambiguous_name_error(name: &str, place: &str, keys: &[Vec<u8>]) -> Failure {
+    Failure::usage(format!("{name} matches more than one object in {place}")).hint(suggest_keys(keys).join("\n"))
 }
 
-pub(crate) fn suggestions(keys: &[Vec<u8>]) -> Vec<String> {
+pub(crate) fn suggest_keys(keys: &[Vec<u8>]) -> Vec<String> {
     keys.iter().map(|key| format!("did you mean `{}`?", escape_key(key))).collect()
 }

@@ -197,7 +197,7 @@ mod tests {
             else {
                 panic!()
             };
-            assert_eq!(reason, format!("the command ended with status 2:\nbegins\n{}", stderr.trim_end()));
+            assert_eq!(reason, format!("the command exited with status 2:\nbegins\n{}", stderr.trim_end()));
         });
     }
 

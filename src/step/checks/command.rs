@@ -51,7 +51,7 @@ impl Condition for CommandSucceeds {
         let command = self.script.clone().unwrap_or_else(|| crate::base::quote::join(&self.argv));
         let with = self.contains.as_ref().map(|text| format!(" and says `{text}`")).unwrap_or_default();
         format!(
-            "`{}`{} on {} ends with {}{with}",
+            "`{}`{} on {} exits with status {}{with}",
             command.trim(),
             describe_secrets(&self.secrets),
             self.host(context),

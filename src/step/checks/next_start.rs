@@ -147,7 +147,7 @@ mod tests {
     use crate::host::settings::{ConfigKind, ConfigState, ConfigText, Setting, SettingFrom};
 
     /// A unit whose next start is forced by a line in this file, in addition to our own override.
-    fn forced_by(path: &str) -> ServiceState {
+    fn service_with_force_flag_in(path: &str) -> ServiceState {
         let setting = Setting { value: "true".to_owned(), from: SettingFrom::EnvFile(path.to_owned()) };
         let file = ConfigText {
             path: path.to_owned(),
@@ -176,7 +176,7 @@ mod tests {
             ("/srv/playground/hosts/etcd-1/state/force-new-cluster.env", false),
             ("/etc/default/etcd", true),
         ] {
-            let service = forced_by(path);
+            let service = service_with_force_flag_in(path);
             let prepared = find_start_blocker(&service, &KnownCluster::default(), true);
             assert_eq!(prepared.is_some(), refuses, "{path}");
             let plain = find_start_blocker(&service, &KnownCluster::default(), false);

@@ -13,7 +13,7 @@ use crate::op::host::{HostOp, ManualContext};
 use crate::op::http::HttpRequest;
 use crate::op::{self, Call, CallTarget};
 
-/// The call as shell commands, one per line. A line with `#` describes a step without a short command. `seen`: the service on the host,
+/// The call as shell commands, one per line. A line with `#` describes a step without a short command. `service`: the service on the host,
 /// if it was inspected; it decides the form of an override.
 pub fn manual(call: &Call, cluster: &ClusterConfig, service: Option<&ServiceState>) -> String {
     match &call.to {

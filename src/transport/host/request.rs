@@ -185,7 +185,7 @@ impl HostCall<'_> {
         match frame.status {
             0 => Ok(()),
             124 | 137 | 143 => Err(self.error(Fault::Timeout, "the host did not come to an end in time")),
-            status => Err(self.error(Fault::Refused, format!("the host's shell ended with status {status}"))),
+            status => Err(self.error(Fault::Refused, format!("the host's shell exited with status {status}"))),
         }
     }
 

@@ -230,7 +230,7 @@ impl Exchange<'_> {
         }
         self.sent.store(true, Ordering::Relaxed);
         let head = first.map_or_else(|| format!("{}\n", self.nonce), |_| String::new());
-        // If the shell is gone, `read_answer` notices it.
+        // If the shell is gone, `read_response` notices it.
         if stdin.write_all((head + &self.script.text).as_bytes()).await.is_err() {
             return Ok(());
         }

@@ -47,7 +47,9 @@ pub(super) fn lines(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, aske
 }
 
 fn dead(plan: &Plan) -> Option<String> {
-    (!plan.dead.is_empty()).then(|| format!("You declare {} dead. Dead hosts are not fenced.", and_list(&plan.dead)))
+    let mut hosts = plan.dead.clone();
+    hosts.sort();
+    (!hosts.is_empty()).then(|| format!("You declare {} dead. Dead hosts are not fenced.", and_list(&hosts)))
 }
 
 /// What the destructive steps lose. Hosts that lose the same share a sentence.

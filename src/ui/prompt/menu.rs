@@ -147,7 +147,7 @@ impl Match {
     }
 }
 
-/// The rows of a menu. Descriptions are cut so that a row fits in `room` columns.
+/// The rows of a menu. Descriptions are cut so that a row fits in `max_width` columns.
 pub(in crate::ui) fn rows(options: &[(String, String)], max_width: usize) -> Vec<String> {
     let names: Vec<String> = options.iter().map(|(name, _)| text::escape_line(name)).collect();
     let widest = names.iter().map(|name| text::width(name)).max().unwrap_or(0);

@@ -29,7 +29,7 @@ fn raises(plan: &Plan) -> bool {
     plan.steps.iter().flat_map(|step| &step.calls).any(|call| call.action.name == "etcd.raise_revision")
 }
 
-/// Runs the plan, and checks that all three members are at the same revision, above `seen`.
+/// Runs the plan, and checks that all three members are at the same revision, above `observed`.
 #[track_caller]
 fn ends_above(world: &World, plan: &Plan, observed: u64) {
     let kept = KeptJournal::until(usize::MAX);

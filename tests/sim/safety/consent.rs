@@ -52,7 +52,10 @@ fn the_plan_warns_if_it_leaves_no_voter_to_spare() {
     }
     let restarted = shown(3, |_| {}, "restart", json!({ "hosts": "etcd-3" }));
     // The backup does not cause this state.
-    for text in [restarted, shown(3, |world| world.scrap("etcd-3"), "backup", json!({}))] {
+    let (world, cluster) = World::of(VERSION, 3).build();
+    world.scrap("etcd-3");
+    let backup = plan(&world, &cluster, "backup", json!({})).unwrap();
+    for text in [restarted, short::render(&backup, &View::new(200, Paint::PLAIN), true)] {
         assert!(!text.contains(BARE), "{text}");
     }
 }

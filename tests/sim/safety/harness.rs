@@ -260,7 +260,7 @@ pub struct Job<'a> {
 }
 
 impl Job<'_> {
-    /// The plan for the present world. `life` distinguishes runs.
+    /// The plan for the present world. `attempt` distinguishes runs.
     pub fn plan(&self, world: &World, attempt: u64) -> Result<Plan, Vec<Refusal>> {
         // The plan names the backups that have expired at the time in the run's ID.
         let has_retention = self.cluster.backups.keep != etcdops::cluster::host::Keep::default();

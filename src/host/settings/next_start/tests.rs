@@ -138,7 +138,7 @@ fn a_changed_data_or_wal_dir_is_reported() {
     let config = super::tests::config(NEW, &[(UNIT, &plain), (ENV, "ETCD_WAL_DIR=/wal\n")]);
     let ground = Ground { log: dir("/wal", false), ..running(NEW) };
     let message = judge(&config, &ground, &around()).faults[0].to_string();
-    assert!(message.contains(&format!("etcd writes its log to {DATA}/member/wal")), "{message}");
+    assert!(message.contains(&format!("etcd writes its WAL to {DATA}/member/wal")), "{message}");
 }
 
 #[test]

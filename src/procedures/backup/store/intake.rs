@@ -210,7 +210,7 @@ pub(super) fn from_start(file: &File) -> io::Result<File> {
     Ok(file)
 }
 
-/// `Fault::Garbage`: it is damaged, or no backup.
+/// Fails with `Fault::InvalidResponse` if the file is corrupt or is not a backup.
 pub(super) fn read(file: &File, what: &str) -> Result<Inspected, CallError> {
     let file = file.try_clone().map_err(|error| refused(what, error))?;
     inspect_any(file).map_err(|damage| damaged_error(what.to_owned(), THIS_MACHINE.to_owned(), damage.to_string()))

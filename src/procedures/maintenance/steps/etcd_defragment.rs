@@ -46,7 +46,7 @@ impl Action for EtcdDefragment {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        // `left_behind` reads the service if the call has failed.
+        // `describe_leftovers` reads the service if the call has failed.
         let (member, _asked) = (self.find_member(observations), self.service(context, observations));
         let member = member?;
         match member.free_percent() {

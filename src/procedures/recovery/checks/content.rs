@@ -40,7 +40,7 @@ impl Content {
         let store = match observations.stores(self.at())?.iter().find(|(place, _)| place == host) {
             Some((_, Ok(store))) => *store,
             Some((_, Err(reason))) => return Err(unknown(reason)),
-            None => return Err(unknown("no member answered for it")),
+            None => return Err(unknown("no member responded")),
         };
         if store.revision < self.at() {
             return Err(Unmet::Failed {

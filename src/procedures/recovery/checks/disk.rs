@@ -268,7 +268,7 @@ impl Condition for DiskSpace {
             );
         }
         if least.is_infinite() {
-            return Err(Unmet::Unknown("no disk was looked at".to_owned()));
+            return Err(Unmet::Unknown("no disk was checked".to_owned()));
         }
         Ok(format!("at least {} free", readable(least)))
     }

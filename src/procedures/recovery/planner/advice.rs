@@ -83,7 +83,8 @@ fn advise_power_on(assessment: &Assessment<'_>, cluster: &ClusterConfig, members
         return is_enough.then_some(advice);
     }
     let absent = assessment.absent_voters(chosen);
-    let hosts: Vec<&str> = absent.iter().filter_map(|voter| voter.host.as_deref()).filter(is_silent).collect();
+    let mut hosts: Vec<&str> = absent.iter().filter_map(|voter| voter.host.as_deref()).filter(is_silent).collect();
+    hosts.sort_unstable();
     let here = data_dirs.voters_of(chosen).len();
     let more = model::quorum_size(chosen.voters.len()).saturating_sub(here);
     if more == 0 || hosts.len() < more {

@@ -18,7 +18,7 @@ pub const KIND: ActionKind = ActionKind::new::<ClusterReport>("cluster.report").
 const OUTPUT: &[Output] = &[
     Output::list("members", "The names of the members, with their roles."),
     Output::bool("equal", "All members have the same hash."),
-    Output::text("hash", "The hash of the first member that answered."),
+    Output::text("hash", "The hash of the first member that responded."),
     Output::number("revision", "The revision."),
     Output::number("keys", "The number of keys."),
     Output::SUMMARY,

@@ -219,7 +219,7 @@ pub(super) fn refused_by_etcd(listing: &Listing) -> Option<String> {
 /// The message with which etcd ended, whatever the reason.
 pub(super) fn describe_exit(listing: &Listing) -> Option<String> {
     let text = listing.exit_message.as_deref()?.trim();
-    Some(format!("etcd ended with: {}", message(text)))
+    Some(format!("etcd exited with: {}", message(text)))
 }
 
 /// The message in a line of the log, which is JSON from 3.5 on; at most 200 characters.
