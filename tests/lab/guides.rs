@@ -14,7 +14,8 @@ struct Guide(std::vec::IntoIter<&'static str>);
 
 impl Guide {
     fn parse(page: &'static str) -> Self {
-        let blocks = page.split("```").skip(1).step_by(2).map(|block| block.split_once('\n').unwrap().1);
+        let blocks = page.split("```").skip(1).step_by(2).filter(|block| !block.starts_with("text\n"));
+        let blocks = blocks.map(|block| block.split_once('\n').unwrap().1);
         Self(blocks.collect::<Vec<_>>().into_iter())
     }
 
