@@ -86,7 +86,7 @@ impl Majority {
         (majority.has_alarm || majority.is_disputed()).then_some(majority)
     }
 
-    /// What the manifest of a backup of this member records.
+    /// Whether this member agrees with the majority, in the form that a backup manifest stores.
     pub fn manifest_agreement(&self, id: Id) -> Agreement {
         if self.sides_without_backup.is_some() && self.is_disputed() { Agreement::Disputed } else { self.agreement(id) }
     }

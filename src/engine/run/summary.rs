@@ -165,7 +165,7 @@ fn find_unfenced_removal(plan: &Plan, call: &PlannedCall) -> Option<UnfencedHost
     (!is_known).then(|| UnfencedHost { host: host.clone(), members: member.id.into_iter().collect(), removed: true })
 }
 
-/// The host that a finished removal names, if it is declared dead or was inspected.
+/// Returns the removed member's host if the run finished, and the host was inspected or declared dead.
 fn find_confirmed_removals(plan: &Plan, state: &State) -> Vec<String> {
     let is_removal = matches!(plan.runbook.as_str(), "remove-member" | "replace-member");
     let named = plan.parameters.get("member").and_then(Value::as_str);

@@ -25,7 +25,7 @@ impl Builder<'_> {
         for host in &inventory.hosts {
             let Some(service) = self.observations.peek::<ServiceState>(&Query::service(&host.name)) else { continue };
             let touch = touched.get(&host.name);
-            // The data of another cluster would also falsify the facts of a recovery.
+            // Hosts that are only read count too, because another cluster's data would mislead a recovery.
             let is_read =
                 self.observations.has(&Query::on_host(&host.name, op::ReadDataDir)) && footprint.has_host(host);
             if touch.is_some() {
