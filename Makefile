@@ -68,6 +68,7 @@ bench:
 	tests/setup pods
 	cargo build --release
 	tests/bench/run
+	tests/bench/link
 	tests/bench/recovery
 	tests/bench/defrag
 	tests/bench/pods

@@ -1,5 +1,6 @@
 """The lab's commands, apart from making and ending one (see lifecycle.py)."""
 
+import argparse
 import json
 import os
 import shlex
@@ -11,6 +12,7 @@ import doors
 import kubeadm
 import layouts
 import lifecycle
+import link
 import network
 import options
 import ready
@@ -73,6 +75,10 @@ def exec_in_host(arguments):
 def exec_in_bastion(arguments):
     lab = opened(arguments)
     become([doors.door(lab, "bastion")] + (own_words(arguments) or [os.environ.get("SHELL", "/bin/bash")]))
+
+
+def exec_behind_link(arguments: argparse.Namespace) -> int:
+    return link.run_command(opened(arguments), arguments, own_words(arguments) or ["/bin/bash"])
 
 
 def ssh(arguments):
@@ -205,5 +211,5 @@ COMMANDS = {
     "base": lambda arguments: base.ensure(arguments.debian) and 0,
     "status": status, "ssh": ssh, "exec": exec_in_host, "bastion": exec_in_bastion, "etcdctl": etcdctl,
     "kill": kill, "start": start, "cut": cut, "heal": heal, "freeze": signal_etcd, "thaw": signal_etcd,
-    "fill": fill, "unfill": unfill, "use": use, "join": join,
+    "fill": fill, "unfill": unfill, "use": use, "join": join, "link": exec_behind_link,
 }
