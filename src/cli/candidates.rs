@@ -249,7 +249,7 @@ impl CompletionSource {
         let mut catalogue = Self::catalogue();
         let Some(runbook) = self.runbook.as_deref().and_then(|word| {
             let entry = catalogue.find(word).ok()?;
-            Some(entry.document.as_ref().ok()?.runbook.clone())
+            Some(entry.document().ok()?.runbook.clone())
         }) else {
             return Vec::new();
         };

@@ -113,7 +113,7 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
     let mut checked = Vec::new();
     for name in &names {
         let entry = catalogue.entry(name)?;
-        let found = match &entry.document {
+        let found = match entry.document() {
             Ok(document) => check_runbook(document, &catalogue),
             Err(found) => found.clone(),
         };

@@ -271,7 +271,7 @@ fn load_runbook(
             .snippet(yaml::render(found, &entry.source, colour, columns))
             .hint(format!("etcdops runbooks check {name}"))
     };
-    let document = entry.document.as_ref().map_err(|found| shown(found))?;
+    let document = entry.document().map_err(|found| shown(found))?;
     let found = check_runbook(document, catalogue);
     if !found.is_empty() {
         return Err(shown(&found));

@@ -109,7 +109,7 @@ pub(crate) async fn select_runbook(
     }
     let catalogue = open_catalogue()?;
     let title = |entry: &crate::engine::runbook::catalogue::CatalogueEntry| {
-        let title = entry.document.as_ref().map(|document| document.runbook.title.clone());
+        let title = entry.document().map(|document| document.runbook.title.clone());
         title.map_or_else(|_| "invalid".to_owned(), |title| short(&title))
     };
     let choices: Vec<(String, String)> = catalogue.entries().map(|entry| (entry.name.clone(), title(entry))).collect();

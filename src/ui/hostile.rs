@@ -228,7 +228,7 @@ fn plans_and_runs() {
 fn runbooks() {
     let line = NAME.replace('\n', "");
     let mut entry = Catalogue::embedded().entry("defrag").unwrap().clone();
-    let mut runbook = entry.document.clone().unwrap().runbook;
+    let mut runbook = entry.document().unwrap().runbook.clone();
     runbook.title = line.clone();
     runbook.description = format!("Look at {line}.");
     for parameter in runbook.parameters.values_mut() {
@@ -243,7 +243,7 @@ fn runbooks() {
     entry.origin = RunbookOrigin::User(line.clone().into());
     entry.source.text = format!("# {line}\n{}", entry.source.text);
     let mut broken = entry.clone();
-    broken.document = Err(errors.clone());
+    broken.parsed = std::sync::Arc::new(Err(errors.clone()).into());
     for columns in [50, 100, 300] {
         for (view, rows) in
             [("runbooks", vec![RunbookRow::of(&entry)]), ("a broken runbook", vec![RunbookRow::of(&broken)])]

@@ -26,7 +26,7 @@ pub struct RunbookRow {
 
 impl RunbookRow {
     pub fn of(entry: &CatalogueEntry) -> Self {
-        let runbook = entry.document.as_ref().ok().map(|document| &document.runbook);
+        let runbook = entry.document().ok().map(|document| &document.runbook);
         Self {
             name: entry.name.clone(),
             from: entry.origin.to_string(),

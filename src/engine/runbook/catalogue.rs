@@ -5,7 +5,7 @@ mod overrides;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use super::document::Document;
 use super::embedded::{EMBEDDED, PARTS};
@@ -43,8 +43,8 @@ pub struct CatalogueEntry {
     /// The file overrides a built-in runbook of the same name.
     pub is_override: bool,
     pub source: SourceFile,
-    /// The runbook, or its parse errors.
-    pub document: Result<Document, Vec<Diagnostic>>,
+    /// A built-in runbook is parsed on first use, because a command needs only a few of them.
+    pub(crate) parsed: Arc<OnceLock<Result<Document, Vec<Diagnostic>>>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -78,10 +78,15 @@ impl Catalogue {
         let entry = |(name, text): &(&str, &str)| {
             let name = (*name).to_owned();
             let source = SourceFile::new(format!("{name}.yaml"), *text);
-            let document = parse_runbook(source.clone());
             (
                 name.clone(),
-                CatalogueEntry { name, origin: RunbookOrigin::Embedded, is_override: false, source, document },
+                CatalogueEntry {
+                    name,
+                    origin: RunbookOrigin::Embedded,
+                    is_override: false,
+                    source,
+                    parsed: Arc::default(),
+                },
             )
         };
         Self {
@@ -136,7 +141,7 @@ impl Catalogue {
     /// Returns a parsed runbook. A path is found only after [`Catalogue::find`] has read it.
     pub fn load(&self, name: &str) -> Result<&Document, CatalogueError> {
         let entry = self.entry(name)?;
-        entry.document.as_ref().map_err(|found| CatalogueError::Broken {
+        entry.document().map_err(|found| CatalogueError::Broken {
             name: name.to_owned(),
             text: render(found, &entry.source, false, None),
         })
@@ -195,7 +200,8 @@ impl Catalogue {
             Err(error) => return Err(to_read_error(path, &error)),
         };
         let is_override = EMBEDDED.iter().any(|(embedded, _)| *embedded == name);
-        let entry = CatalogueEntry { name: name.clone(), origin, is_override, source, document };
+        let entry =
+            CatalogueEntry { name: name.clone(), origin, is_override, source, parsed: Arc::new(document.into()) };
         let replaced = self.entries.insert(name.clone(), entry);
         if let Some(built_in) = replaced.filter(|replaced| replaced.origin == RunbookOrigin::Embedded) {
             self.fallbacks.insert(overrides::fallback_name(&name), built_in);
@@ -205,9 +211,19 @@ impl Catalogue {
 }
 
 impl CatalogueEntry {
+    /// The runbook, or its parse errors.
+    pub fn document(&self) -> Result<&Document, &Vec<Diagnostic>> {
+        self.parsed.get_or_init(|| parse_runbook(self.source.clone())).as_ref()
+    }
+
+    fn document_mut(&mut self) -> Option<&mut Document> {
+        self.document().ok()?;
+        Arc::make_mut(&mut self.parsed).get_mut()?.as_mut().ok()
+    }
+
     /// The parsed file, unless the runbook is built in.
     pub fn custom_document(&self) -> Option<&Document> {
-        self.document.as_ref().ok().filter(|_| self.origin != RunbookOrigin::Embedded)
+        self.document().ok().filter(|_| self.origin != RunbookOrigin::Embedded)
     }
 
     /// The note for each use of a runbook that replaces the built-in one.

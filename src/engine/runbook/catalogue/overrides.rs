@@ -20,7 +20,7 @@ impl Catalogue {
     /// Returns `name`, or the name of its fallback if the override is invalid or does not accept these parameters.
     pub fn select_for_command(&mut self, name: &str, given: &BTreeMap<String, Value>) -> String {
         let Some(entry) = self.entries.get(name).filter(|entry| entry.is_override) else { return name.to_owned() };
-        let mismatch = || find_mismatch(&entry.document.as_ref().ok()?.runbook, given);
+        let mismatch = || find_mismatch(&entry.document().ok()?.runbook, given);
         let Some(reason) = self.first_error(entry).or_else(mismatch) else { return name.to_owned() };
         self.override_errors.insert(fallback_name(name), reason);
         fallback_name(name)
@@ -47,7 +47,7 @@ impl Catalogue {
 
     /// The first reason why a runbook is invalid.
     pub fn first_error(&self, entry: &CatalogueEntry) -> Option<String> {
-        let errors = entry.document.as_ref().map_or_else(Clone::clone, |document| check_runbook(document, self));
+        let errors = entry.document().map_or_else(Clone::clone, |document| check_runbook(document, self));
         errors.first().map(|error| format!("line {}: {}", error.line, error.message))
     }
 
@@ -71,7 +71,7 @@ impl Catalogue {
         let overridden: Vec<String> = self.fallbacks.values().map(|entry| entry.name.clone()).collect();
         let is_overridden = |name: &str| overridden.iter().any(|known| known == name);
         let entry = self.entry(caller).ok().filter(|entry| list_includes(entry).any(is_overridden));
-        let Some(Ok(document)) = entry.map(|entry| &entry.document) else { return };
+        let Some(Ok(document)) = entry.map(CatalogueEntry::document) else { return };
         let mut errors = check_includes(document, self);
         let mut trial = document.clone();
         redirect_includes(&mut trial.runbook.steps, &mut |id, name| errors.contains_key(id) && is_overridden(name));
@@ -80,7 +80,7 @@ impl Catalogue {
 
         let all = [&mut self.entries, &mut self.parts, &mut self.fallbacks];
         let entry = all.into_iter().find_map(|entries| entries.get_mut(caller));
-        let Some(Ok(document)) = entry.map(|entry| &mut entry.document) else { return };
+        let Some(document) = entry.and_then(CatalogueEntry::document_mut) else { return };
         redirect_includes(&mut document.runbook.steps, &mut |id, name| {
             let Some(error) = errors.remove(id).filter(|_| is_overridden(name)) else { return false };
             self.override_errors.entry(fallback_name(name)).or_insert(error);
@@ -94,7 +94,7 @@ impl Catalogue {
         let invalid: BTreeMap<String, String> =
             overrides.filter_map(|entry| Some((fallback_name(&entry.name), self.first_error(entry)?))).collect();
         let all = self.entries.values_mut().chain(self.parts.values_mut()).chain(self.fallbacks.values_mut());
-        for document in all.filter_map(|entry| entry.document.as_mut().ok()) {
+        for document in all.filter_map(CatalogueEntry::document_mut) {
             redirect_includes(&mut document.runbook.steps, &mut |_, name| invalid.contains_key(&fallback_name(name)));
         }
         self.override_errors.extend(invalid);
@@ -102,7 +102,11 @@ impl Catalogue {
 }
 
 fn list_includes(entry: &CatalogueEntry) -> impl Iterator<Item = &str> {
-    entry.document.iter().flat_map(|document| document.runbook.all_steps()).filter_map(|step| step.include.as_deref())
+    entry
+        .document()
+        .into_iter()
+        .flat_map(|document| document.runbook.all_steps())
+        .filter_map(|step| step.include.as_deref())
 }
 
 /// Points each include to its fallback if `select` accepts the ID of its step and the included name.
