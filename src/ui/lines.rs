@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::paint::Tone;
 use super::step_description::{in_one_line, message};
 use super::text::escape_controls;
+use super::transfer_rate::TransferRates;
 use super::{Ui, step_output, text};
 use crate::base::duration::Span;
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
@@ -29,6 +30,7 @@ pub struct Lines {
     began: BTreeMap<String, Timestamp>,
     /// When a line about waiting was last printed, by step and host.
     last_waiting: BTreeMap<String, Timestamp>,
+    transfers: TransferRates,
     /// These are the events of a run that is over.
     from_record: bool,
 }
@@ -40,6 +42,7 @@ impl Lines {
             plan: None,
             began: BTreeMap::new(),
             last_waiting: BTreeMap::new(),
+            transfers: TransferRates::default(),
             from_record: false,
         }
     }
@@ -313,7 +316,8 @@ impl Renderer for Lines {
             // On a terminal, live lines replace these two.
             EventKind::Waiting { step, host, text } => self.waiting(event.at, step, host.as_deref(), text),
             EventKind::Progress { step, host, done, total } => {
-                self.waiting(event.at, step, host.as_deref(), &step_output::transferred(*done, *total));
+                let text = self.transfers.describe(event.at, (step, host.as_deref()), *done, *total);
+                self.waiting(event.at, step, host.as_deref(), &text);
             }
             EventKind::Output { host, line, .. } if self.ui.options.verbose > 0 => {
                 let on = host.as_ref().map_or_else(String::new, |host| format!("{host} "));

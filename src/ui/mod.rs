@@ -44,6 +44,7 @@ pub mod step_output;
 pub mod table;
 pub mod text;
 pub(crate) mod transfer_progress;
+mod transfer_rate;
 
 use std::io::{IsTerminal, Write};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::step_description::{in_one_line, note};
 use super::step_output::{self, Backup};
 use super::text::{self, escape_controls};
+use super::transfer_rate::TransferRates;
 use super::{Ui, closing};
 use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutcome};
 use crate::engine::plan::summary::Phase;
@@ -54,6 +55,7 @@ pub struct Progress {
     current: Option<Current>,
     /// When the last line was printed or the phase began, and the reason of the last reported wait.
     last_wait: (Timestamp, String),
+    transfers: TransferRates,
     warnings: Vec<String>,
 }
 
@@ -66,6 +68,7 @@ impl Progress {
             state: State::default(),
             current: None,
             last_wait: (Timestamp::UNIX_EPOCH, String::new()),
+            transfers: TransferRates::default(),
             warnings: Vec::new(),
         }
     }
@@ -280,8 +283,9 @@ impl Renderer for Progress {
             EventKind::Progress { host, done, total, .. } if self.is_live() => {
                 self.ui.bars.transfer(host.as_deref().unwrap_or_default(), *done, *total);
             }
-            EventKind::Progress { host, done, total, .. } => {
-                self.waiting(event.at, host.as_deref(), &step_output::transferred(*done, *total));
+            EventKind::Progress { step, host, done, total } => {
+                let text = self.transfers.describe(event.at, (step, host.as_deref()), *done, *total);
+                self.waiting(event.at, host.as_deref(), &text);
             }
             EventKind::Ended { outcome, .. } => self.ended(event.at, *outcome),
             EventKind::Verified { enforced: true, broken, .. } if !broken.is_empty() => {

@@ -70,14 +70,3 @@ pub(super) fn lines(plan: &Plan, output: &Value, host: Option<&str>) -> Vec<Stri
     }
     lines
 }
-
-/// `34% of 2.1 GiB`, or the amount so far if the total is unknown.
-pub(super) fn transferred(done: u64, total: Option<u64>) -> String {
-    match total {
-        Some(total) if total > 0 => {
-            let percent = u128::from(done) * 100 / u128::from(total);
-            format!("{percent}% of {}", text::format_bytes(total))
-        }
-        _ => text::format_bytes(done),
-    }
-}
