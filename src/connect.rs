@@ -23,6 +23,7 @@ use crate::transport::host::Hosts;
 use crate::transport::host_access::HostAccess;
 use crate::transport::http::Http;
 use crate::transport::tls::{Tls, TlsError};
+use crate::transport::trace::TracedRequest;
 use crate::transport::{FutureLogin, FutureReply, Transport, process, scrub};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
@@ -205,6 +206,7 @@ impl Transport for RealTransport {
             return simulation.perform(call, watch);
         }
         Box::pin(async move {
+            let _traced = TracedRequest::for_call(&call.to);
             let watch = scrub::Watched(watch);
             let mut response = self.carry_out(call, &watch).await;
             scrub::redact_response(&mut response);

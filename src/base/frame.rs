@@ -1,7 +1,8 @@
 //! Parses the output of a host script: records between a `ready` line and an `end` line. Both lines carry a per-call
 //! nonce, so login shell noise or truncated output is never mistaken for a response.
 //!
-//! A record is `KEY:LENGTH`, line feed, that many bytes, line feed; or `KEY!`, base64, line feed.
+//! A record is `KEY:LENGTH`, line feed, that many bytes, line feed; or `KEY!`, base64, line feed. Bytes of unknown
+//! length are sent as `KEY<BOUNDARY`, line feed, the bytes, `BOUNDARY`.
 
 use std::collections::BTreeMap;
 
@@ -44,6 +45,10 @@ impl Frame {
                 let value = decode_base64(data.as_bytes()).ok_or_else(|| malformed(&text))?;
                 frame.add(key, value)?;
                 rest = after;
+            } else if let Some((key, boundary)) = text.split_once('<') {
+                let length = memchr::memmem::find(after, boundary.as_bytes()).ok_or(FrameError::Truncated)?;
+                frame.add(key, after[..length].to_vec())?;
+                rest = &after[length + boundary.len()..];
             } else {
                 let (key, length) = text.split_once(':').ok_or_else(|| malformed(&text))?;
                 let length: usize = length.parse().map_err(|_| malformed(&text))?;

@@ -26,6 +26,7 @@ use crate::base::quote;
 use crate::commands::backups::BackupsCommand;
 use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
+use crate::transport::trace;
 use crate::ui::error_view::ErrorView;
 use crate::ui::{Format, OutputOptions, Ui};
 use scan::Scan;
@@ -181,6 +182,12 @@ fn list_subcommands() -> Vec<String> {
 fn execute(context: &Context, command: Option<&CliCommand>) -> Result<FollowUp, Failure> {
     if context.global.no_ssh {
         no_ssh::check(command)?;
+    }
+    if let Some(path) = std::env::var_os(trace::VARIABLE).filter(|path| !path.is_empty()) {
+        trace::enable(path.as_ref()).map_err(|error| {
+            Failure::usage(format!("cannot write the trace to {}: {error}", path.display()))
+                .hint(format!("set ${} to a writable file, or unset it", trace::VARIABLE))
+        })?;
     }
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().map_err(|error| {

@@ -306,7 +306,7 @@ pub fn execute_query<'a>(
             Query::BackupStore(op) => CallTarget::BackupStore(op.clone()),
         };
         let timeout = match query {
-            Query::Host { op: HostOp::ReadDataDir(_), .. } => READ_DATA_DIR_TIMEOUT,
+            Query::Host { op: HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_), .. } => READ_DATA_DIR_TIMEOUT,
             Query::Bastion { long_running: true, .. }
             | Query::Host { op: HostOp::Stat(_) | HostOp::VerifyDataDir(_), .. } => HASH_FILE_TIMEOUT,
             // The listener and the hosts that connect to it must run at the same time.

@@ -257,6 +257,7 @@ operations! {
         peer_listen::PeerListen,
         peer_reach::PeerReach,
         read_config::ReadConfig,
+        read_data_dir::ReadCurrentData,
         read_data_dir::ReadDataDir,
         read_data_dir::VerifyDataDir,
         read_journal::ReadJournal,

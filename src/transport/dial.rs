@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::select_ok;
 use rustls::pki_types::ServerName;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, BufReader};
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::TlsConnector;
 
@@ -39,6 +39,8 @@ const DIRECT_TIMEOUT: Duration = Duration::from_secs(2);
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Head start of an address before the next one is tried in parallel.
 const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
+/// Without a buffer, rustls makes a system call for every 4 KiB of a snapshot.
+const TLS_READ_BYTES: usize = 128 << 10;
 
 /// The error of a plain connection to a port that requires TLS.
 pub fn tls_required() -> DialError {
@@ -123,7 +125,7 @@ impl Dialer {
         let name = ServerName::try_from(target.host.clone())
             .map_err(|_| DialError::new(Fault::Tls, format!("`{}` is not a valid TLS server name", target.host)))?;
         let stream = TlsConnector::from(config)
-            .connect(name, plain)
+            .connect(name, BufReader::with_capacity(TLS_READ_BYTES, plain))
             .await
             .map_err(|error| tls_failure(&error, target, notes, tls, forward.as_ref()))?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();

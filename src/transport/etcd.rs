@@ -2,6 +2,7 @@
 
 mod convert;
 mod errors;
+mod gzip;
 mod keys;
 mod leases;
 mod link;

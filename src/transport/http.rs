@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reqwest::Method;
-use reqwest::header::CONTENT_TYPE;
+use reqwest::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
 use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
 
+use super::compression::Codec;
 use super::dial::{Dialer, SharedNotes, timeout_error, with_notes};
 use super::error_chain;
 use super::target::{DialError, target_of};
@@ -92,13 +93,20 @@ impl SentRequest<'_> {
         if let Some(body) = self.request.body.clone().filter(|body| !body.is_empty()) {
             message = message.header(CONTENT_TYPE, "application/json").body(body);
         }
+        let is_metrics = self.request.url.ends_with("/metrics");
+        if is_metrics {
+            message = message.header(ACCEPT_ENCODING, "gzip");
+        }
         let mut response = message.send().await?;
         let mut body = Vec::new();
-        let longest = if self.request.url.ends_with("/metrics") { LONGEST_METRICS } else { LONGEST_BODY };
+        let longest = if is_metrics { LONGEST_METRICS } else { LONGEST_BODY };
         while body.len() < longest
             && let Some(more) = response.chunk().await?
         {
             body.extend_from_slice(&more);
+        }
+        if response.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding == "gzip") {
+            body = Codec::Gzip.decompress(&body, longest as u64).unwrap_or(body);
         }
         body.truncate(longest);
         Ok(HttpResponse { status: response.status().as_u16(), body: String::from_utf8_lossy(&body).into_owned() })

@@ -1,5 +1,6 @@
 //! Connections to hosts and to etcd, and the trait `Transport`. `crate::connect` assembles the real transport.
 
+mod compression;
 pub mod dial;
 pub mod etcd;
 pub mod host;
@@ -12,6 +13,7 @@ mod silence;
 pub mod stream;
 pub mod target;
 pub mod tls;
+pub mod trace;
 
 use std::error::Error;
 use std::future::Future;

@@ -172,10 +172,12 @@ impl State {
                 let size = target.files.get(path).map_or(0, |entry| entry.content.len());
                 HostResponse::Part(FilePart { bytes: Vec::new(), size: size as u64 })
             }
-            HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => match self.inspect(host).unknown_data_reason() {
-                Some(hidden) => return Err(hidden),
-                None => HostResponse::DataDir(Box::new(self.read_data_dir(host))),
-            },
+            HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::VerifyDataDir(_) => {
+                match self.inspect(host).unknown_data_reason() {
+                    Some(hidden) => return Err(hidden),
+                    None => HostResponse::DataDir(Box::new(self.read_data_dir(host))),
+                }
+            }
             HostOp::UpgradeBackups(_) => HostResponse::UpgradeBackups(Vec::new()),
             HostOp::RunQuery(op::RunQuery { command, .. }) => {
                 HostResponse::CommandOutput(self.run_command(host, command))

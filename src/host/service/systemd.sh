@@ -160,6 +160,7 @@ unit_texts() {
 }
 # Prints the files that the unit or etcd logs to according to these texts, one on each line.
 log_files() {
+  case $1 in *Standard[OE]* | *LOG_OUTPUTS* | *log-outputs* | *CONFIG_FILE* | *config-file*) ;; *) return 0 ;; esac
   text=$(printf '%s\n' "$1" | grep -v '^[[:space:]]*[#;]')
   printf '%s\n' "$text" | sed -n -E 's/^Standard(Output|Error)=(file|append|truncate)://p'
   { printf '%s\n' "$text" | candidates LOG_OUTPUTS log-outputs

@@ -5,5 +5,5 @@ op_discard() {
     "$root/$run/files/"*) ;;
     *) fail refused "$path is not a file of this run" ;;
   esac
-  try rm -f -- "$path" "$proof" "$path.etcdops-sha256" "$path.etcdops-part"
+  try rm -f -- "$path" "$proof" "$path.etcdops-sha256" "$path.etcdops-part" "$path.etcdops-part.etcdops-sha256"
 }

@@ -6,6 +6,7 @@ why_ended() {
 op_list() {
   need_find
   put machine "$(uname -m)"
+  [ -e "$member" ] || [ -e "$log" ] || return 0
   put data_files "$(find -L "$member/snap" -maxdepth 1 -type f -printf '%s %f\n' 2>/dev/null)"
   # The newest raft snapshot is sent, too: it decides which part of the log is read.
   for f in "$member"/snap/*.snap; do :; done
@@ -52,7 +53,7 @@ op_old_data() {
     for f in "$d"/*.wal; do [ ! -e "$f" ] || [ "$d" -ef "$log" ] || ! is_trusted "$d" || put old_log "$d"; break; done
   done
 }
-# A part of a file, unchanged.
+# A part of a file.
 op_range() {
   [ -f "$path" ] || fail missing "$path is not there"
   size=$(stat -L -c %s -- "$path") || fail refused "$path cannot be read"
@@ -60,17 +61,19 @@ op_range() {
   [ "$left" -gt 0 ] || left=0
   [ "$left" -lt "$length" ] || left=$length
   put size "$size"
-  printf 'bytes:%s\n' "$left"
-  dd if="$path" bs=64K iflag=skip_bytes,count_bytes,fullblock skip="$offset" count="$left" status=none
+  set -- dd if="$path" bs=64K iflag=skip_bytes,count_bytes,fullblock skip="$offset" count="$left" status=none
+  if [ "$codec" = identity ]; then
+    printf 'bytes:%s\n' "$left"; "$@"
+  else
+    printf 'bytes<%s\n' "$boundary"; print_compressed "$@"
+  fi
   echo
 }
 # A whole file, as a flow of bytes.
 op_stream() {
   [ -f "$path" ] || fail missing "$path is not there"
   size=$(stat -L -c %s -- "$path") || fail refused "$path cannot be read"
-  printf 'stream:%s\n' "$size"
-  head -c "$size" -- "$path"
-  echo
+  print_stream head -c "$size" -- "$path"
 }
 # Runs the program on the input with these arguments. It is stored on a file system that allows programs, and removed at the end.
 op_judge() {
@@ -78,7 +81,7 @@ op_judge() {
   trap 'rm -f -- "$reader"' EXIT
   for d in /run /dev/shm /tmp /var/tmp; do
     next=$(mktemp "$d/etcdops-reader.XXXXXXXX" 2>/dev/null) || continue
-    if [ -z "$reader" ]; then cat >"$next"; else cat <"$reader" >"$next"; rm -f -- "$reader"; fi
+    if [ -z "$reader" ]; then decompress >"$next"; else cat <"$reader" >"$next"; rm -f -- "$reader"; fi
     reader=$next
     chmod 700 "$reader"
     if [ "$("$reader" 2>/dev/null)" = ready ]; then

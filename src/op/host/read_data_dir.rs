@@ -18,6 +18,20 @@ impl HostQuery for ReadDataDir {
     type Response = DataDirState;
 }
 
+/// Like [`ReadDataDir`], but does not search the host for data that was moved aside.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReadCurrentData;
+
+impl Op for ReadCurrentData {
+    fn description(&self) -> String {
+        ReadDataDir.description()
+    }
+}
+
+impl HostQuery for ReadCurrentData {
+    type Response = DataDirState;
+}
+
 /// Like [`ReadDataDir`], but verifies every page. If the reader cannot run on the host, the database is downloaded.
 #[derive(Clone, Debug, PartialEq)]
 pub struct VerifyDataDir;

@@ -4,9 +4,7 @@ op_pack_data() {
   stopped_for_good sent
   size=$(packed_size)
   [ -n "$size" ] || fail refused "tar cannot pack $data: $(pack_to /dev/null 2>&1 | tail -n 3)"
-  printf 'stream:%s\n' "$size"
-  pack_to - || { code=$?; echo "tar ended with status $code" >&2; exit "$code"; }
-  echo
+  print_stream pack_to -
   stopped_for_good sent
 }
 take_in() {
@@ -14,7 +12,7 @@ take_in() {
   [ -d "$(dirname -- "$path")" ] || fail missing "the folder $(dirname -- "$path") is not there"
   set_part
   try rm -f -- "$part"
-  said=$(set -C; cat 2>&1 >"$part") || { part_done; fail disk-full "${said:-cannot write $part}"; }
+  said=$(set -C; decompress 2>&1 >"$part") || { part_done; fail disk-full "${said:-cannot write $part}"; }
 }
 let_go() { set_part; rm -f -- "$part"; part_done; }
 keep_archive() {

@@ -5,11 +5,13 @@ op_stat() {
   elif [ -e "$path" ]; then put kind other
   else return 0; fi
   [ -e "$path" ] || return 0
-  put mode "$(stat -L -c %a -- "$path")"
-  put owner "$(stat -L -c %U:%G -- "$path")"
+  found=$(stat -L -c '%a/%s/%Y/%U:%G' -- "$path")
+  put mode "${found%%/*}"; found=${found#*/}
+  size=${found%%/*} found=${found#*/}
+  put owner "${found#*/}"
   if [ -f "$path" ]; then
-    size=$(stat -L -c %s -- "$path"); put size "$size"
-    put modified "$(stat -L -c %Y -- "$path")"
+    put size "$size"
+    put modified "${found%%/*}"
     [ "$size" -gt 65536 ] || pute content <"$path"
     put sha256 "$(digest "$path")"
     [ "$size" != 0 ] || put empty yes

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ use tower::util::BoxCloneSyncService;
 use tower_service::Service;
 
 use super::Credentials;
-use super::errors;
+use super::{errors, gzip};
 use crate::cluster::inventory::address::Address;
 use crate::cluster::url_policy::Guarded;
 use crate::op::{CallError, Fault};
@@ -30,6 +31,8 @@ const PING_EVERY: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Shorter writes are combined into one packet, in bytes.
 const GATHERED: usize = 2048;
+/// A message of a snapshot fits into one HTTP/2 frame. The default size splits it into three.
+const MAX_FRAME_BYTES: u32 = 64 << 10;
 
 /// The channel to one endpoint.
 pub(super) struct Link {
@@ -37,6 +40,8 @@ pub(super) struct Link {
     pub(super) client: Client,
     pub(super) notes: SharedNotes,
     pub(super) target: Address,
+    /// Whether the next snapshot is requested with compression.
+    pub(super) compresses_snapshot: Arc<AtomicBool>,
     channel: tonic::transport::Channel,
     /// Another member that gets the logins: a learner accepts none, but knows the tokens of voters.
     elsewhere: Elsewhere,
@@ -67,6 +72,7 @@ impl Link {
             .origin(origin)
             .http2_keep_alive_interval(PING_EVERY)
             .keep_alive_timeout(PING_TIMEOUT)
+            .max_frame_size(MAX_FRAME_BYTES)
             .connect_with_connector_lazy(GrpcConnector {
                 dialer,
                 target: target.clone(),
@@ -74,11 +80,25 @@ impl Link {
                 failed: Arc::default(),
             });
         let elsewhere = Elsewhere::default();
-        let router = Router { own: channel.clone(), elsewhere: Arc::clone(&elsewhere) };
+        let compresses_snapshot = Arc::default();
+        let router = Router {
+            own: channel.clone(),
+            elsewhere: Arc::clone(&elsewhere),
+            compresses_snapshot: Arc::clone(&compresses_snapshot),
+        };
         let client = Client::from_channel(Channel::Custom(BoxCloneSyncService::new(router)), None)
             .await
             .map_err(|error| wrong(&error))?;
-        Ok(Self { endpoint: endpoint.to_owned(), client, notes, target, channel, elsewhere, login: Mutex::default() })
+        Ok(Self {
+            endpoint: endpoint.to_owned(),
+            client,
+            notes,
+            target,
+            compresses_snapshot,
+            channel,
+            elsewhere,
+            login: Mutex::default(),
+        })
     }
 
     pub(super) async fn logged_in(&self) -> bool {
@@ -137,12 +157,14 @@ impl Link {
 type Elsewhere = Arc<std::sync::Mutex<Option<tonic::transport::Channel>>>;
 
 const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
+const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 
 /// Sends all calls to one endpoint, and logins to another one if there is one.
 #[derive(Clone)]
 struct Router {
     own: tonic::transport::Channel,
     elsewhere: Elsewhere,
+    compresses_snapshot: Arc<AtomicBool>,
 }
 
 type GrpcRequest = http::Request<tonic::body::Body>;
@@ -158,11 +180,14 @@ impl Service<GrpcRequest> for Router {
         self.own.poll_ready(cx).map_err(Into::into)
     }
 
-    fn call(&mut self, request: GrpcRequest) -> Self::Future {
+    fn call(&mut self, mut request: GrpcRequest) -> Self::Future {
+        if request.uri().path() == SNAPSHOT && self.compresses_snapshot.swap(false, Ordering::Relaxed) {
+            gzip::request_compression(&mut request);
+        }
         let other = lock(&self.elsewhere).clone();
         let Some(mut other) = other.filter(|_| request.uri().path() == AUTHENTICATE) else {
             let response = self.own.call(request);
-            return Box::pin(async move { response.await.map_err(Into::into) });
+            return Box::pin(async move { response.await.map(gzip::decompress_response).map_err(Into::into) });
         };
         Box::pin(async move {
             std::future::poll_fn(|cx| other.poll_ready(cx)).await?;

@@ -1,51 +1,25 @@
 //! Streams a snapshot to a file of the caller, who gives it its name when it is complete and on the disk.
 
-use std::io::{self, Write};
-use std::path::Path;
+mod throughput;
+mod writer;
 
+use std::io;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use etcd_client::{SnapshotResponse, SnapshotStreaming};
+
+use self::throughput::Throughput;
+use self::writer::SnapshotWriter;
 use super::convert::header;
 use super::errors;
 use super::link::Link;
-use crate::base::directory;
-use crate::base::hash::{Sha256, hex};
 use crate::op::{CallError, EtcdResponse, Fault, ProgressSink, THIS_MACHINE};
 
-/// Length of the digest that ends each snapshot.
-const TRAILER: usize = 32;
 const WHAT: &str = "take a snapshot";
-
-/// The digests of a stream: of all bytes, and of all but the last 32, which are the digest of the others.
-#[derive(Default)]
-struct StreamDigests {
-    blake3: blake3::Hasher,
-    body: Sha256,
-    held_back: Vec<u8>,
-    bytes: u64,
-}
-
-impl StreamDigests {
-    fn take(&mut self, blob: &[u8]) {
-        self.bytes += blob.len() as u64;
-        self.blake3.update(blob);
-        self.held_back.extend_from_slice(blob);
-        let sure = self.held_back.len().saturating_sub(TRAILER);
-        self.body.update(&self.held_back[..sure]);
-        self.held_back.drain(..sure);
-    }
-
-    /// SHA-256 and BLAKE3 of the whole file, as hex, if it ends with the digest of the bytes before.
-    fn finish(self) -> Result<(String, String), String> {
-        if self.bytes % 512 != TRAILER as u64 {
-            return Err(format!("{} bytes arrived, which is not a whole snapshot", self.bytes));
-        }
-        let mut whole = self.body.clone();
-        if self.body.finish().as_slice() != self.held_back {
-            return Err("the digest at its end does not match its content".to_owned());
-        }
-        whole.update(&self.held_back);
-        Ok((hex(&whole.finish()), hex(self.blake3.finalize().as_bytes())))
-    }
-}
+/// The time limit for the first message of a compressed stream. It queues behind the data of the uncompressed one.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The revision in the response is a lower bound, requested right before: the stream has none.
 pub(super) async fn take(link: &Link, path: &Path, watch: &dyn ProgressSink) -> Result<EtcdResponse, CallError> {
@@ -54,47 +28,40 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn ProgressSink) -> 
         let fault = Fault::from_disk_error(&error);
         CallError::new(fault, WHAT, THIS_MACHINE, format!("{}: {error}", path.display()))
     };
-    let mut file = directory::create(path).map_err(on_disk)?;
+    let mut writer = SnapshotWriter::create(path).map_err(on_disk)?;
     let mut client = link.client.clone();
     let (_, _, revision) = header(client.status().await.map_err(failed)?.header());
     let mut blobs = client.snapshot().await.map_err(failed)?;
-    let mut digests = StreamDigests::default();
-    while let Some(blob) = blobs.message().await.map_err(failed)? {
-        file.write_all(blob.blob()).map_err(on_disk)?;
-        digests.take(blob.blob());
-        watch.bytes(digests.bytes, Some(digests.bytes + blob.remaining_bytes()));
+    let (mut throughput, mut waiting_since) = (Some(Throughput::default()), Instant::now());
+    while let Some(mut blob) = blobs.message().await.map_err(failed)? {
+        let waited = waiting_since.elapsed();
+        if throughput
+            .take_if(|measured| measured.favors_compression(blob.blob(), blob.remaining_bytes(), waited))
+            .is_some()
+            && let Ok(Some(compressed)) = tokio::time::timeout(RESTART_TIMEOUT, Box::pin(open_compressed(link))).await
+        {
+            watch.line("the link is slow: restarting the snapshot with compression");
+            (blob, blobs) = compressed;
+            writer.wait_for_sync().await.map_err(on_disk)?;
+            writer = SnapshotWriter::create(path).map_err(on_disk)?;
+        }
+        writer.write(blob.blob()).await.map_err(on_disk)?;
+        watch.bytes(writer.digests.bytes, Some(writer.digests.bytes + blob.remaining_bytes()));
+        waiting_since = Instant::now();
     }
-    let bytes = digests.bytes;
-    let (sha256, blake3) =
-        digests.finish().map_err(|reason| CallError::new(Fault::InvalidResponse, WHAT, &link.endpoint, reason))?;
+    writer.wait_for_sync().await.map_err(on_disk)?;
+    let bytes = writer.digests.bytes;
+    let (sha256, blake3) = writer
+        .digests
+        .finish()
+        .map_err(|reason| CallError::new(Fault::InvalidResponse, WHAT, &link.endpoint, reason))?;
     Ok(EtcdResponse::Snapshot { bytes, sha256, blake3, revision })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn digests(content: &[u8], trailer: &[u8], step: usize) -> Result<(String, String), String> {
-        let mut all = content.to_vec();
-        all.extend_from_slice(trailer);
-        let mut digests = StreamDigests::default();
-        for blob in all.chunks(step) {
-            digests.take(blob);
-        }
-        digests.finish()
-    }
-
-    #[test]
-    fn only_a_complete_snapshot_with_its_digest_is_accepted() {
-        let content = vec![7_u8; 1024];
-        let trailer = Sha256::digest(&content);
-        for step in [1, 31, 33, 512, 5000] {
-            let whole = [content.as_slice(), &trailer].concat();
-            let expected = (hex(&Sha256::digest(&whole)), blake3::hash(&whole).to_hex().to_string());
-            assert_eq!(digests(&content, &trailer, step).unwrap(), expected);
-        }
-        assert!(digests(&content, &[0; 32], 100).unwrap_err().contains("does not match"));
-        assert!(digests(&content, &trailer[..31], 100).unwrap_err().contains("not a whole"));
-        assert!(digests(&[], &[], 1).is_err());
-    }
+/// Requests a new snapshot with compression, and returns its first message with the stream. Returns `None` if etcd
+/// refuses, as versions before 3.5 do.
+async fn open_compressed(link: &Link) -> Option<(SnapshotResponse, SnapshotStreaming)> {
+    link.compresses_snapshot.store(true, Ordering::Relaxed);
+    let mut blobs = link.client.clone().snapshot().await.ok()?;
+    Some((blobs.message().await.ok()??, blobs))
 }

@@ -5,9 +5,7 @@ use std::sync::Mutex;
 use super::wire::Pipes;
 use crate::transport::lock;
 
-/// The most idle shells per host: each is a few processes there.
-const MOST: usize = 4;
-
+/// A shell is started only if none is idle, so a host has at most `MAX_CONCURRENT_CALLS` of them.
 #[derive(Default)]
 pub(super) struct Idle(Mutex<Vec<Pipes>>);
 
@@ -18,10 +16,7 @@ impl Idle {
     }
 
     pub(super) fn keep(&self, shell: Option<Pipes>) {
-        let mut shells = lock(&self.0);
-        if shells.len() < MOST {
-            shells.extend(shell);
-        }
+        lock(&self.0).extend(shell);
     }
 
     pub(super) fn end(&self) {

@@ -19,6 +19,8 @@ use crate::transport::lock;
 pub(super) const PARALLEL: Duration = Duration::from_millis(20);
 /// An inspection of this age need not be repeated before a change.
 pub(super) const RECENT: Duration = Duration::from_millis(300);
+/// The checks of a plan follow its first inspection within this time.
+pub(super) const SAME_PLAN: Duration = Duration::from_secs(3);
 
 /// The last inspection of the service.
 pub(super) struct LastInspection {

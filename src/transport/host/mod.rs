@@ -1,7 +1,6 @@
 //! Runs operations on hosts, through ssh or the local shell.
 
 mod binaries;
-mod carry;
 mod data_dir;
 mod forwarder;
 mod idle;
@@ -19,13 +18,14 @@ mod script;
 mod shell;
 mod ssh;
 mod sudo;
+mod transfer;
 mod wire;
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::HashMap;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex as PlainMutex};
 use std::time::{Duration, Instant};
 
@@ -57,6 +57,7 @@ pub struct Hosts {
     sudo_password: Option<Secret<String>>,
     control: Arc<ssh::ControlDir>,
     states: PlainMutex<HashMap<String, Arc<HostState>>>,
+    uploads: transfer::upload::Uploads,
     /// Ports that the dialer found unresponsive. ssh times out sooner for a host whose etcd port is among them.
     pub silent_ports: Arc<Silent>,
 }
@@ -69,8 +70,12 @@ struct HostState {
     slots: Semaphore,
     response_count: AtomicU64,
     idle: idle::Idle,
+    /// Long scripts are compressed until the host reports that it has no gzip.
+    compresses_scripts: AtomicBool,
+    transfer: transfer::TransferProfile,
     last_inspection: Mutex<Option<inspection::LastInspection>>,
     change_count: AtomicU64,
+    has_read_certificates: AtomicBool,
     /// The versions of etcd's binaries, and the files that they were read from.
     binary_versions: PlainMutex<binaries::BinaryVersions>,
     /// The results for data directories, valid while their files are unchanged.
@@ -105,6 +110,7 @@ impl Hosts {
             sudo_password,
             control: Arc::default(),
             states: PlainMutex::default(),
+            uploads: transfer::upload::Uploads::default(),
             silent_ports: Arc::default(),
         }
     }
@@ -149,7 +155,7 @@ impl Hosts {
                 Ok(HostResponse::Part(FilePart { bytes, size }))
             }
             HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
-            HostOp::ReadDataDir(_) | HostOp::VerifyDataDir(_) => {
+            HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::VerifyDataDir(_) => {
                 // An unreachable host must not delay the others for the full read timeout.
                 let first = HostCall {
                     deadline: Instant::now() + timeout.min(FIRST_CONTACT_TIMEOUT),
@@ -161,15 +167,19 @@ impl Hosts {
                     if matches!(op, HostOp::VerifyDataDir(_)) {
                         request.verify_database(&service).await?;
                     }
-                    request.read_data_dir(service).await
+                    request.read_data_dir(service, !matches!(op, HostOp::ReadCurrentData(_))).await
                 };
                 Box::pin(read).await.map(|data_dir| HostResponse::DataDir(Box::new(data_dir)))
+            }
+            HostOp::PutFile(put) => {
+                Box::pin(request.upload(put, tag, &self.uploads)).await?;
+                request.perform(op, tag).await
             }
             HostOp::RelayFile(op::RelayFile { from, file, path, sha256 }) => {
                 let owner = self.host_state(from, &request.description)?;
                 let other_call = request.subquery(&owner, format!("read {file}, to carry it over to {host}"));
                 if request.is_not_started(tag).await? {
-                    carry::copy((&other_call, file), (&request, path), sha256).await?;
+                    transfer::relay::copy((&other_call, file), (&request, path), sha256).await?;
                 }
                 request.perform(op, tag).await
             }
@@ -286,12 +296,15 @@ impl Hosts {
         };
         let state = Arc::new(HostState {
             host,
+            compresses_scripts: AtomicBool::new(ssh.is_some()),
+            transfer: transfer::TransferProfile::default(),
             ssh,
             slots: Semaphore::new(MAX_CONCURRENT_CALLS),
             response_count: AtomicU64::default(),
             idle: idle::Idle::default(),
             last_inspection: Mutex::default(),
             change_count: AtomicU64::default(),
+            has_read_certificates: AtomicBool::default(),
             binary_versions: PlainMutex::default(),
             data_dir_cache: PlainMutex::default(),
         });

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::carry::stream;
 use super::shell::Feed;
+use super::transfer::relay::stream;
 use super::{HostCall, ScriptVariables};
 use crate::op::host::HostResponse;
 use crate::op::{self, CallError, Fault};
@@ -22,7 +22,7 @@ pub(super) async fn send(
     // These are queries: until the archive has its name, nothing has changed anywhere.
     let reading = from.subquery(from.state, "pack what is sent");
     let writing = to.subquery(to.state, "take in what is sent");
-    let (sha256, size) = match stream((&reading, &pack), (&writing, data.receive_script("take_in"))).await {
+    let (sha256, size) = match stream((&reading, pack), (&writing, data.receive_script("take_in"))).await {
         Ok(sent) => sent,
         Err(error) => {
             // An incomplete archive only takes up space. If this fails, the next attempt removes it.

@@ -21,7 +21,7 @@ pub(super) async fn with_content(request: &HostCall<'_>, op: &HostOp) -> Result<
             wal_dir: own_log.cloned(),
             ..ServiceState::default()
         };
-        let held = request.read_data_dir(place).await?;
+        let held = request.read_data_dir(place, true).await?;
         data_dir.contents = Some(held).filter(|held| held.has_data);
     }
     Ok(HostResponse::OldDataDirs(state))

@@ -8,20 +8,22 @@ use std::time::{Duration, Instant};
 use tokio::sync::SemaphorePermit;
 
 use super::frame::Frame;
-use super::inspection::{PARALLEL, RECENT};
+use super::inspection::{PARALLEL, RECENT, SAME_PLAN};
 use super::shell::{Feed, Payload, Scripts};
+use super::wire::encoding::{EncodedScript, NO_GZIP};
 use super::wire::{Exchange, ExchangeError, Flow, Sudo};
 use super::{HostCall, ScriptVariables, inspect, local, revert_timer, ssh, sudo};
 use crate::base::clock;
 use crate::cluster::host::Become;
 use crate::cluster::observed::Symptom;
 use crate::host::settings::ConfigState;
-use crate::op::host::script::{FILE, Script};
+use crate::op::host::script::Script;
 use crate::op::host::{
     CertificatesState, ClockState, DetachedState, HostOp, HostResponse, Inspection, RunOutput, Tag, certificates,
     marker,
 };
 use crate::op::{self, CallError, Fault, HostQuery};
+use crate::transport::trace::TracedRequest;
 
 /// Bookkeeping is done in place, and an inspection of the service does not show it.
 pub(super) fn is_bookkeeping(op: &HostOp) -> bool {
@@ -63,11 +65,6 @@ impl HostCall<'_> {
         tag: Option<&Tag>,
         values: &ScriptVariables,
     ) -> Result<HostResponse, CallError> {
-        if let HostOp::PutFile(op::PutFile { local, path, sha256, .. }) = op
-            && self.is_not_started(tag).await?
-        {
-            self.upload(local, path, sha256).await?;
-        }
         match tag {
             Some(tag) if self.is_change && !is_bookkeeping(op) => self.detached(op, tag, values).await,
             _ => {
@@ -108,15 +105,6 @@ impl HostCall<'_> {
         Ok(frame.text("state").as_deref() == Some("absent"))
     }
 
-    async fn upload(&self, local: &str, path: &str, sha256: &str) -> Result<(), CallError> {
-        let size = std::fs::metadata(local)
-            .map_err(|error| self.not_sent(Fault::Unsupported, format!("cannot read {local}: {error}")))?
-            .len();
-        let receive = Script::new(&[FILE], "receive").with("path", path).with("sha256", sha256).with("size", size);
-        let script = self.scripts().step(&receive, Feed::File(local.into(), size));
-        self.run(script).await.map(drop)
-    }
-
     async fn detached(&self, op: &HostOp, tag: &Tag, values: &ScriptVariables) -> Result<HostResponse, CallError> {
         // The host reports "still running" shortly before our time limit.
         let bound = self.left().saturating_sub(Duration::from_millis(500)).as_secs().max(1);
@@ -152,7 +140,9 @@ impl HostCall<'_> {
     }
 
     pub(super) async fn certificates(&self) -> Result<HostResponse, CallError> {
-        let service = self.inspect().await?;
+        // The first query is a check of the plan, and may share its inspection. Later ones must see changed settings.
+        let is_repeated = self.state.has_read_certificates.swap(true, Ordering::Relaxed);
+        let service = self.inspected(if is_repeated { PARALLEL } else { SAME_PLAN }).await?;
         let named = certificates::list_certificate_files(&service);
         let script = self.scripts().direct(&op::Certificates.into(), &certificates::script_variables(&named));
         let frame = self.run(script).await?;
@@ -209,6 +199,7 @@ impl HostCall<'_> {
     pub(super) async fn exchange_with(&self, script: Result<Payload, String>, flow: &Flow) -> Result<Frame, CallError> {
         let script = script.map_err(|reason| self.not_sent(Fault::Unsupported, reason))?;
         let _slot = self.slot().await?;
+        let _traced = TracedRequest::start("host", &self.state.host.name, &self.description);
         let sent = AtomicBool::new(false);
         match tokio::time::timeout(self.left(), self.exchange_in_slot(&script, flow, &sent)).await {
             Ok(response) => {
@@ -246,8 +237,11 @@ impl HostCall<'_> {
     async fn exchange_in_slot(&self, script: &Payload, flow: &Flow, sent: &AtomicBool) -> Result<Frame, CallError> {
         let state = self.state;
         let name = &state.host.name;
-        let exchange = Exchange {
+        // The data of a flow cannot be sent again if the host turns out to have no gzip.
+        let mut may_compress = matches!(flow, Flow::Nothing) && state.compresses_scripts.load(Ordering::Relaxed);
+        let mut exchange = Exchange {
             script,
+            encoded: EncodedScript::new(&script.text, may_compress),
             flow,
             sudo: match (state.host.elevate, self.sudo_password) {
                 (Become::None, _) => Sudo::No,
@@ -257,7 +251,6 @@ impl HostCall<'_> {
             nonce: nonce(),
             limit: self.left().as_secs().max(1) + 1,
             sent,
-            watch: self.watch,
         };
         loop {
             let shell = state.idle.take();
@@ -273,9 +266,15 @@ impl HostCall<'_> {
                 (None, None) => local::open(name, &self.description, &exchange.command_line())?,
             };
             let (response, shell) = exchange.run(pipes).await;
+            if may_compress && response.as_ref().is_ok_and(|frame| frame.bytes(NO_GZIP).is_some()) {
+                may_compress = false;
+                state.compresses_scripts.store(false, Ordering::Relaxed);
+                exchange.encoded = EncodedScript::new(&script.text, false);
+                continue;
+            }
             state.idle.keep(shell);
             match response {
-                // The idle shell had ended and received nothing: another one is used.
+                // The idle shell had ended, so another one is used.
                 Err(ExchangeError::NotStarted(_)) if was_idle => {}
                 response => return response.map_err(|error| self.call_error(error)),
             }
@@ -303,7 +302,6 @@ impl HostCall<'_> {
             ExchangeError::Incomplete(reason) => {
                 CallError { maybe_done: self.is_change, ..self.error(Fault::Refused, reason) }
             }
-            ExchangeError::LocalFile(reason) => self.not_sent(Fault::Missing, reason),
         }
     }
 }
@@ -314,7 +312,7 @@ fn milliseconds(nanoseconds: i128) -> f64 {
 }
 
 /// A random number that marks the reply in the output of the shell.
-fn nonce() -> String {
+pub(super) fn nonce() -> String {
     let draw = || RandomState::new().build_hasher().finish();
     format!("{:016x}{:016x}", draw(), draw())
 }

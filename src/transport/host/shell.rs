@@ -15,8 +15,6 @@
 
 mod secrets;
 
-use std::path::PathBuf;
-
 use super::frame::encode_base64;
 use super::script::COMMON;
 use crate::base::hash::sha256_hex;
@@ -34,8 +32,6 @@ pub(super) enum Feed {
     /// Nothing. The input stays open, and the script is ended when it closes with the connection.
     Lifeline,
     Bytes(Vec<u8>),
-    /// A file of the bastion, and its size.
-    File(PathBuf, u64),
 }
 
 /// A script with its input.
@@ -43,6 +39,8 @@ pub(super) enum Feed {
 pub(super) struct Payload {
     pub(super) text: String,
     pub(super) feed: Feed,
+    /// It does no harm if the script runs twice, or after its caller has given up.
+    pub(super) is_repeatable: bool,
 }
 
 /// Makes scripts for one host.
@@ -73,7 +71,8 @@ impl Scripts<'_> {
             let place = "scratch=$(new_scratch) || fail disk-full 'no temporary folder'\nat_end 'rm -rf -- \"$scratch\"'\ninput=$scratch/input\n";
             text = text.replacen(INPUT, &format!("{place}{}", take(&content)), 1);
         }
-        Ok(Payload { text, feed })
+        let is_repeatable = !op.is_change() || matches!(op, HostOp::AppendJournal(append) if append.requires_marker);
+        Ok(Payload { text, feed, is_repeatable })
     }
 
     /// Starts the change detached, unless it was started already, and waits at most `timeout` seconds for its end.
@@ -105,7 +104,7 @@ impl Scripts<'_> {
             },
         };
         text.push_str("begin\n");
-        Ok(Payload { text, feed })
+        Ok(Payload { text, feed, is_repeatable: false })
     }
 
     /// One step of an operation that takes several.
@@ -113,7 +112,7 @@ impl Scripts<'_> {
         let mut text = self.preamble(None)?;
         set_all(&mut text, &step.values)?;
         append_call(&mut text, step);
-        Ok(Payload { text, feed })
+        Ok(Payload { text, is_repeatable: feed == Feed::Lifeline, feed })
     }
 
     fn name_tag(&self, text: &mut String, tag: &Tag) -> Result<(), String> {

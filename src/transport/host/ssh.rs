@@ -33,6 +33,7 @@ use crate::base::quote;
 use crate::op::{CallError, Fault};
 use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
+use crate::transport::trace::TracedRequest;
 
 /// The longest time to wait for a host that does not respond.
 const CONTACT: Duration = Duration::from_secs(10);
@@ -185,6 +186,7 @@ impl Connection {
     ) -> impl Future<Output = Result<Session, String>> + use<> {
         let (target, control, settings) = (self.target.clone(), self.control.clone(), settings.cloned());
         async move {
+            let _traced = TracedRequest::start("ssh", &target.destination, "log in");
             let dir = control.path().map_err(|error| error.to_string())?;
             let login = tokio::time::timeout(limit, master::start(&target, settings.as_ref(), &dir, limit));
             login.await.unwrap_or_else(|_| Err("Connection timed out".to_owned()))

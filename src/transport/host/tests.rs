@@ -3,6 +3,7 @@
 mod carry;
 mod certificates;
 mod cold;
+mod compression;
 mod dirs;
 mod foreign_data;
 mod foreign_processes;

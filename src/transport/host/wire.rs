@@ -1,7 +1,7 @@
 //! One exchange with a shell, over ssh or on this machine: sends the script and reads the reply.
 
+pub(super) mod encoding;
 mod outflow;
-mod upload;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,6 +11,7 @@ use memchr::memmem;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Mutex, mpsc, watch};
 
+use self::encoding::EncodedScript;
 use self::outflow::Outflow;
 use super::frame::{Frame, FrameError};
 use super::script::BOOTSTRAP;
@@ -18,7 +19,6 @@ use super::shell::{Feed, Payload};
 use super::sudo;
 use crate::base::quote::{join, quote};
 use crate::base::secret::Secret;
-use crate::op::ProgressSink;
 
 /// The longest reply of a script, in bytes.
 const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
@@ -50,7 +50,7 @@ pub(super) enum Flow {
     Out(mpsc::Sender<Portion>),
 }
 
-/// Bytes of a flow, and the length of the whole flow.
+/// Bytes of a flow, and the uncompressed length of the whole flow.
 pub(super) type Portion = (Vec<u8>, u64);
 
 /// How the shell becomes root.
@@ -65,6 +65,7 @@ pub(super) enum Sudo<'a> {
 /// One script to send.
 pub(super) struct Exchange<'a> {
     pub(super) script: &'a Payload,
+    pub(super) encoded: EncodedScript,
     pub(super) flow: &'a Flow,
     pub(super) sudo: Sudo<'a>,
     /// Marks the reply in the output of the shell.
@@ -73,7 +74,6 @@ pub(super) struct Exchange<'a> {
     pub(super) limit: u64,
     /// Set when the script may have started.
     pub(super) sent: &'a AtomicBool,
-    pub(super) watch: &'a dyn ProgressSink,
 }
 
 /// Why there is no reply.
@@ -87,8 +87,6 @@ pub(super) enum ExchangeError {
     Malformed(String),
     /// Fewer bytes came than the script had announced.
     Incomplete(String),
-    /// The file to send cannot be read on this machine.
-    LocalFile(String),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -112,18 +110,17 @@ impl Exchange<'_> {
     /// No other script can follow one that reads its input to the end. Nor one that writes a flow: if it writes too little, only the end of
     /// the shell shows that.
     fn is_last(&self) -> bool {
-        matches!(self.script.feed, Feed::File(..)) || !matches!(self.flow, Flow::Nothing)
+        !matches!(self.flow, Flow::Nothing)
     }
 
-    /// The arguments of the bootstrap script: nonce, length of the script, what follows it, time limit.
+    /// The arguments of the bootstrap script: nonce, lengths of the script's parts, what follows it, time limit.
     fn head(&self) -> [String; 4] {
         let follows = match &self.script.feed {
             _ if self.is_last() => "rest".to_owned(),
             Feed::Bytes(bytes) => bytes.len().to_string(),
-            _ => "look".to_owned(),
+            Feed::Lifeline => "look".to_owned(),
         };
-        let (length, limit) = (self.script.text.len().to_string(), self.limit.to_string());
-        [self.nonce.clone(), length, follows, limit]
+        [self.nonce.clone(), self.encoded.lengths.clone(), follows, self.limit.to_string()]
     }
 
     /// The command line for the host's login shell.
@@ -206,8 +203,8 @@ impl Exchange<'_> {
         }
     }
 
-    /// `first`: the first nonce of a shell that is used again. It receives nothing executable until it has confirmed that it still
-    /// runs.
+    /// `first`: the first nonce of a shell that is used again. Unless the script is repeatable, the shell must first
+    /// confirm that it still runs, which costs a round trip.
     async fn send(
         &self,
         open: &mut Option<Box<Input>>,
@@ -217,38 +214,30 @@ impl Exchange<'_> {
         let Some(stdin) = open.as_mut() else {
             return Ok(());
         };
-        if let Some(first) = first {
-            let head = format!("{first} {}\n", self.head().join(" "));
-            if stdin.write_all(head.as_bytes()).await.is_err() || stdin.flush().await.is_err() {
+        let mut request = match first {
+            Some(first) => format!("{first} {}\n", self.head().join(" ")).into_bytes(),
+            None => format!("{}\n", self.nonce).into_bytes(),
+        };
+        if first.is_some() && !self.script.is_repeatable {
+            if stdin.write_all(&std::mem::take(&mut request)).await.is_err() || stdin.flush().await.is_err() {
                 return Ok(());
             }
             if stage.wait_for(|stage| *stage == WireStage::Begun).await.is_err() {
                 return Ok(());
             }
-        } else if let Sudo::Password(password) = self.sudo {
+        } else if let (None, Sudo::Password(password)) = (first, self.sudo) {
             send_password(stdin.as_mut(), password, &mut stage).await?;
         }
         self.sent.store(true, Ordering::Relaxed);
-        let head = first.map_or_else(|| format!("{}\n", self.nonce), |_| String::new());
-        // If the shell is gone, `read_response` notices it.
-        if stdin.write_all((head + &self.script.text).as_bytes()).await.is_err() {
-            return Ok(());
+        // One write, because ssh may delay a second small packet until the first is acknowledged.
+        request.extend_from_slice(&self.encoded.bytes);
+        if let Feed::Bytes(bytes) = &self.script.feed {
+            request.extend_from_slice(bytes);
         }
-        match &self.script.feed {
-            Feed::Lifeline => {
-                let _ = stdin.flush().await;
-                return Ok(());
-            }
-            Feed::Bytes(bytes) => {
-                let _ = stdin.write_all(bytes).await;
-                if !self.is_last() {
-                    let _ = stdin.flush().await;
-                    return Ok(());
-                }
-            }
-            Feed::File(path, size) => upload::send(path, *size, stdin.as_mut(), self.watch)
-                .await
-                .map_err(|error| ExchangeError::LocalFile(format!("cannot read {}: {error}", path.display())))?,
+        // If the shell is gone, `read_response` notices it.
+        let is_gone = stdin.write_all(&request).await.is_err() || stdin.flush().await.is_err();
+        if is_gone || self.script.feed == Feed::Lifeline || !self.is_last() {
+            return Ok(());
         }
         if let Flow::In(portions) = self.flow {
             let mut portions = portions.lock().await;
@@ -302,7 +291,7 @@ impl Exchange<'_> {
         let mut output: Vec<u8> = b"\n".to_vec();
         let mut begun = false;
         let mut start = None;
-        let mut stream = Outflow::default();
+        let mut stream = Outflow::BeforeHeader;
         let mut buffer = vec![0; 64 * 1024];
         loop {
             let count = stdout.read(&mut buffer).await.unwrap_or(0);
@@ -315,11 +304,11 @@ impl Exchange<'_> {
                 stages.send_replace(WireStage::Begun);
             }
             if let (Flow::Out(to), Some(start)) = (self.flow, start) {
-                stream.draw_off(&mut output, start, to).await?;
+                stream.extract(&mut output, start, to).await?;
             }
-            if stream.left > 0 {
+            if matches!(stream, Outflow::Open { .. }) {
                 if count == 0 {
-                    return Err(stream.broken_off());
+                    return Err(ExchangeError::Incomplete("the stream ended early".to_owned()));
                 }
                 continue;
             }

@@ -19,21 +19,3 @@ keep_old() {
   kept=$keep/$(printf '%s' "$replaced" | tr / +)
   [ -e "$kept" ] || try cp -p -- "$replaced" "$kept"
 }
-# A transfer that fails leaves nothing, unless the next one writes there already.
-begin_part() {
-  [ ! -f "$part" ] || try rm -f -- "$part"
-  [ -e "$part" ] || try touch -- "$part"
-  inode=$(stat -c %i -- "$part")
-}
-drop_part() {
-  [ "$(stat -c %i -- "$part" 2>/dev/null)" != "$inode" ] || rm -f -- "$part"
-  [ -e "$part" ] || part_done
-}
-receive() {
-  [ -e "$path" ] && [ "$(digest "$path")" = "$sha256" ] && return 0
-  umask 077
-  set_part
-  begin_part
-  said=$(cat 2>&1 >"$part") || { drop_part; fail disk-full "${said:-cannot write $part}"; }
-  [ "$(stat -c %s -- "$part")" = "$size" ] || { drop_part; fail lost "only a part of the file arrived"; }
-}

@@ -82,12 +82,12 @@ async fn download(
     loop {
         let part = hosts.read_part(&fetch.host, (&fetch.path, done, PART), PART_TIMEOUT, watch);
         let (bytes, size) = Box::pin(part).await?;
-        if bytes.is_empty() {
-            break;
-        }
         goal.write_all(&bytes).map_err(failed)?;
         done += bytes.len() as u64;
         watch.bytes(done, Some(size));
+        if done >= size {
+            break;
+        }
     }
     let (goal, sha256) = goal.finish();
     let (file, blake3) = goal.finish();

@@ -18,10 +18,10 @@ use crate::etcd_files::judge::Judged;
 use crate::etcd_files::voters::Voters;
 use crate::etcd_files::wal::{self, Position, SegmentName, Snap};
 use crate::host::service::{ServiceState, manager};
+use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
 use crate::op::host::read_data_dir;
 use crate::op::host::script::Script;
-use crate::op::{CallError, Fault};
 
 pub(super) use listing::Listing;
 pub(super) use on_host::Judgements;
@@ -50,7 +50,11 @@ impl MemberDir<'_> {
 impl HostCall<'_> {
     /// Reads the data directory. Damage is reported in the result. Fails if the directory cannot be determined or the
     /// host does not respond.
-    pub(super) async fn read_data_dir(&self, service: ServiceState) -> Result<DataDirState, CallError> {
+    pub(super) async fn read_data_dir(
+        &self,
+        service: ServiceState,
+        finds_old_data: bool,
+    ) -> Result<DataDirState, CallError> {
         if let Some((fault, reason)) = service.unknown_data_reason() {
             return Err(self.error(fault, reason));
         }
@@ -88,7 +92,7 @@ impl HostCall<'_> {
         // If `data-dir` points to the wrong directory, etcd creates new data there and the old data still exists. A
         // restore that was abandoned before it started etcd also leaves old data.
         let is_new = has_no_snapshot || !data_dir.has_served();
-        if data_dir.is_intact() && is_new || !data_dir.is_intact() && !data_dir.running {
+        if finds_old_data && (data_dir.is_intact() && is_new || !data_dir.is_intact() && !data_dir.running) {
             self.put_aside(&mut data_dir, &data, &service).await?;
         }
         Ok(data_dir)
@@ -158,19 +162,6 @@ impl HostCall<'_> {
         let functions = [manager(&self.state.host).script(), read_data_dir::FUNCTIONS];
         let list = Script::new(&functions, "op_list").with("member", member).with("log", log);
         Ok(Listing::read(&self.run_query(&list).await?))
-    }
-
-    /// Reads `length` bytes of a file from `offset` on, fewer at its end. Also returns the size of the file.
-    pub(super) async fn read_range(&self, path: &str, offset: u64, length: u64) -> Result<(Vec<u8>, u64), CallError> {
-        let part = Script::new(&[read_data_dir::FUNCTIONS], "op_range")
-            .with("path", path)
-            .with("offset", offset)
-            .with("length", length);
-        let frame = self.run_query(&part).await?;
-        let bytes = frame.bytes("bytes").map(<[u8]>::to_vec);
-        bytes
-            .zip(frame.number("size"))
-            .ok_or_else(|| self.error(Fault::InvalidResponse, format!("{path}: the host sent no bytes")))
     }
 
     /// Returns the newest readable raft snapshot, and a note for each newer unreadable one. Those do not count as

@@ -7,10 +7,11 @@ use crate::base::quote::join;
 use crate::etcd_files::judge::{Judged, Task};
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::wal::SegmentName;
-use crate::op::CallError;
 use crate::op::host::read_data_dir;
 use crate::op::host::script::Script;
+use crate::op::{CallError, Fault};
 use crate::transport::host::shell::Feed;
+use crate::transport::host::transfer::with_codec;
 use crate::transport::lock;
 
 /// The binaries that check a data directory, by architecture. `build.rs` decides which are included.
@@ -64,7 +65,9 @@ impl HostCall<'_> {
         };
         let judge =
             Script::new(&[read_data_dir::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(task.to_argv()));
-        let frame = self.run(self.scripts().step(&judge, Feed::Bytes(reader.to_vec()))).await?;
+        let codec = self.best_codec().await?;
+        let reader = codec.compress(reader).map_err(|error| self.not_sent(Fault::Unsupported, error.to_string()))?;
+        let frame = self.run(self.scripts().step(&with_codec(judge, codec), Feed::Bytes(reader))).await?;
         let response = frame.text("judged").unwrap_or_default();
         let Ok(found) = serde_json::from_str::<Judged>(&response) else {
             lock(&self.state.data_dir_cache).unable = true;

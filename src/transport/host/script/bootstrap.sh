@@ -3,27 +3,28 @@ printf "\nhello %s\n" "$1"
 l=
 while IFS= read -r l; do [ "$l" = "$1" ] && break; done
 [ "$l" = "$1" ] || exit 125
-# $1 number, $2 length of the script, $3 what follows it, $4 seconds.
+# $1 number, $2 lengths of the parts of the script, $3 what follows it, $4 seconds.
 k=$1
 # The script is passed in the environment: everybody on the host can read command lines. `head` of busybox would read more than it passes on.
 take() { dd bs="$1" count=1 iflag=fullblock 2>/dev/null; }
 # A variable holds at most 128 KiB. A longer script is exported in parts, which $s joins. The dot keeps the newlines at the end of a part.
 parts=
+take_part() { case $1 in z*) take "${1#z}" | gzip -dc 2>/dev/null ;; *) take "$1" || : ;; esac; }
 take_script() {
   [ -z "$parts" ] || unset $parts
-  parts= joined= left=$1
-  [ "$left" -gt 120000 ] || { s=$(take "$left"); return; }
-  while [ "$left" -gt 0 ]; do
-    s=$(take $((left < 120000 ? left : 120000)); echo .)
-    export "part$left=${s%.}"
-    parts="$parts part$left" joined="$joined\$part$left" left=$((left - 120000))
+  parts= joined= left=$1,
+  case $1 in *,*) ;; *) s=$(take_part "$1"); return ;; esac
+  while [ -n "$left" ]; do
+    s=$(take_part "${left%%,*}" && echo .) || return
+    export "part${#left}=${s%.}"
+    parts="$parts part${#left}" joined="$joined\$part${#left}" left=${left#*,}
   done
   s="eval \"unset$parts; $joined\""
 }
 e='eval "unset s; $s"'
 while :; do
   printf "\nready %s\n" "$1"
-  take_script "$2"
+  take_script "$2" || { printf "no_gzip:0\n\nend %s 0\n" "$1"; exit 0; }
   case $3 in
     look)
       exec 3<&0

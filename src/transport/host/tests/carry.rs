@@ -7,7 +7,7 @@ use super::*;
 use crate::base::hash::sha256_hex;
 use crate::op;
 
-fn carry(file: &str, path: &str, sha256: &str) -> HostOp {
+pub(super) fn carry(file: &str, path: &str, sha256: &str) -> HostOp {
     op::RelayFile { from: "other".to_owned(), file: file.to_owned(), path: path.to_owned(), sha256: sha256.to_owned() }
         .into()
 }

@@ -137,3 +137,23 @@ async fn the_last_summary_of_each_run_is_read_back_and_one_of_another_format_is_
     let HostResponse::Leftovers(left) = left else { panic!("no leftovers") };
     assert_eq!((left.runs, left.unreadable_runs), (vec![last], 1));
 }
+
+#[tokio::test]
+async fn a_delayed_copy_of_the_journal_keeps_later_records() {
+    let world = World::new();
+    let marker = marker("2026-11-20-1304-aaaa");
+    world.ask(write_marker(&marker, false)).await.unwrap();
+    for (text, expected) in [("a\nb\n", "a\nb\n"), ("a\n", "a\nb\n"), ("c\n", "c\n")] {
+        let append = op::AppendJournal {
+            run: marker.run.clone(),
+            attempt: Some(marker.attempt()),
+            requires_marker: true,
+            from_seq: 1,
+            text: text.to_owned(),
+            summary: crate::cluster::runs::summary::tests::sample(1, "restart").into(),
+        };
+        world.ask(append.into()).await.unwrap();
+        let journal = world.ask(op::ReadJournal { run: marker.run.clone() }.into()).await.unwrap();
+        assert_eq!(journal, HostResponse::Journal(Some(expected.to_owned())));
+    }
+}

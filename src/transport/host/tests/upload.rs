@@ -10,7 +10,7 @@ use super::*;
 use crate::base::hash::sha256_hex;
 use crate::op;
 
-fn put(local: &str, path: &str, sha256: &str) -> HostOp {
+pub(super) fn put(local: &str, path: &str, sha256: &str) -> HostOp {
     op::PutFile { local: local.to_owned(), path: path.to_owned(), sha256: sha256.to_owned(), mode: None, owner: None }
         .into()
 }

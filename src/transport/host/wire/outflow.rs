@@ -1,57 +1,77 @@
-//! The flow of bytes in a reply. The line before it has their number.
+//! Extracts a stream from a reply. It starts after the line `stream:SIZE BOUNDARY` and ends before the next BOUNDARY.
+//! SIZE is its length before compression.
 
+use memchr::memmem;
 use tokio::sync::mpsc;
 
 use super::{ExchangeError, Portion};
 
-#[derive(Default)]
-pub(super) struct Outflow {
-    begun: bool,
-    total: u64,
-    pub(super) left: u64,
+const PREFIX: &[u8] = b"stream:";
+const MAX_HEADER_BYTES: usize = 100;
+
+pub(super) enum Outflow {
+    BeforeHeader,
+    Open {
+        size: u64,
+        boundary: String,
+    },
+    /// The stream has ended, or the reply has none.
+    Closed,
 }
 
-/// The beginning of the line before the flow.
-const STREAM: &[u8] = b"stream:";
-/// The longest such line, in bytes.
-const LONGEST_LINE: usize = 100;
-
 impl Outflow {
-    /// Takes the bytes of the flow out of the reply, which begins at `start`, and passes them on.
-    pub(super) async fn draw_off(
+    /// Takes the bytes of the stream out of the reply, which begins at `start`, and passes them on.
+    pub(super) async fn extract(
         &mut self,
         output: &mut Vec<u8>,
         start: usize,
         to: &mpsc::Sender<Portion>,
     ) -> Result<(), ExchangeError> {
-        if !self.begun {
-            let response = &output[start..];
-            let Some(end) = response.iter().take(LONGEST_LINE).position(|byte| *byte == b'\n') else {
-                return Ok(());
-            };
-            self.begun = true;
-            let Some(number) = response[..end].strip_prefix(STREAM) else {
-                return Ok(());
-            };
-            let number = std::str::from_utf8(number).ok().and_then(|text| text.parse().ok());
-            self.total =
-                number.ok_or_else(|| ExchangeError::Malformed("how much follows cannot be read".to_owned()))?;
-            self.left = self.total;
-            output.drain(start..=start + end);
+        if matches!(self, Self::BeforeHeader)
+            && let Some(end) = output[start..].iter().take(MAX_HEADER_BYTES).position(|byte| *byte == b'\n')
+        {
+            *self = Self::Closed;
+            if let Some(header) = output[start..start + end].strip_prefix(PREFIX) {
+                *self =
+                    Self::parse(header).ok_or_else(|| ExchangeError::Malformed("invalid stream header".to_owned()))?;
+                output.drain(start..=start + end);
+            }
         }
-        let here = u64::try_from(output.len() - start).unwrap_or(u64::MAX).min(self.left);
-        if here == 0 {
-            return Ok(());
+        let Self::Open { size, boundary } = self else { return Ok(()) };
+        let (size, end) = (*size, memmem::find(&output[start..], boundary.as_bytes()));
+        // The last bytes may be the beginning of the boundary.
+        let length = end.unwrap_or((output.len() - start).saturating_sub(boundary.len()));
+        let portion: Vec<u8> = output.drain(start..start + length).collect();
+        if end.is_some() {
+            output.drain(start..start + boundary.len());
+            *self = Self::Closed;
         }
-        let behind = start + usize::try_from(here).unwrap_or(usize::MAX);
-        let portion: Vec<u8> = output.drain(start..behind).collect();
-        self.left -= here;
         // A receiver that stops reading has given the reason.
-        to.send((portion, self.total)).await.map_err(|_| ExchangeError::Disconnected)
+        to.send((portion, size)).await.map_err(|_| ExchangeError::Disconnected)
     }
 
-    pub(super) fn broken_off(&self) -> ExchangeError {
-        let came = self.total - self.left;
-        ExchangeError::Incomplete(format!("only {came} of {} bytes came", self.total))
+    fn parse(header: &[u8]) -> Option<Self> {
+        let (size, boundary) = std::str::from_utf8(header).ok()?.split_once(' ')?;
+        Some(Self::Open { size: size.parse().ok()?, boundary: boundary.to_owned() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_boundary_is_found_wherever_a_read_ends() {
+        let reply = b"stream:9 END\nEN\ndataENEND\nrest\n";
+        for step in 1..reply.len() {
+            let (sender, mut receiver) = mpsc::channel(reply.len());
+            let (mut stream, mut output) = (Outflow::BeforeHeader, Vec::new());
+            for read in reply.chunks(step) {
+                output.extend(read);
+                stream.extract(&mut output, 0, &sender).await.unwrap();
+            }
+            let data: Vec<u8> = std::iter::from_fn(|| receiver.try_recv().ok()).flat_map(|(bytes, _)| bytes).collect();
+            assert_eq!((&data[..], &output[..]), (&b"EN\ndataEN"[..], &b"\nrest\n"[..]), "{step}");
+        }
     }
 }

@@ -1,20 +1,23 @@
 //! Sends data from one host to another through the bastion, which stores nothing of it.
 
 use std::future::Future;
-use std::io::Write;
+use std::io::{self, Write};
 use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{Either, FutureExt, select};
 use tokio::sync::{Mutex, mpsc, oneshot};
 
-use super::HostCall;
-use super::shell::Feed;
-use super::wire::{Flow, Portion};
-use crate::base::hash::Sha256Writer;
+use super::{TYPICAL_PERCENT, choose_codec, with_codec};
+use crate::base::hash::{Sha256, hex};
 use crate::op::host::read_data_dir;
 use crate::op::host::script::{FILE, Script};
-use crate::op::{CallError, Fault};
+use crate::op::{CallError, Fault, ProgressSink};
+use crate::transport::compression::Codec;
+use crate::transport::host::HostCall;
+use crate::transport::host::script::RECEIVE;
+use crate::transport::host::shell::Feed;
+use crate::transport::host::wire::{Flow, Portion};
 
 /// How many portions one side may be ahead of the other.
 const AHEAD: usize = 16;
@@ -24,40 +27,47 @@ const STALLED: Duration = Duration::from_secs(120);
 const RECEIVER_EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Copies `file` of one host next to `path` on the other. It gets that name once its digest has been checked there.
-pub(super) async fn copy(
+pub(in super::super) async fn copy(
     (from, file): (&HostCall<'_>, &str),
     (to, path): (&HostCall<'_>, &str),
     sha256: &str,
 ) -> Result<(), CallError> {
     let read = Script::new(&[read_data_dir::FUNCTIONS], "op_stream").with("path", file);
-    let receive = Script::new(&[FILE], "receive").with("path", path).with("sha256", sha256);
+    let receive = Script::new(&[FILE, RECEIVE], "receive").with("path", path).with("sha256", sha256);
     let to = to.subquery(to.state, "receive the file");
-    stream((from, &read), (&to, receive)).await.map(drop)
+    stream((from, read), (&to, receive)).await.map(drop)
 }
 
 /// Pipes the output of one script into another, which finds the expected length in `$size`. Returns the digest and the length.
 ///
 /// The receiver starts when the source delivers data. If the source then fails, this waits for the receiver to exit, because the
 /// next attempt writes to the same partial file.
-pub(super) async fn stream(
-    (from, read): (&HostCall<'_>, &Script),
+pub(in super::super) async fn stream(
+    (from, read): (&HostCall<'_>, Script),
     (to, receive): (&HostCall<'_>, Script),
 ) -> Result<(String, u64), CallError> {
+    let codec = choose_codec(&[from, to], TYPICAL_PERCENT).await?;
+    let (read, receive) = (with_codec(read, codec), with_codec(receive, codec));
     let (out, portions) = mpsc::channel(AHEAD);
     let (hand_on, handed) = mpsc::channel(AHEAD);
     let (announce_size, expected_size) = oneshot::channel();
     let reading = async {
         let flow = Flow::Out(out);
-        let frame = from.exchange_with(from.scripts().step(read, Feed::Lifeline), &flow).await?;
+        let frame = from.exchange_with(from.scripts().step(&read, Feed::Lifeline), &flow).await?;
         from.check(&frame)
     };
     let sending = pin!(async {
-        let (read, (sha256, size)) = tokio::try_join!(reading.map(Ok), relay(from, portions, announce_size, hand_on))?;
+        let (read, digest) = tokio::try_join!(reading.map(Ok), relay(from, codec, portions, announce_size, hand_on))?;
         read?;
-        if size == 0 {
+        if digest.size == 0 {
             return Err(from.error(Fault::InvalidResponse, "the source sent no data"));
         }
-        Ok((sha256, size))
+        if digest.size != digest.expected_size {
+            return Err(
+                from.error(Fault::Refused, format!("received {} of {} bytes", digest.size, digest.expected_size))
+            );
+        }
+        Ok((hex(&digest.sha256.finish()), digest.size))
     });
     let receiving = pin!(async {
         let Ok(size) = expected_size.await else {
@@ -79,28 +89,54 @@ pub(super) async fn stream(
     }
 }
 
-/// Forwards the portions until the source closes. Returns their digest and length.
-async fn relay(
-    request: &HostCall<'_>,
+/// Hashes and counts the original bytes of a stream.
+struct StreamDigest<'a> {
+    sha256: Sha256,
+    size: u64,
+    expected_size: u64,
+    watch: &'a dyn ProgressSink,
+}
+
+impl Write for StreamDigest<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.size += bytes.len() as u64;
+        if self.size > self.expected_size {
+            return Err(io::Error::other(format!("it is longer than the announced {} bytes", self.expected_size)));
+        }
+        self.sha256.update(bytes);
+        self.watch.bytes(self.size, Some(self.expected_size));
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Forwards the portions until the source closes. They stay compressed.
+async fn relay<'a>(
+    request: &HostCall<'a>,
+    codec: Codec,
     mut portions: mpsc::Receiver<Portion>,
     announce_size: oneshot::Sender<u64>,
     to: mpsc::Sender<Vec<u8>>,
-) -> Result<(String, u64), CallError> {
-    let mut announce_size = Some(announce_size);
-    let mut digest = Sha256Writer::new(std::io::sink());
-    let mut done = 0;
-    while let Some((bytes, total)) = unless_stalled(request, portions.recv()).await? {
-        if let Some(announce_size) = announce_size.take() {
-            let _ = announce_size.send(total);
+) -> Result<StreamDigest<'a>, CallError> {
+    let invalid = |error: io::Error| request.error(Fault::InvalidResponse, format!("invalid stream: {error}"));
+    let mut digest = StreamDigest { sha256: Sha256::default(), size: 0, expected_size: 0, watch: request.watch };
+    let mut next = unless_stalled(request, portions.recv()).await?;
+    if let Some((_, size)) = next {
+        digest.expected_size = size;
+        let _ = announce_size.send(size);
+        let mut decoder = codec.decompress_into(&mut digest).map_err(invalid)?;
+        while let Some((bytes, _)) = next {
+            decoder.write_all(&bytes).map_err(invalid)?;
+            // If the receiver stops reading, its own response has the reason.
+            let _ = unless_stalled(request, to.send(bytes)).await?;
+            next = unless_stalled(request, portions.recv()).await?;
         }
-        digest.write_all(&bytes).map_err(|error| request.not_sent(Fault::Unsupported, error.to_string()))?;
-        done += bytes.len() as u64;
-        // If the receiver stops reading, its own response has the reason.
-        let _ = unless_stalled(request, to.send(bytes)).await?;
-        request.watch.bytes(done, Some(total));
+        decoder.flush().map_err(invalid)?;
     }
-    let (_, sha256) = digest.finish();
-    Ok((sha256, done))
+    Ok(digest)
 }
 
 async fn unless_stalled<T>(request: &HostCall<'_>, step: impl Future<Output = T>) -> Result<T, CallError> {
