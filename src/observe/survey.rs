@@ -26,7 +26,8 @@ use crate::cluster::metrics::Metrics;
 use crate::op::{Call, CallError, EtcdResponse, Fault, NoProgress, Reply, extract_response};
 use crate::transport::{SILENCE_THRESHOLD, Transport};
 
-/// The minimum time that a brief survey gives unresponsive members if the others have confirmed quorum.
+/// The minimum time that a brief survey gives unresponsive members if the others have confirmed quorum. It includes
+/// the time for which their ports have already ignored connections.
 const SILENT_WAIT: Duration = Duration::from_secs(1);
 
 /// Replaces `SILENT_WAIT` for members that were already unresponsive before this survey.
@@ -129,7 +130,8 @@ impl<'a> Survey<'a> {
             self.query_v2_keys(0);
         }
         while let Some(response) = self.next_response().await {
-            if response.reply.is_ok() {
+            // The metrics take long because of their size.
+            if response.reply.is_ok() && response.query != EndpointQuery::Quota {
                 let took = Duration::from_secs_f64(response.took_ms.max(0.0) / 1000.0);
                 self.max_latency = self.max_latency.max(took);
             }
@@ -187,8 +189,9 @@ impl<'a> Survey<'a> {
             self.transport.silent_for(&self.responses.endpoints[*endpoint].url)
         };
         let shortest = self.outstanding.iter().map(silent_for).min().unwrap_or_default();
-        let were_silent = shortest >= SILENCE_THRESHOLD + elapsed;
-        let min_wait = if were_silent { STILL_SILENT_WAIT } else { SILENT_WAIT };
+        let silent_before = shortest.saturating_sub(elapsed);
+        let were_silent = silent_before >= SILENCE_THRESHOLD;
+        let min_wait = if were_silent { STILL_SILENT_WAIT } else { SILENT_WAIT.saturating_sub(silent_before) };
         let wait = min_wait.max(self.max_latency * LATENCY_FACTOR);
         let left = wait.saturating_sub(elapsed);
         if !left.is_zero()

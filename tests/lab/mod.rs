@@ -55,6 +55,7 @@ mod refusals;
 mod runs;
 mod service_identity;
 mod settings;
+mod slow_link;
 mod smoke;
 mod ssh_limits;
 mod survivor;

@@ -9,6 +9,7 @@ mod account;
 mod bastion;
 mod hints;
 mod kubeadm;
+mod link;
 mod testbed;
 mod voters;
 mod workstation;

@@ -159,7 +159,8 @@ impl<'a> QueryScheduler<'a> {
         let late =
             |query: &&Query| matches!(query, Query::Host { op: HostOp::InspectService(_), .. }) && !known.has(query);
         let late: Vec<&Query> = self.started.iter().filter(late).collect();
-        if late.is_empty() {
+        // Without quorum, the cluster query waits seconds for a dead host.
+        if late.is_empty() && (self.request.dead.is_empty() || known.has(&Query::Cluster)) {
             return;
         }
         let guess = match &self.guess {

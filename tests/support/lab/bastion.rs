@@ -43,7 +43,7 @@ impl Bastion {
         self.command(ETCDOPS, arguments)
     }
 
-    fn variables(&self) -> Vec<(String, String)> {
+    pub(super) fn variables(&self) -> Vec<(String, String)> {
         let home = self.home.display().to_string();
         let below = |name: &str| format!("{home}/{name}");
         [

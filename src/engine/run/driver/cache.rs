@@ -11,12 +11,14 @@ use crate::engine::run::queries::dispatch_in_parallel;
 use crate::op::host::HostOp;
 use crate::op::{Call, CallTarget, Observation, Observations, Query};
 
-/// How long a service state is cached. The query itself takes about half as long, so repeating it would gain little.
+/// A service state is reused for this long after it has arrived, which is about the time that another query would take.
 const MAX_AGE: SignedDuration = SignedDuration::from_millis(200);
+/// The limit from the start of its query. A state that has waited for slower queries is older than it seems.
+const MAX_AGE_SINCE_REQUEST: SignedDuration = SignedDuration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct QueryCache {
-    /// The service state of each host, with the start time of its query.
+    /// The service state of each host, with the time at which it expires.
     units: Mutex<BTreeMap<String, (Timestamp, Observation)>>,
     /// The step path and result of the last lock check. The calls of a step start together and share one check.
     lock_check: tokio::sync::Mutex<Option<(String, Option<LockLost>)>>,
@@ -50,12 +52,13 @@ impl Driver<'_, '_> {
     pub(in crate::engine::run) async fn run_queries(&self, queries: &[Query]) -> Vec<Observation> {
         let (cluster, began) = (&self.plan.cluster, self.transport.now());
         let observations = dispatch_in_parallel(queries, cluster, self.transport, cluster.call_timeout).await;
+        let expires = (self.transport.now() + MAX_AGE).min(began + MAX_AGE_SINCE_REQUEST);
         let units = queries
             .iter()
             .zip(&observations)
             .filter_map(|(query, observation)| Some((inspected_host(query)?, observation)));
         let succeeded = units.filter(|(_, observation)| !matches!(observation, Observation::Failed(_)));
-        self.cache.units().extend(succeeded.map(|(host, observation)| (host.clone(), (began, observation.clone()))));
+        self.cache.units().extend(succeeded.map(|(host, observation)| (host.clone(), (expires, observation.clone()))));
         observations
     }
 
@@ -97,7 +100,7 @@ impl Driver<'_, '_> {
         let now = self.transport.now();
         let cached: Vec<Option<Observation>> = {
             let units = self.cache.units();
-            let fresh = |(began, _): &&(Timestamp, Observation)| now.duration_since(*began) <= MAX_AGE;
+            let fresh = |(expires, _): &&(Timestamp, Observation)| now <= *expires;
             let known = |query: &Query| {
                 units.get(inspected_host(query)?).filter(fresh).map(|(_, observation)| observation.clone())
             };

@@ -15,7 +15,7 @@ use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::executor::{find_start_hazard, release_hold};
 use crate::engine::run::left_behind;
 use crate::engine::run::lock::LockLost;
-use crate::op::{self, DataDirState, Observations};
+use crate::op::{self, DataDirState, Observations, Query};
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
 use crate::procedures::recovery::assess::{DataMark, UpTo};
 use crate::step::{Invocation, Risk};
@@ -88,9 +88,13 @@ impl Driver<'_, '_> {
         let marks: Vec<_> =
             plan.loss.0.iter().filter(|(host, mark)| mark.up_to != UpTo::Stop && is_due(host)).collect();
         let until = self.deadline(READ_TIMEOUT);
+        // Reading a disk begins with an inspection of the service. These queries share it, and cache it for the step.
+        let services: Vec<Query> = marks.iter().map(|(host, _)| Query::service(host)).collect();
         loop {
-            let ((excess, read_error), _) =
-                self.observe(|observations| self.compare_disks(&marks, is_reversible && !is_final, observations)).await;
+            let (((excess, read_error), _), _) = tokio::join!(
+                self.observe(|observations| self.compare_disks(&marks, is_reversible && !is_final, observations)),
+                Box::pin(self.run_queries(&services))
+            );
             if !excess.reasons.is_empty() {
                 if is_reversible {
                     return Err(Halt::LossExceeded(excess));
@@ -126,7 +130,7 @@ impl Driver<'_, '_> {
             excess.reasons.push(format!("{} has quorum again.", self.plan.cluster.name));
         }
         for &(host, mark) in marks {
-            match observations.query_host(host, op::ReadDataDir).map(DataMark::of) {
+            match observations.query_host(host, op::ReadCurrentData).map(DataMark::of) {
                 Ok(now) => {
                     excess.reasons.extend(mark.excess(host, &now));
                     excess.served.extend((mark.intact && now.last_entry > mark.last_entry).then(|| host.clone()));

@@ -81,7 +81,8 @@ impl Driver<'_, '_> {
     /// The intact data directories on the hosts of this step. `None`: there are none, or they cannot be read.
     pub(super) async fn read_on_disk_state(&self, step: &PlannedStep) -> Option<OnDiskState> {
         let hosts = step.service_hosts().filter(|host| self.locked.hosts.iter().any(|locked| locked == host));
-        let read = join_all(hosts.map(|host| query_host(host, op::ReadDataDir, self.transport, READ_TIMEOUT))).await;
+        let read =
+            join_all(hosts.map(|host| query_host(host, op::ReadCurrentData, self.transport, READ_TIMEOUT))).await;
         let data_dirs: Vec<DataDirState> = read.into_iter().flatten().filter(DataDirState::is_intact).collect();
         let cluster_id =
             data_dirs.first()?.cluster.filter(|id| data_dirs.iter().all(|data_dir| data_dir.cluster == Some(*id)));
@@ -94,7 +95,9 @@ impl Driver<'_, '_> {
         let may_have_one =
             |name: &&String| cluster.host(name).is_some_and(|host| host.service.kind != ServiceKind::Process);
         let hosts = self.locked.hosts.iter().filter(may_have_one).filter(|_| self.promises.changes_members());
-        let found = observations.query_hosts(hosts, &READYZ).into_iter().filter_map(|(host, plane)| {
+        // Wait for these responses, because a host without an API server need not be inspected.
+        let planes = observations.try_evaluate(|_| observations.query_hosts(hosts, &READYZ)).unwrap_or_default();
+        let found = planes.into_iter().filter_map(|(host, plane)| {
             let readiness = match plane {
                 Ok(plane) => plane.readiness.clone().filter(|found| *found != Readiness::ABSENT)?,
                 Err(_) => Readiness::Unverified("the query failed"),
