@@ -5,8 +5,10 @@ begin_part() {
   [ -e "$part" ] || try touch -- "$part"
   inode=$(stat -c %i -- "$part")
 }
+# The receiver of a broken connection can outlive the start of the next attempt, which replaces the file.
+is_own_part() { [ "$(stat -c %i -- "$part" 2>/dev/null)" = "$inode" ]; }
 drop_part() {
-  [ "$(stat -c %i -- "$part" 2>/dev/null)" != "$inode" ] || rm -f -- "$part"
+  ! is_own_part || rm -f -- "$part"
   [ -e "$part" ] || part_done
 }
 # A compressed file is hashed while it arrives. For an uncompressed one on a fast link, `tee` would cost more than it saves.
@@ -16,7 +18,7 @@ write_part() {
     if printf '%s\n' "$result" | grep -v '^[0-9a-f]\{64\} '; then
       # If the file is complete despite a message, `op_put` reads it to compute the digest.
       [ "$(stat -c %s -- "$part")" = "$size" ]
-    elif [ "${result%% *}" = "$sha256" ]; then
+    elif [ "${result%% *}" = "$sha256" ] && is_own_part; then
       remember "$part" "$sha256"
     fi
   else
