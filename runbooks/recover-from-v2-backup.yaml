@@ -56,7 +56,7 @@ steps:
         do:
           etcd.restore:
             v2_backup: true
-            packed: ${{ backup.form == 'data-dir' }}
+            packed: ${{ facts.restore.packed }}
             file: ${{ steps.upload.path }}
             sha256: ${{ steps.upload.sha256 }}
             into: ${{ facts.etcd.restore_into }}
@@ -106,8 +106,8 @@ steps:
                   - id: start
                     do:
                       etcd.force_new_cluster:
-                        member: ${{ backup.forced_member }}
-                        cluster: ${{ backup.forced_cluster }}
+                        member: ${{ facts.restore.member }}
+                        cluster: ${{ facts.restore.cluster }}
                         name: ${{ facts.etcd.name }}
                         peer_url: http://localhost:2380
                         client_url: ${{ host.client_url }}
@@ -119,7 +119,7 @@ steps:
               - {id: back, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 5m}
               - id: peer_url
                 when: host.peer_url is not none
-                do: {member.update: {member: "${{ backup.forced_member }}", peer_url: "${{ host.peer_url }}"}}
+                do: {member.update: {member: "${{ facts.restore.member }}", peer_url: "${{ host.peer_url }}"}}
                 expect: [{cluster: {healthy: true}}]
                 within: 1m
               - {id: disarm, when: "'NOSPACE' in backup.alarms", do: {etcd.alarm_disarm: {alarm: nospace}}}

@@ -300,11 +300,22 @@ impl Manifest {
     pub fn forced_ids(&self) -> Option<Forced> {
         match self.form {
             Form::V2Backup => self.forced,
-            Form::DataDir if self.v2_data && self.source.version.is_none_or(Version::has_v2_api) => {
-                Some(Forced { member_id: self.source.member_id?, cluster_id: self.source.cluster_id? })
-            }
+            Form::DataDir if self.v2_data && self.source.version.is_none_or(Version::has_v2_api) => self.source_ids(),
             _ => None,
         }
+    }
+
+    /// The member's IDs, if its v2 data is restored from its own data directory.
+    ///
+    /// The output of `etcdctl backup` is the second choice. It omits the membership entries of the WAL, which shifts the
+    /// v2 index. A replay then loses writes with `prevIndex`, and gives in-order keys other names.
+    pub fn own_v2_ids(&self) -> Option<Forced> {
+        let has_data_dir = self.form == Form::DataDir || self.how == How::Cold || self.content.log_end.is_some();
+        self.source_ids().filter(|_| self.v2_data && has_data_dir)
+    }
+
+    fn source_ids(&self) -> Option<Forced> {
+        Some(Forced { member_id: self.source.member_id?, cluster_id: self.source.cluster_id? })
     }
 
     /// Bytes of the stored file.

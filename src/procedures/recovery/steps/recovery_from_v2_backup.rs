@@ -39,6 +39,9 @@ pub const KIND: ActionKind = ActionKind::new::<RecoveryFromV2Backup>("recovery.f
 const OUTPUT: &[Output] = &[
     Output::list("stopped", "The new members, and other hosts that could serve old data."),
     Output::list("joiners", "The hosts that join the first member."),
+    Output::bool("packed", "The member's own data directory is restored, not the output of `etcdctl backup`."),
+    Output::text("member", "The member ID of the restored data, in hex."),
+    Output::text("cluster", "The cluster ID of the restored data, in hex."),
     REVOKE,
     DATA_LOSS,
     WARNINGS,
@@ -88,6 +91,15 @@ impl Action for RecoveryFromV2Backup {
         briefing
             .next("Take a backup that includes the v2 data", format!("etcdops backup --offline {}", quote(&self.host)));
         briefing.old_data(&recovered);
-        Ok(briefing.add_to(json!({ "stopped": stopped, "joiners": joiners, "revoke": lease_plan.revoke() })))
+        let own = backup.manifest.own_v2_ids();
+        let ids = own.or(backup.manifest.forced_ids());
+        Ok(briefing.add_to(json!({
+            "stopped": stopped,
+            "joiners": joiners,
+            "revoke": lease_plan.revoke(),
+            "packed": own.is_some(),
+            "member": ids.map(|ids| ids.member_id.to_string()).unwrap_or_default(),
+            "cluster": ids.map(|ids| ids.cluster_id.to_string()).unwrap_or_default(),
+        })))
     }
 }
