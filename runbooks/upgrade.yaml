@@ -122,6 +122,10 @@ steps:
                 do: {wait: {}}
                 expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
                 within: 15m
+          # A v2 client may have written since the plan.
+          - id: v2_store
+            when: facts.path.steps[version].series == '3.6' and not down
+            do: {v2.check: {}}
           - id: store
             when: facts.path.steps[version].series == '3.6' and not down
             do: {wait: {}}

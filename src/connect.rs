@@ -13,10 +13,11 @@ use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::observe::services;
 use crate::op::host::RunOutput;
 use crate::op::{
-    self, Call, CallError, CallTarget, Fault, HostOp, HostResponse, ProgressSink, Reply, THIS_MACHINE, Tag,
+    self, Call, CallError, CallTarget, Fault, HostOp, HostResponse, ProgressSink, Reply, RequestKind, THIS_MACHINE, Tag,
 };
 use crate::procedures::backup::store::{BackupStore, Plain};
-use crate::procedures::keys::restore::KeyRestorer;
+use crate::procedures::keys::restore::{KeyRestorer, MemberClient};
+use crate::procedures::v2::migration::Migration;
 use crate::transport::dial::Dialer;
 use crate::transport::etcd::{Credentials, Etcd};
 use crate::transport::host::Hosts;
@@ -77,8 +78,8 @@ impl RealTransport {
         }
         let credentials = credentials.map(|credentials| Guarded::new(credentials, UrlPolicy::of(cluster)));
         Ok(Self {
-            etcd: Etcd::new(dialer.clone(), credentials),
-            http: Http::new(dialer.clone(), world),
+            etcd: Etcd::new(dialer.clone(), credentials.clone()),
+            http: Http::new(dialer.clone(), world, credentials),
             dialer,
             hosts,
             backup_store: BackupStore::for_cluster(cluster),
@@ -145,6 +146,10 @@ impl RealTransport {
                     Err(CallError::new(Fault::Missing, op.description(), THIS_MACHINE, reason))
                 }
             },
+            CallTarget::V2(op) => {
+                let v3 = MemberClient { etcd: &self.etcd, endpoint: &op.endpoint, timeout, watch };
+                Box::pin(Migration::new(op, self, v3).perform()).await.map(|report| Reply::V2(Box::new(report)))
+            }
             CallTarget::Bastion { command, .. } => {
                 Box::pin(run_locally(command, timeout)).await.map(Reply::CommandOutput)
             }
@@ -209,7 +214,10 @@ impl Transport for RealTransport {
             let _traced = TracedRequest::for_call(&call.to);
             let watch = scrub::Watched(watch);
             let mut response = self.carry_out(call, &watch).await;
-            scrub::redact_response(&mut response);
+            let is_data = matches!(&call.to, CallTarget::Http(request) if request.kind == RequestKind::V2Data);
+            if !is_data || response.is_err() {
+                scrub::redact_response(&mut response);
+            }
             response
         })
     }
@@ -230,6 +238,7 @@ impl Transport for RealTransport {
         let hosts = self.hosts.as_ref().filter(|_| self.simulation.is_none())?;
         let host = match to {
             CallTarget::Host { host, .. } => host,
+            CallTarget::V2(op) => &op.host,
             CallTarget::Etcd { endpoint, .. } => self.dialer.ssh_host_for(endpoint)?,
             CallTarget::Http(request) => self.dialer.ssh_host_for(&request.url)?,
             CallTarget::BackupStore(_) | CallTarget::Bastion { .. } => return None,

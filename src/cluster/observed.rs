@@ -66,6 +66,10 @@ pub enum Symptom {
     SshRestricted,
     /// sshd responds, but does not forward connections to etcd's port.
     ForwardingDisabled,
+    /// A client changed the v2 store during a migration.
+    V2StoreChanged,
+    /// A migration could not copy every key.
+    KeysNotCopied,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use super::content;
 use super::damage::Damage;
 use super::manifest::BackupContent;
 use super::source::{ReadAt, SourcePart};
-use super::wal::{self, Demand, Position, ReplayedLog, SegmentName, Snap, SnapName, Unapplied};
+use super::wal::{self, Demand, Position, ReplayedLog, SegmentName, Snap, SnapName, Unapplied, V2OnDisk};
 use crate::cluster::member::Id;
 
 /// The path of the database in a data directory.
@@ -28,7 +28,7 @@ pub struct DataDir {
     pub cluster: Option<Id>,
     /// The last entry of the log, or the raft snapshot that took its place.
     pub log_end: Option<Position>,
-    /// It has keys of the v2 API.
+    /// It may have v2 keys, users or roles.
     pub v2_data: bool,
     /// Requests of the log that the database has not applied.
     pub unapplied: Unapplied,
@@ -62,7 +62,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &st
         member: member.map(Id),
         cluster: cluster.map(Id),
         log_end: log.last.filter(|last| last.index >= from).or(snap.as_ref().map(|snap| snap.at)),
-        v2_data: log.v2_writes || snap.is_some_and(|snap| snap.v2_keys),
+        v2_data: !V2OnDisk::new(snap.as_ref().map(|snap| &snap.v2), &log.v2_changes).names.is_empty(),
         unapplied: Unapplied { committed: unapplied.committed + between, ..unapplied },
     })
 }

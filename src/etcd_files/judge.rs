@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use super::leased::{KeyList, Leased, Lock, Patroni};
 use super::source::FileSource;
 use super::summary::{self, ReadingDepth, Summary};
-use super::wal::{Demand, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader, WalSpan};
+use super::wal::{Demand, MemberChange, Position, ReplayedLog, SegmentName, SegmentReader, V2Change, WalSpan};
 
 /// The number of bytes of a file that are read at a time.
 const STRIDE: usize = 1 << 20;
@@ -264,6 +264,14 @@ fn log_json(log: &ReplayedLog) -> String {
     let span = |WalSpan { after, writes }: &WalSpan| {
         object(&[("after", after), ("writes", &list(writes, |(first, last)| format!("[{first},{last}]")))])
     };
+    let v2_change = |V2Change { path, is_written, deletes_key, deletes_directory }: &V2Change| {
+        object(&[
+            ("path", &list(path, u8::to_string)),
+            ("is_written", is_written),
+            ("deletes_key", deletes_key),
+            ("deletes_directory", deletes_directory),
+        ])
+    };
     let (state, unapplied) = (log.state, log.unapplied);
     object(&[
         ("identity", &optional(log.identity, |(member, cluster)| format!("[{member},{cluster}]"))),
@@ -271,7 +279,7 @@ fn log_json(log: &ReplayedLog) -> String {
         ("last", &optional(log.last, position)),
         ("first", &optional(log.first, |first| first.to_string())),
         ("snapshot", &optional(log.snapshot, position)),
-        ("v2_writes", &log.v2_writes),
+        ("v2_changes", &list(&log.v2_changes, v2_change)),
         ("read", &log.read),
         ("leased", &list(&log.leased, pair_json)),
         ("last_request", &log.last_request),

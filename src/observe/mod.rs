@@ -25,6 +25,7 @@ pub mod stores;
 pub mod streams;
 pub mod survey;
 pub mod test_write;
+pub mod v2;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,6 +41,7 @@ use crate::findings::Links;
 use crate::host::service::ServiceState;
 use crate::op::host::{HostOp, RecentLog};
 use crate::op::query::HOST_QUERY_TIMEOUT;
+use crate::op::v2::V2Content;
 use crate::op::{Call, CallError, CallTarget, EtcdOp, Fault, HostQuery, NoProgress, Observation, Query};
 use crate::transport::{Transport, query_host};
 
@@ -73,8 +75,8 @@ pub struct Evidence {
     pub logs: BTreeMap<String, RecentLog>,
     /// The results of connection tests between members. Only the health checks fill this in.
     pub links: Links,
-    /// Whether there are v2 keys, which a v3 snapshot does not include. `None` if unknown.
-    pub v2_data: Option<bool>,
+    /// The v2 keys that one member lists. The health checks add hidden keys, users and roles.
+    pub v2: Box<V2Content>,
     /// Endpoints that accept connections but never respond, although their peer or metrics port does.
     pub stalled_endpoints: Vec<String>,
     /// Endpoints whose /health reports that linearizable reads fail.
@@ -290,6 +292,10 @@ pub fn execute_query<'a>(
                     Box::pin(compare::compare_voters(cluster, transport, time_limit)).await,
                 );
             }
+            Query::V2Content(sources) => {
+                return Observation::V2Content(Box::new(Box::pin(v2::find_content(sources, transport)).await));
+            }
+            Query::V2Report(op) => CallTarget::V2(op.clone()),
             Query::Health { .. } => {
                 let reason = "only plans and runs can ask for the health checks";
                 return Observation::Failed(CallError::new(
@@ -307,6 +313,7 @@ pub fn execute_query<'a>(
         };
         let timeout = match query {
             Query::Host { op: HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_), .. } => READ_DATA_DIR_TIMEOUT,
+            Query::V2Report(_) => crate::op::v2::READ_TIMEOUT,
             Query::Bastion { long_running: true, .. }
             | Query::Host { op: HostOp::Stat(_) | HostOp::VerifyDataDir(_), .. } => HASH_FILE_TIMEOUT,
             // The listener and the hosts that connect to it must run at the same time.

@@ -97,6 +97,9 @@ pub enum EtcdOp {
     VerifyWrite,
     /// One transaction, which writes nothing if one of the keys has changed since it was read.
     WriteKeys(Vec<KeyWrite>),
+    GrantLease {
+        seconds: u64,
+    },
     /// Writes this many entries to the log that change no key and no revision.
     LogEntries {
         count: u32,
@@ -127,6 +130,7 @@ impl EtcdOp {
             Self::ReadKeys { .. } => "read keys",
             Self::SampleWrites { .. } => "watch the writes",
             Self::WriteKeys(_) => "write keys",
+            Self::GrantLease { .. } => "grant a lease",
             Self::TestWrite => "send a test write",
             Self::VerifyWrite => "write and read",
             Self::MemberAdd { .. } => "add a member",
@@ -159,6 +163,7 @@ impl EtcdOp {
             Self::CheckRootRole => argv(&["endpoint", "hashkv"]),
             Self::CountKeys { .. } => argv(&["get", "", "--from-key", "--count-only", "--write-out=fields"]),
             Self::CountLeasedKeys => argv(&["lease", "list"]),
+            Self::GrantLease { seconds } => argv(&["lease", "grant", &seconds.to_string()]),
             Self::MemberAdd { peer_urls, learner } => {
                 let host = peer_urls.iter().find_map(|url| cluster.host_of_url(url));
                 let name = host.map_or("NAME", |host| host.name.as_str());
@@ -296,6 +301,7 @@ pub enum EtcdResponse {
     Alarms(Vec<(Id, String)>),
     /// Whether the transaction was applied.
     Written(bool),
+    LeaseGranted(i64),
     Added {
         id: Id,
     },

@@ -258,6 +258,7 @@ operations! {
         peer_reach::PeerReach,
         read_config::ReadConfig,
         read_data_dir::ReadCurrentData,
+        read_data_dir::ReadV2Names,
         read_data_dir::ReadDataDir,
         read_data_dir::VerifyDataDir,
         read_journal::ReadJournal,

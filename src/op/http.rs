@@ -10,6 +10,17 @@ pub struct HttpRequest {
     pub cluster_tls: bool,
     /// The request changes something.
     pub change: bool,
+    pub kind: RequestKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RequestKind {
+    /// Never carries credentials.
+    Plain,
+    /// A request to etcd's v2 API. If it is denied, it is repeated as the etcd user.
+    V2,
+    /// Like `V2`, but the response is neither cut off nor redacted, and must not be printed.
+    V2Data,
 }
 
 impl HttpRequest {
@@ -21,6 +32,7 @@ impl HttpRequest {
             body: None,
             cluster_tls: true,
             change: false,
+            kind: RequestKind::Plain,
         }
     }
 }
@@ -28,18 +40,6 @@ impl HttpRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpResponse {
     pub status: u16,
-    /// At most 64 KiB, or 4 MiB of metrics.
+    /// At most 64 KiB, or 4 MiB of metrics, unless the request is [`RequestKind::V2Data`].
     pub body: String,
-}
-
-impl HttpResponse {
-    /// For a response to `/v2/keys/`, whether it lists any key.
-    pub fn has_v2_keys(&self) -> Option<bool> {
-        if self.status != 200 {
-            return None;
-        }
-        let body: serde_json::Value = serde_json::from_str(&self.body).ok()?;
-        let nodes = body.get("node")?.get("nodes").and_then(serde_json::Value::as_array);
-        Some(nodes.is_some_and(|nodes| !nodes.is_empty()))
-    }
 }

@@ -34,6 +34,8 @@ pub struct KeyWrite {
     pub value: Option<Secret<Vec<u8>>>,
     /// The write is refused if the key is attached to a lease.
     pub unless_leased: bool,
+    /// The ID of the lease to attach the key to.
+    pub lease: Option<i64>,
 }
 
 impl KeyWrite {

@@ -12,6 +12,7 @@ pub mod keys;
 mod observations;
 pub mod query;
 pub mod response;
+pub mod v2;
 
 pub use backup_store::{BackupStoreOp, BackupStoreResponse};
 pub use data_dir::{DataDirState, MemberRole};
@@ -19,7 +20,7 @@ pub use error::{ALLOW_FORWARDING_HINT, CHECK_CONNECTIONS_HINT, CallError, Fault,
 pub use etcd::{EtcdOp, EtcdResponse};
 pub use host::all::*;
 pub use host::{HostOp, HostQuery, HostResponse, Op, Tag};
-pub use http::{HttpRequest, HttpResponse};
+pub use http::{HttpRequest, HttpResponse, RequestKind};
 pub use observations::{Observations, QueryResult};
 pub use query::{Observation, Query, StoreState, StoreStates};
 pub use response::{Response, extract_response};
@@ -44,6 +45,8 @@ pub enum CallTarget {
     Http(HttpRequest),
     /// The cluster's backup store on the bastion.
     BackupStore(BackupStoreOp),
+    /// A task on the whole v2 store, which needs the shell and both APIs of one member.
+    V2(Box<v2::V2Op>),
     /// A shell command of the inventory, on the bastion.
     Bastion { command: String, change: bool },
 }
@@ -56,6 +59,7 @@ impl CallTarget {
             Self::Etcd { op, .. } => op.is_change(),
             Self::Http(request) => request.change,
             Self::BackupStore(op) => op.is_change(),
+            Self::V2(op) => op.task != v2::V2Task::Compare,
             Self::Bastion { change, .. } => *change,
         }
     }
@@ -67,6 +71,7 @@ pub enum Reply {
     Etcd(EtcdResponse),
     Http(HttpResponse),
     BackupStore(BackupStoreResponse),
+    V2(Box<v2::V2Report>),
     CommandOutput(host::RunOutput),
 }
 

@@ -9,12 +9,14 @@ use std::sync::LazyLock;
 
 use super::backup_store::LocalTool;
 use super::host::{PathState, RunOutput};
+use super::v2::{self, V2Api};
 use super::{
     BackupStoreOp, CallError, Fault, HostQuery, HttpRequest, HttpResponse, InspectService, Observation, Query,
     Response, Stat, StoreStates, THIS_MACHINE,
 };
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
+use crate::etcd_files::wal::{V2Kind, V2Name};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::host::service::ServiceState;
 
@@ -74,6 +76,10 @@ impl Observations {
 
     pub fn http(&self, request: HttpRequest) -> QueryResult<'_, HttpResponse> {
         self.read(&Query::Http(request))
+    }
+
+    pub fn v2_api(&self, endpoint: &str) -> Result<V2Api, &CallError> {
+        self.http(v2::build_request(endpoint, &V2Name::new(V2Kind::Key, ""))).map(V2Api::from_listing)
     }
 
     /// The output of a read-only command on this machine. Set `long_running` if it reads large files.

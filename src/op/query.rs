@@ -7,6 +7,7 @@ use super::error::CallError;
 use super::etcd::EtcdResponse;
 use super::host::{HostOp, HostResponse, RunOutput};
 use super::http::{HttpRequest, HttpResponse};
+use super::v2::{V2Content, V2Op, V2Report, V2Sources};
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
 use crate::findings::Report;
@@ -43,6 +44,10 @@ pub enum Query {
     },
     /// A read-only operation on the backup store.
     BackupStore(BackupStoreOp),
+    /// The names of the v2 keys, users and roles.
+    V2Content(V2Sources),
+    /// A comparison of all v2 keys with their v3 copies.
+    V2Report(Box<V2Op>),
 }
 
 /// The result of a query.
@@ -58,6 +63,8 @@ pub enum Observation {
     Health(Report),
     BackupStore(BackupStoreResponse),
     CommandOutput(RunOutput),
+    V2Content(Box<V2Content>),
+    V2Report(Box<V2Report>),
     Failed(CallError),
 }
 

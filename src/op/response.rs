@@ -16,10 +16,12 @@ use super::host::{
 use super::http::HttpResponse;
 use super::keys::KeysCompared;
 use super::query::{Observation, StoreStates};
+use super::v2::{V2Content, V2Report};
 use crate::cluster::observed::Observed;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
 use crate::etcd_files::summary::WriteDigest;
+use crate::etcd_files::wal::V2OnDisk;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::findings::Report;
 use crate::host::service::{DiskState, ServiceState};
@@ -51,6 +53,7 @@ impl From<Result<Reply, CallError>> for Observation {
     fn from(reply: Result<Reply, CallError>) -> Self {
         match reply {
             Ok(Reply::Host(response)) => Self::Host(response),
+            Ok(Reply::V2(report)) => Self::V2Report(report),
             Ok(Reply::Http(response)) => Self::Http(response),
             Ok(Reply::BackupStore(response)) => Self::BackupStore(response),
             Ok(Reply::CommandOutput(ran)) => Self::CommandOutput(ran),
@@ -110,6 +113,8 @@ responses! {
     HttpResponse: Observation::Http(value) => value,
     StoreStates: Observation::Hashes(value) => value,
     Comparison: Observation::Comparison(value) => value,
+    V2Content: Observation::V2Content(value) => value,
+    V2Report: Observation::V2Report(value) => value,
     Report: Observation::Health(value) => value,
     BackupList: Observation::BackupStore(BackupStoreResponse::BackupList(value)) => value,
     Sent: Observation::BackupStore(BackupStoreResponse::UploadRecord(value)) => value,
@@ -147,6 +152,7 @@ host_responses! {
     ServedCertificates(Vec<ServedCertificate>),
     Stat(PathState),
     UpgradeBackups(Vec<super::host::upgrade_backups::UpgradeBackup>),
+    V2Names(V2OnDisk),
 }
 
 impl From<RunOutput> for HostResponse {

@@ -11,3 +11,4 @@ pub mod membership;
 pub mod recovery;
 pub mod settings;
 pub mod upgrade;
+pub mod v2;

@@ -96,6 +96,8 @@ pub enum NotDone {
     NotYet(String),
     /// The call must not be made, for this reason.
     Conflict(String),
+    /// Like `Conflict`, with advice.
+    Refused { reason: String, hint: String },
     /// The state is unknown, for this reason.
     Unknown(String),
 }
@@ -130,6 +132,11 @@ pub(crate) fn conflict(reason: impl Into<String>) -> Probe {
 
 pub(crate) fn unknown(reason: impl Into<String>) -> Probe {
     Err(NotDone::Unknown(reason.into()))
+}
+
+/// The hint for a failure that `resume` cannot fix. It replaces the usual advice to resume.
+pub(crate) fn start_over_hint(run: &RunId) -> String {
+    format!("this run cannot continue, so abandon it: etcdops runs abandon {run}")
 }
 
 /// A serde default.

@@ -5,8 +5,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use reqwest::Method;
 use reqwest::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE};
+use reqwest::{Method, StatusCode};
 use tokio::io::AsyncReadExt;
 use tokio::time::{sleep, timeout};
 
@@ -15,8 +15,10 @@ use super::dial::{Dialer, SharedNotes, timeout_error, with_notes};
 use super::error_chain;
 use super::target::{DialError, target_of};
 use super::tls::Protocol;
+use crate::cluster::host::Credentials;
 use crate::cluster::inventory::address::Address;
-use crate::op::{CallError, Fault, HttpRequest, HttpResponse};
+use crate::cluster::url_policy::Guarded;
+use crate::op::{CallError, Fault, HttpRequest, HttpResponse, RequestKind};
 
 /// Longer responses are cut off, in bytes.
 const LONGEST_BODY: usize = 64 * 1024;
@@ -29,6 +31,7 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Http {
     cluster: Arc<Dialer>,
     world: Arc<Dialer>,
+    credentials: Option<Guarded<Credentials>>,
 }
 
 /// A request, and what is known of its connection.
@@ -36,21 +39,24 @@ struct SentRequest<'a> {
     request: &'a HttpRequest,
     target: Address,
     dialer: &'a Dialer,
+    credentials: Option<&'a Credentials>,
     /// The notes of the dialer's connections: reqwest does not report how far its own came.
     notes: SharedNotes,
 }
 
 impl Http {
     /// `world` is for requests that do not ask for the cluster's TLS files.
-    pub fn new(cluster: Arc<Dialer>, world: Arc<Dialer>) -> Self {
-        Self { cluster, world }
+    pub fn new(cluster: Arc<Dialer>, world: Arc<Dialer>, credentials: Option<Guarded<Credentials>>) -> Self {
+        Self { cluster, world, credentials }
     }
 
     /// Sends the request. A response with any status is a success.
     pub async fn perform(&self, request: &HttpRequest, timeout: Duration) -> Result<HttpResponse, CallError> {
         let what = format!("{} request", request.method);
         let error = |found: DialError| found.in_call(&what, &request.url);
+        let credentials = self.credentials.as_ref().filter(|_| request.kind != RequestKind::Plain);
         let sent = SentRequest {
+            credentials: credentials.and_then(|credentials| credentials.for_url(&request.url)),
             request,
             target: target_of(&request.url).map_err(error)?,
             dialer: if request.cluster_tls { &self.cluster } else { &self.world },
@@ -97,9 +103,20 @@ impl SentRequest<'_> {
         if is_metrics {
             message = message.header(ACCEPT_ENCODING, "gzip");
         }
+        // A password overrides guest access and the client certificate, and may be valid only for v3.
+        let login = self
+            .credentials
+            .and_then(|login| Some(message.try_clone()?.basic_auth(&login.user, Some(login.password.expose()))));
         let mut response = message.send().await?;
+        if let Some(login) = login.filter(|_| response.status() == StatusCode::UNAUTHORIZED) {
+            response = login.send().await?;
+        }
         let mut body = Vec::new();
-        let longest = if is_metrics { LONGEST_METRICS } else { LONGEST_BODY };
+        let longest = match self.request.kind {
+            RequestKind::V2Data => usize::MAX,
+            _ if is_metrics => LONGEST_METRICS,
+            _ => LONGEST_BODY,
+        };
         while body.len() < longest
             && let Some(more) = response.chunk().await?
         {
@@ -109,7 +126,9 @@ impl SentRequest<'_> {
             body = Codec::Gzip.decompress(&body, longest as u64).unwrap_or(body);
         }
         body.truncate(longest);
-        Ok(HttpResponse { status: response.status().as_u16(), body: String::from_utf8_lossy(&body).into_owned() })
+        let body =
+            String::from_utf8(body).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
+        Ok(HttpResponse { status: response.status().as_u16(), body })
     }
 
     /// Why there is no response. The dialer finds the cause with a connection of its own, and has a description for each.
@@ -185,6 +204,7 @@ mod tests {
             }
         });
         let request = HttpRequest {
+            kind: RequestKind::Plain,
             method: "PUT".to_owned(),
             url,
             body: Some("{}".to_owned()),
@@ -192,7 +212,7 @@ mod tests {
             change: false,
         };
         let dialer = Arc::new(Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None));
-        let http = Http::new(dialer.clone(), dialer);
+        let http = Http::new(dialer.clone(), dialer, None);
         // A response may take long on a busy machine.
         let timeout = Duration::from_secs(if message.is_some() { 30 } else { 2 });
         let ended = http.perform(&request, timeout).await;

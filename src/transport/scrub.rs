@@ -24,7 +24,7 @@ pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
         }
         Ok(Reply::Host(HostResponse::RecentLog(log))) => log.lines.iter_mut().for_each(|line| redact(&mut line.text)),
         Ok(Reply::Http(response)) => redact(&mut response.body),
-        Ok(Reply::Host(_) | Reply::Etcd(_) | Reply::BackupStore(_)) => {}
+        Ok(Reply::Host(_) | Reply::Etcd(_) | Reply::BackupStore(_) | Reply::V2(_)) => {}
     }
 }
 

@@ -44,6 +44,7 @@ impl TracedRequest {
             // The path of a webhook is a secret.
             CallTarget::Http(request) => Self::start("http", &target_of(&request.url).ok()?.url(), &request.method),
             CallTarget::BackupStore(op) => Self::start("store", "-", &op.description()),
+            CallTarget::V2(op) => Self::start("etcd", &op.endpoint, op.description()),
             CallTarget::Bastion { .. } => Self::start("local", "-", "run a command of the inventory"),
         }
     }

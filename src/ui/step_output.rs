@@ -12,8 +12,8 @@ use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 const PRINTED_LINES: usize = 10;
 
 /// Actions whose result is not implied by the success of their phase.
-const REPORTING: [&str; 6] =
-    ["backup.prune", "backup.send", "etcd.defragment", "keys.restore", "service.inspect", "service.stop"];
+const REPORTING: [&str; 7] =
+    ["backup.prune", "backup.send", "etcd.defragment", "keys.restore", "service.inspect", "service.stop", "v2.copy"];
 
 /// A backup that a step added to the backup store.
 #[derive(Clone, Debug, Deserialize)]

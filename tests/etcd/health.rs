@@ -120,15 +120,15 @@ async fn the_oldest_version_tells_less_and_that_is_null() {
     let evidence = query(&cluster, Span::seconds(10)).await;
     let state = row(&evidence, "e1");
     assert_eq!((state.alarms.clone(), state.db_size_in_use, state.raft_applied_index), (None, None, None));
-    assert_eq!(evidence.v2_data, Some(false));
+    assert_eq!((evidence.v2.api.is_enabled(), evidence.v2.describe()), (true, None));
     etcds_put_old(&etcds);
-    assert_eq!(query(&cluster, Span::seconds(10)).await.v2_data, Some(true));
+    assert_eq!(query(&cluster, Span::seconds(10)).await.v2.describe().unwrap(), "has v2 data (/old)");
     let nobody = Port::take();
     let mut dead_first = cluster.clone();
     let url = format!("http://127.0.0.1:{}", nobody.number);
     dead_first.endpoints.insert(0, url);
     let evidence = query(&dead_first, Span::seconds(10)).await;
-    assert_eq!(evidence.v2_data, Some(true), "the next one is asked");
+    assert_eq!(evidence.v2.describe().unwrap(), "has v2 data (/old)", "the next one is asked");
 }
 
 /// A key in the v2 store.

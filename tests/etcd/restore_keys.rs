@@ -194,6 +194,7 @@ async fn a_write_is_refused_for_a_leased_key_whose_revision_is_unchanged() {
         let transport = transport(&cluster_of(&etcds), None);
         for (unless_leased, expected) in [(true, "held"), (false, "")] {
             let op = EtcdOp::WriteKeys(vec![KeyWrite {
+                lease: None,
                 key: b"lock".to_vec(),
                 expected_revision,
                 value: None,

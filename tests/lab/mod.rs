@@ -39,6 +39,7 @@ mod logs;
 mod lost_authentication;
 mod lost_password;
 mod membership;
+mod migrate_v2;
 mod newcomer;
 mod next_start;
 mod not_checked;

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 35] = [
+const LAYERS: [&str; 36] = [
     "base",
     "cluster",
     "findings",
@@ -25,6 +25,7 @@ const LAYERS: [&str; 35] = [
     "procedures/certs",
     "procedures/maintenance",
     "procedures/settings",
+    "procedures/v2",
     "procedures/upgrade",
     "procedures/recovery",
     "procedures/health",

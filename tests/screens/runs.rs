@@ -29,7 +29,8 @@ const MAX_PHASES: usize = 7;
 const WITHOUT_SCREEN: [&str; 1] = ["debug-log-status"];
 
 /// The first scenario of each runbook has a golden file. These have one too.
-const MORE_SCREENS: [(&str, &str, &str); 6] = [
+const MORE_SCREENS: [(&str, &str, &str); 7] = [
+    ("migrate-v2", "that drops the data", "migrate-v2-drop"),
     ("replace-member", "whose data is lost, on its own host", "replace-member-same-host"),
     ("replace-member", "that is alive, on another host", "replace-member-healthy"),
     ("remove-member", "that is dead", "remove-member-unreachable"),

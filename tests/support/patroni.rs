@@ -48,14 +48,17 @@ impl<'a> Patroni<'a> {
     /// Starts `pg1` as the primary, `pg2` as its synchronous standby, and `pg3` as an asynchronous replica. `urls`:
     /// etcd's client URLs.
     pub fn start(urls: &[String], bastion: Option<&'a Bastion>) -> Self {
+        Self::start_with_api("etcd3", urls, bastion)
+    }
+
+    /// `api` is the section of the configuration: `etcd` for v2, or `etcd3`.
+    pub fn start_with_api(api: &str, urls: &[String], bastion: Option<&'a Bastion>) -> Self {
         let directory = tempfile::Builder::new().prefix("etcdops-patroni-").tempdir_in("/tmp").unwrap();
         fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o1777)).unwrap();
         let nodes = NAMES.map(|_| Node { process: None, api: Port::take(), database: Port::take() });
         let mut patroni = Self { nodes, directory, bastion };
         for name in NAMES {
-            let path = patroni.path(&format!("{name}.yml"));
-            fs::write(&path, patroni.configuration(name, urls).to_string()).unwrap();
-            fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
+            patroni.configure(name, api, urls);
             patroni.start_node(name);
             wait_until(&format!("{name} runs"), || patroni.role(name).is_some());
             if name == "pg2" {
@@ -63,6 +66,20 @@ impl<'a> Patroni<'a> {
             }
         }
         patroni
+    }
+
+    pub fn configure(&self, name: &str, api: &str, urls: &[String]) {
+        let path = self.path(&format!("{name}.yml"));
+        fs::write(&path, self.configuration(name, api, urls).to_string()).unwrap();
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o644)).unwrap();
+    }
+
+    /// Stops Patroni on a node. PostgreSQL keeps running if the cluster is paused.
+    pub fn stop_node(&mut self, name: &str) {
+        self.signal(name, Signal::TERM);
+        let process = &mut self.nodes[index(name)].process;
+        wait_until("Patroni exits", || process.as_mut().unwrap().try_wait().unwrap().is_some());
+        *process = None;
     }
 
     pub fn start_node(&mut self, name: &str) {
@@ -122,7 +139,7 @@ impl<'a> Patroni<'a> {
         });
     }
 
-    fn configuration(&self, name: &str, urls: &[String]) -> Value {
+    fn configuration(&self, name: &str, section: &str, urls: &[String]) -> Value {
         let node = self.node(name);
         let [api, database] = [&node.api, &node.database].map(|port| format!("127.0.0.1:{}", port.number));
         let hosts: Vec<&str> = urls.iter().map(|url| url.trim_start_matches("http://")).collect();
@@ -131,7 +148,7 @@ impl<'a> Patroni<'a> {
             "scope": "demo",
             "name": name,
             "restapi": {"listen": api, "connect_address": api},
-            "etcd3": {"hosts": hosts},
+            section: {"hosts": hosts},
             "bootstrap": {
                 "dcs": {
                     "ttl": TTL, "loop_wait": 1, "retry_timeout": 4,

@@ -189,6 +189,7 @@ impl Builder {
             history: 0,
             free_pages: BTreeMap::new(),
             v2_data: false,
+            v2: super::v2::V2State::default(),
             kubernetes: false,
             leased: etcdops::etcd_files::leased::Leased::default(),
             snapshots: Shared::default(),

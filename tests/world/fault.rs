@@ -146,10 +146,12 @@ impl State {
 
     /// The reply that the change would get. Only the host's record of its success remains.
     fn pretend(&mut self, call: &Call) -> Result<Reply, CallError> {
-        // These two check their own effect before they reply.
+        // These check their own effect before they reply.
         if matches!(
             call.to,
-            CallTarget::BackupStore(BackupStoreOp::RestoreKeys(_)) | CallTarget::Host { op: HostOp::Thaw(_), .. }
+            CallTarget::BackupStore(BackupStoreOp::RestoreKeys(_))
+                | CallTarget::V2(_)
+                | CallTarget::Host { op: HostOp::Thaw(_), .. }
         ) {
             return Err(refused(Fault::Refused, &describe(call), &place(call), "it had no effect"));
         }
@@ -170,6 +172,7 @@ impl State {
             CallTarget::Etcd { endpoint, op } => self.rpc(endpoint, op).map(Reply::Etcd),
             CallTarget::Http(request) => self.http(request).map(Reply::Http),
             CallTarget::BackupStore(op) => self.backup_store(op).map(Reply::BackupStore),
+            CallTarget::V2(op) => self.perform_v2(op).map(|report| Reply::V2(Box::new(report))),
             CallTarget::Bastion { command, .. } => Ok(Reply::CommandOutput(self.on_bastion(command))),
         }
     }
@@ -194,6 +197,7 @@ impl State {
     fn target(&self, call: &Call) -> Option<usize> {
         match &call.to {
             CallTarget::Host { host, .. } => self.find(host),
+            CallTarget::V2(op) => self.find(&op.host),
             CallTarget::Etcd { endpoint, .. } => self.host_of(endpoint),
             CallTarget::Http(request) => self.host_of(&request.url),
             CallTarget::BackupStore(BackupStoreOp::Take(take)) => self.host_of(&take.endpoint),

@@ -178,6 +178,7 @@ impl State {
                     None => HostResponse::DataDir(Box::new(self.read_data_dir(host))),
                 }
             }
+            HostOp::ReadV2Names(_) => self.read_v2_names().into(),
             HostOp::UpgradeBackups(_) => HostResponse::UpgradeBackups(Vec::new()),
             HostOp::RunQuery(op::RunQuery { command, .. }) => {
                 HostResponse::CommandOutput(self.run_command(host, command))

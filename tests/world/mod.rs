@@ -45,6 +45,7 @@ mod test_actions;
 mod test_queries;
 mod trace;
 mod upgrade;
+mod v2;
 mod web;
 
 use std::collections::BTreeSet;

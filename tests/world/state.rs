@@ -88,6 +88,7 @@ pub(super) struct State {
     pub(super) free_pages: BTreeMap<usize, u64>,
     /// Every data directory holds keys of the v2 API.
     pub(super) v2_data: bool,
+    pub(super) v2: super::v2::V2State,
     /// Every database holds keys under `/registry/`.
     pub(super) kubernetes: bool,
     /// The leased keys in every database.

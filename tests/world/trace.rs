@@ -31,6 +31,7 @@ pub(super) fn place(call: &Call) -> String {
         CallTarget::Etcd { endpoint, .. } => endpoint.clone(),
         CallTarget::Http(request) => request.url.clone(),
         CallTarget::BackupStore(_) => "the library".to_owned(),
+        CallTarget::V2(op) => op.host.clone(),
         CallTarget::Bastion { .. } => "the bastion".to_owned(),
     }
 }
@@ -45,6 +46,7 @@ pub(super) fn describe(call: &Call) -> String {
         CallTarget::Etcd { op, .. } => op.description().to_owned(),
         CallTarget::Http(request) => format!("{} {}", request.method, request.url),
         CallTarget::BackupStore(op) => op.description(),
+        CallTarget::V2(op) => op.description().to_owned(),
         CallTarget::Bastion { command, .. } => command.clone(),
     }
 }

@@ -96,8 +96,8 @@ impl State {
                 }
             }
             ("GET", "/livez") if version >= Version::new(3, 5, 11) => http_response(200, "ok\n"),
-            ("GET", "/v2/keys" | "/v2/keys/") if version < Version::new(3, 4, 0) => {
-                http_response(200, "{\"action\":\"get\",\"node\":{\"dir\":true}}")
+            ("GET", "/v2/keys" | "/v2/keys/") if version < Version::new(3, 4, 0) || self.v2.is_enabled => {
+                http_response(200, &self.list_v2_keys())
             }
             ("GET", "/debug/vars") => http_response(200, "{\"cmdline\":[\"/usr/bin/etcd\"]}"),
             ("GET", "/metrics") => {

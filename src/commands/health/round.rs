@@ -14,6 +14,7 @@ use crate::observe::compare::HashPolicy;
 use crate::observe::known_runs::{HostLeftovers, KnownRuns};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence};
+use crate::op::v2::V2Content;
 use crate::procedures::health::examine::{self, Examined, HostResponse, Request, host_gap};
 use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
@@ -29,6 +30,8 @@ use crate::transport::Transport;
 
 /// `--watch` inspects the hosts of a healthy cluster at most this often, because each inspection runs a script as root.
 const INSPECT_EVERY: Duration = Duration::from_secs(10);
+/// The same for the v2 store, which needs the whole WAL.
+const READ_V2_EVERY: Duration = Duration::from_secs(60);
 
 /// What one round of `--watch` passes on to the next.
 #[derive(Default)]
@@ -47,6 +50,7 @@ pub(super) struct Rounds {
     pub(super) is_first_check: bool,
     /// The last inspection, with the hosts that responded. It is kept only while the cluster is healthy.
     inspected: Option<(Instant, Vec<HostResponse>)>,
+    v2: Option<(Instant, Box<V2Content>)>,
 }
 
 impl Rounds {
@@ -77,7 +81,9 @@ pub(super) async fn examine(
     let (own_runs, intended) = (own.for_cluster(cluster), IntendedLosses::new(settings));
     let preview = Preview::new(context, settings, matches!(mode, Mode::Once | Mode::Deep));
     let recent = rounds.inspected.take().filter(|(at, _)| at.elapsed() < INSPECT_EVERY);
+    rounds.v2.take_if(|(at, _)| at.elapsed() >= READ_V2_EVERY);
     let request = Request {
+        v2: rounds.v2.as_ref().map(|(_, content)| &**content),
         inventory: settings.knows_hosts,
         no_hosts: (mode == Mode::InFleet).then_some("--all"),
         inspected: recent.as_ref().map_or(&[][..], |(_, hosts)| hosts),
@@ -99,6 +105,7 @@ pub(super) async fn examine(
         leftovers::ask(&searched, transport, timeout),
         old_data_dirs::ask(&searched, transport, timeout, false)
     );
+    rounds.v2.get_or_insert_with(|| (started, evidence.v2.clone()));
     let left = if left.is_empty() { leftovers::from_responses(&hosts) } else { left };
     if let Some(record) = &record
         && (mode == Mode::Accepting || !runs.placement().has_replaced(&evidence.observed))

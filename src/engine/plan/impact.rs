@@ -97,7 +97,7 @@ fn describe_lost_writes(call: &PlannedCall) -> Option<String> {
     match call.action.name.as_str() {
         "etcd.swap" => Some("any writes that are not in the restored data".to_owned()),
         "etcd.force_new_cluster" => Some(format!("any writes that {} did not receive", call.host.as_deref()?)),
-        "keys.restore" => call.loses.clone(),
+        "keys.restore" | "v2.drop" => call.loses.clone(),
         _ => None,
     }
 }

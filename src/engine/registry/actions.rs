@@ -21,6 +21,7 @@ use crate::procedures::settings::steps::{settings_apply, settings_compare, setti
 use crate::procedures::upgrade::steps::{
     cluster_downgrade, etcd_raft_snapshot, etcd_send_programs, etcd_upgrade, etcd_upgrade_path,
 };
+use crate::procedures::v2::steps::{v2_check, v2_compare, v2_copy, v2_drop};
 use crate::step::actions::{
     clients_stop, config_freeze, declarations, etcd_configure, etcd_swap, file_carry, file_discard, file_move,
     file_move_aside, file_own, file_put, file_swap, file_write, host_run, http_request, members_compare, messages,
@@ -74,6 +75,10 @@ pub static ACTIONS: &[ActionKind] = &[
     etcd_upgrade_path::KIND,
     etcd_send_programs::KIND,
     etcd_upgrade::KIND,
+    v2_check::KIND,
+    v2_compare::KIND,
+    v2_copy::KIND,
+    v2_drop::KIND,
     etcd_raft_snapshot::KIND,
     cluster_downgrade::CLUSTER_DOWNGRADE,
     cluster_downgrade::CANCEL_DOWNGRADE,

@@ -184,6 +184,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
                 Ok(Flow::End(CallEnd::Done { output, already }))
             }
             Err(NotDone::Conflict(reason)) => Ok(Flow::End(CallEnd::Failed { why: reason, hint: None })),
+            Err(NotDone::Refused { reason, hint }) => Ok(Flow::End(CallEnd::Failed { why: reason, hint: Some(hint) })),
             Err(NotDone::Unknown(reason)) => Ok(self.handle_unknown(reason, &call_state, &observations)),
             Err(NotDone::NotYet(saw)) => self.handle_not_yet(saw, &call_state, &observations, early_guards).await,
         }?;

@@ -19,6 +19,8 @@ mod replay;
 mod snap;
 mod span;
 mod v2_keys;
+#[cfg(not(etcdops_reader))]
+mod v2_names;
 
 #[cfg(test)]
 pub(super) mod tests;
@@ -36,3 +38,6 @@ pub use replay::{Position, ReplayedLog, Unapplied};
 #[cfg(not(etcdops_reader))]
 pub use snap::{Snap, read_snap};
 pub use span::WalSpan;
+pub use v2_keys::V2Change;
+#[cfg(not(etcdops_reader))]
+pub use v2_names::{V2Kind, V2Name, V2OnDisk, V2Paths, find_json_strings};

@@ -4,7 +4,7 @@ use super::super::proto::numbers;
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 use super::span::WalSpan;
-use super::v2_keys::V2Names;
+use super::v2_keys::{V2Change, V2Requests};
 
 /// The number of unapplied leased keys after which no more are collected. A database lacks only a moment's writes.
 const MAX_LEASED: usize = 1000;
@@ -40,11 +40,11 @@ pub struct ReplayedLog {
     pub first: Option<u64>,
     /// The last raft snapshot that the log mentions.
     pub snapshot: Option<Position>,
-    /// A key of the v2 API was written after the raft snapshot, and is not known to be deleted.
-    pub v2_writes: bool,
-    /// The state from which `v2_writes` is derived.
+    /// The effect of the v2 requests after the raft snapshot.
+    pub v2_changes: Vec<V2Change>,
+    /// The state from which `v2_changes` is derived.
     #[cfg_attr(not(etcdops_reader), serde(skip))]
-    pub v2_names: V2Names,
+    pub v2_requests: V2Requests,
     /// Bytes of records.
     pub read: u64,
     /// Changes of membership that were proposed.
@@ -81,9 +81,9 @@ impl ReplayedLog {
         self.requests.clear();
     }
 
-    /// Decides whether keys of the v2 API are left.
+    /// Decides which v2 deletions have taken effect.
     pub(super) fn settle_v2_keys(&mut self) {
-        self.v2_writes = std::mem::take(&mut self.v2_names).any_left(self.state.commit.max(self.applied));
+        self.v2_changes = std::mem::take(&mut self.v2_requests).into_changes(self.state.commit.max(self.applied));
     }
 
     /// Applies a record. The error is its fault.
@@ -161,7 +161,7 @@ impl ReplayedLog {
             self.requests.pop();
         }
         if entry.index < next {
-            self.v2_names.truncate(entry.index);
+            self.v2_requests.truncate(entry.index);
         }
         self.last = Some(Position { term: entry.term, index: entry.index });
         self.last_request = leases::request_id(entry.data);
@@ -172,7 +172,7 @@ impl ReplayedLog {
         }
         // The raft snapshot has the result of earlier entries.
         if entry.index > self.covered {
-            self.v2_names.apply(entry.index, entry.data);
+            self.v2_requests.apply(entry.index, entry.data);
         }
         if entry.index > self.applied && is_v3_request(entry.data) && !is_read_only_transaction(entry.data) {
             self.requests.push(entry.index);

@@ -1,26 +1,11 @@
-//! Reads raft snapshots (`.snap`): the members, and whether the v2 store has keys.
+//! Reads raft snapshots (`.snap`): the members, and the names in the v2 store.
 
 use prost::Message;
 
+use super::super::proto::{first_bytes, number};
 use super::super::voters::Voters;
 use super::replay::Position;
-
-/// The outer form of a `.snap` file (`snappb`).
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct SnapFile {
-    #[prost(uint32, tag = "1")]
-    pub(super) crc: u32,
-    #[prost(bytes = "vec", tag = "2")]
-    pub(super) data: Vec<u8>,
-}
-
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct SnapMessage {
-    #[prost(bytes = "vec", tag = "1")]
-    pub(super) data: Vec<u8>,
-    #[prost(message, optional, tag = "2")]
-    pub(super) metadata: Option<RaftSnapshotMetadata>,
-}
+use super::v2_names::{V2Paths, scan_snapshot};
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct RaftSnapshotMetadata {
@@ -51,51 +36,26 @@ impl ConfState {
 pub struct Snap {
     pub at: Position,
     pub members: Voters,
-    /// It has keys of the v2 API.
-    pub v2_keys: bool,
+    pub v2: V2Paths,
 }
 
 /// Reads a whole `.snap` file.
 pub fn read_snap(bytes: &[u8]) -> Result<Snap, String> {
-    let odd = |error: prost::DecodeError| format!("it is not a raft snapshot: {error}");
-    let file = SnapFile::decode(bytes).map_err(odd)?;
-    if file.data.is_empty() || file.crc == 0 {
+    // The v2 store can be large, so the outer messages are read without copying.
+    const INVALID: &str = "it is not a raft snapshot";
+    let (crc, snapshot) = number(bytes, 1).zip(first_bytes(bytes, 2)).ok_or(INVALID)?;
+    if snapshot.is_empty() || crc == 0 {
         return Err("it is empty".to_owned());
     }
-    let found = crc32c::crc32c(&file.data);
-    if found != file.crc {
-        return Err(format!("its checksum is {found:08x}, and it says {:08x}", file.crc));
+    let found = u64::from(crc32c::crc32c(snapshot));
+    if found != crc {
+        return Err(format!("its checksum is {found:08x}, and it says {crc:08x}"));
     }
-    let snapshot = SnapMessage::decode(file.data.as_slice()).map_err(odd)?;
-    let metadata = snapshot.metadata.unwrap_or_default();
+    let (store, metadata) = first_bytes(snapshot, 1).zip(first_bytes(snapshot, 2)).ok_or(INVALID)?;
+    let metadata = RaftSnapshotMetadata::decode(metadata).map_err(|error| format!("{INVALID}: {error}"))?;
     Ok(Snap {
         at: Position { term: metadata.term, index: metadata.index },
         members: metadata.conf_state.as_ref().map(ConfState::members).unwrap_or_default(),
-        v2_keys: holds_v2_keys(&snapshot.data),
+        v2: scan_snapshot(store),
     })
-}
-
-/// The v2 store is a tree in JSON; users' keys are under `/1`.
-fn holds_v2_keys(store: &[u8]) -> bool {
-    #[derive(serde::Deserialize)]
-    struct V2Store {
-        #[serde(rename = "Root")]
-        root: V2Node,
-    }
-    #[derive(Default, serde::Deserialize)]
-    struct V2Node {
-        #[serde(rename = "Children", default)]
-        children: Option<std::collections::BTreeMap<String, Branch>>,
-    }
-    #[derive(serde::Deserialize)]
-    #[expect(clippy::zero_sized_map_values, reason = "only the names of a JSON object are wanted")]
-    struct Branch {
-        #[serde(rename = "Children", default)]
-        children: Option<std::collections::BTreeMap<String, serde::de::IgnoredAny>>,
-    }
-    let Ok(store) = serde_json::from_slice::<V2Store>(store) else {
-        return false;
-    };
-    let top = store.root.children.unwrap_or_default();
-    top.get("1").is_some_and(|keys| keys.children.as_ref().is_some_and(|keys| !keys.is_empty()))
 }

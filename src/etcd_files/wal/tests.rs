@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use prost::Message;
 
 use self::written::{NewRequest, OldRequest, Writer};
-use super::snap::{ConfState, RaftSnapshotMetadata, SnapFile, SnapMessage};
+use super::snap::{ConfState, RaftSnapshotMetadata};
 use super::*;
 use crate::etcd_files::voters::{AppliedMembers, Voters};
 
@@ -287,7 +287,7 @@ fn keys_of_the_old_api_are_noticed_in_both_forms() {
     let holds = |data: &[u8]| {
         let mut writer = ordinary();
         writer.entry(2, 6, data);
-        read(&[writer.with_tail(0)], 100).unwrap().v2_writes
+        read(&[writer.with_tail(0)], 100).unwrap().v2_changes.iter().any(|change| change.is_written)
     };
     assert!(holds(&wrapped(request("PUT", "/1/a"))));
     assert!(holds(&request("POST", "/1/a").encode_to_vec()));
@@ -307,15 +307,32 @@ fn raft_snapshot(store: &str) -> Vec<u8> {
     SnapFile { crc: crc32c::crc32c(&data), data }.encode_to_vec()
 }
 
-const FULL: &str = r#"{"Root":{"Children":{"1":{"Children":{"a":{"Value":"b"}}}}}}"#;
+/// The outer form of a `.snap` file (`snappb`).
+#[derive(Clone, PartialEq, prost::Message)]
+struct SnapFile {
+    #[prost(uint32, tag = "1")]
+    crc: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    data: Vec<u8>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct SnapMessage {
+    #[prost(bytes = "vec", tag = "1")]
+    data: Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    metadata: Option<RaftSnapshotMetadata>,
+}
+
+const FULL: &str = r#"{"Root":{"Children":{"1":{"Children":{"a":{"Path":"/1/a","Value":"b"}}}}}}"#;
 
 #[test]
 fn a_raft_snapshot_is_checked_and_read() {
     let empty = r#"{"Root":{"Path":"/","Children":{"0":{"Children":{"members":{}}},"1":{"Path":"/1","Children":{}}}}}"#;
     let snap = read_snap(&raft_snapshot(empty)).unwrap();
-    assert_eq!((snap.at.index, snap.at.term, snap.v2_keys), (100, 7, false));
+    assert_eq!((snap.at.index, snap.at.term, &snap.v2), (100, 7, &super::V2Paths::default()));
     assert!(snap.members.voters.contains(&2) && snap.members.learners.contains(&3));
-    assert!(read_snap(&raft_snapshot(FULL)).unwrap().v2_keys);
+    assert_ne!(read_snap(&raft_snapshot(FULL)).unwrap().v2, snap.v2);
     let mut changed = raft_snapshot(FULL);
     let last = changed.len() - 1;
     changed[last] ^= 4;

@@ -1,26 +1,55 @@
-//! Follows the requests of the v2 API in a WAL, to tell whether they may have left keys.
+//! Follows the v2 requests in a WAL, to tell which paths of the v2 store may exist.
 //!
-//! The WAL has requests, but not their results. Only top-level names are followed, and a name counts as gone only after a deletion that
-//! cannot have failed.
+//! The WAL has requests, but not their results. A path therefore counts as gone only after a deletion that cannot have
+//! failed. Only the paths from which the API reaches all others are tracked.
 
 use std::collections::BTreeMap;
 
 use super::message::OldRequest;
 
-/// The top-level names that requests have written.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct V2Names(BTreeMap<Vec<u8>, V2Name>);
+/// The directories of the v2 store that have client data. `/0` has the members.
+pub(super) const KEYS: &[u8] = b"/1/";
+pub(super) const USERS: &[u8] = b"/2/users/";
+pub(super) const ROLES: &[u8] = b"/2/roles/";
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct V2Name {
-    /// Only a recursive deletion is certain to remove it.
-    may_be_directory: bool,
-    /// The index of the entry that removed it.
-    deleted_at: Option<u64>,
+/// Whether a path is a top-level name, a hidden name, a user or a role. Listings omit names that start with `_`.
+pub(super) fn is_tracked(path: &[u8]) -> bool {
+    let Some(name) = [KEYS, USERS, ROLES].iter().find_map(|directory| path.strip_prefix(*directory)) else {
+        return false;
+    };
+    name.iter().rposition(|byte| *byte == b'/').map_or(!name.is_empty(), |at| name.get(at + 1) == Some(&b'_'))
 }
 
-impl V2Names {
-    /// Applies an entry, if it changes a client's key (`/1/…`) and not an internal one (`/0/…`).
+/// The combined effect of the requests on one path.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(not(etcdops_reader), derive(serde::Deserialize))]
+pub struct V2Change {
+    /// [`KEYS`] itself stands for the top-level keys whose names etcd generated.
+    pub path: Vec<u8>,
+    /// It was written, and is not known to be deleted since.
+    pub is_written: bool,
+    /// If the Raft snapshot has a key here, that key is gone.
+    pub deletes_key: bool,
+    /// The same for a directory.
+    pub deletes_directory: bool,
+}
+
+/// The requests so far, by tracked path.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct V2Requests(BTreeMap<Vec<u8>, PathHistory>);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct PathHistory {
+    is_written: bool,
+    /// Only a recursive deletion is certain to remove it.
+    may_be_directory: bool,
+    /// The index of the entry that removed the last write.
+    deleted_at: Option<u64>,
+    /// The index of the first recursive deletion.
+    cleared_at: Option<u64>,
+}
+
+impl V2Requests {
     pub(super) fn apply(&mut self, index: u64, data: &[u8]) {
         let wrapped = OldRequest::within(data).ok().flatten();
         // A bare request can also be parsed as a wrapped one with an empty path.
@@ -28,42 +57,60 @@ impl V2Names {
         else {
             return;
         };
-        let mut parts = request.path.split(|byte| *byte == b'/').filter(|part| !part.is_empty());
-        if parts.next() != Some(b"1".as_slice()) {
-            return;
-        }
-        let (name, is_nested) = (parts.next().unwrap_or_default(), parts.next().is_some());
+        let path = request.path;
         match request.method {
+            b"POST" if path == b"/1" => self.add_write(KEYS, true),
             b"PUT" | b"POST" => {
-                let known = self.0.entry(name.to_vec()).or_default();
-                known.may_be_directory |= is_nested || request.directory || request.method == b"POST";
-                known.deleted_at = None;
+                let ends = (1..=path.len()).filter(|end| path.get(*end).is_none_or(|byte| *byte == b'/'));
+                for end in ends.filter(|end| is_tracked(&path[..*end])) {
+                    self.add_write(&path[..end], end < path.len() || request.directory || request.method == b"POST");
+                }
             }
-            b"DELETE" if !is_nested && !request.conditional && !name.is_empty() => {
-                if let Some(known) = self.0.get_mut(name).filter(|known| request.recursive || !known.may_be_directory) {
-                    known.deleted_at = known.deleted_at.or(Some(index));
+            b"DELETE" if !request.conditional && is_tracked(path) => {
+                let known = self.0.entry(path.to_vec()).or_default();
+                if request.recursive {
+                    known.cleared_at.get_or_insert(index);
+                }
+                if request.recursive || !known.may_be_directory {
+                    known.deleted_at.get_or_insert(index);
                 }
             }
             _ => {}
         }
     }
 
+    fn add_write(&mut self, path: &[u8], is_directory: bool) {
+        let known = self.0.entry(path.to_vec()).or_default();
+        known.may_be_directory |= is_directory;
+        (known.is_written, known.deleted_at) = (true, None);
+    }
+
     /// Forgets the deletions from this index on, because a new leader has replaced their entries.
     pub(super) fn truncate(&mut self, index: u64) {
-        for name in self.0.values_mut() {
-            name.deleted_at = name.deleted_at.filter(|at| *at < index);
+        for known in self.0.values_mut() {
+            known.deleted_at = known.deleted_at.filter(|at| *at < index);
+            known.cleared_at = known.cleared_at.filter(|at| *at < index);
         }
     }
 
-    /// Whether a key may be left. Deletions count only up to the `committed` index.
-    pub(super) fn any_left(&self, committed: u64) -> bool {
-        self.0.values().any(|name| name.deleted_at.is_none_or(|at| at > committed))
+    /// Deletions count only up to the `committed` index.
+    pub(super) fn into_changes(mut self, committed: u64) -> Vec<V2Change> {
+        self.truncate(committed.saturating_add(1));
+        let changes = self.0.into_iter().map(|(path, known)| V2Change {
+            path,
+            is_written: known.is_written && known.deleted_at.is_none(),
+            deletes_key: known.deleted_at.is_some(),
+            deletes_directory: known.cleared_at.is_some(),
+        });
+        changes.collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::V2Names;
+    use super::V2Requests;
+    use crate::etcd_files::wal::V2OnDisk;
+    use crate::etcd_files::wal::v2_names::scan_snapshot;
 
     const DIRECTORY: &[u8] = &[5 << 3, 1];
     const RECURSIVE: &[u8] = &[12 << 3, 1];
@@ -74,8 +121,8 @@ mod tests {
 
     type Request = (&'static str, &'static str, &'static [u8]);
 
-    fn after(requests: &[Request]) -> V2Names {
-        let mut names = V2Names::default();
+    fn after(requests: &[Request]) -> V2Requests {
+        let mut names = V2Requests::default();
         for (index, (method, path, flags)) in (1..).zip(requests) {
             let field = |number: u8, text: &str| {
                 [&[number << 3 | 2, u8::try_from(text.len()).unwrap()][..], text.as_bytes()].concat()
@@ -83,6 +130,34 @@ mod tests {
             names.apply(index, &[field(2, method), field(3, path), flags.to_vec()].concat());
         }
         names
+    }
+
+    fn any_left(requests: &V2Requests, committed: u64) -> bool {
+        !V2OnDisk::new(None, &requests.clone().into_changes(committed)).names.is_empty()
+    }
+
+    #[test]
+    fn requests_are_applied_to_the_names_in_the_snapshot() {
+        let snapshot = scan_snapshot(
+            br#"{"Root":{"Path":"/","Children":{"1":{"Path":"/1","Children":{
+                "d":{"Path":"/1/d","Children":{"_h":{"Path":"/1/d/_h","Children":null}}},
+                "k&":{"Path":"/1/k\u0026","Value":"{\"Path\":\"/1/value\",\"Children\":{}}","Children":null}}},
+                "2":{"Path":"/2","Children":{"enabled":{"Path":"/2/enabled","Children":null},
+                "users":{"Path":"/2/users","Children":{"u":{"Path":"/2/users/u","Children":null}}}}}}}}"#,
+        );
+        let cases: [(&[Request], &str); 6] = [
+            (&[("PUT", "/2/roles/", DIRECTORY), ("PUT", "/0/version", PLAIN)], "/d, /k&, user u, /d/_h"),
+            (&[("DELETE", "/1/d", PLAIN), ("DELETE", "/1/k&", PLAIN)], "/d, user u, /d/_h"),
+            (&[("PUT", "/1/d", PLAIN), ("DELETE", "/1/d", PLAIN)], "/d, /k&, user u, /d/_h"),
+            (&[("DELETE", "/1/d", RECURSIVE), ("DELETE", "/2/users/u", PLAIN)], "/k&"),
+            (&[("DELETE", "/1/d/_h", PLAIN), ("PUT", "/2/roles/r", PLAIN)], "/d, /k&, user u, role r"),
+            (&[("PUT", "/1/_a/b/_c/d", PLAIN)], "/_a, /d, /k&, user u, /_a, /_a/b/_c, /d/_h"),
+        ];
+        for (requests, expected) in cases {
+            let found = V2OnDisk::new(Some(&snapshot), &after(requests).into_changes(9));
+            let names: Vec<String> = found.names.iter().chain(&found.hidden).map(ToString::to_string).collect();
+            assert_eq!(names.join(", "), expected, "{requests:?}");
+        }
     }
 
     #[test]
@@ -101,17 +176,17 @@ mod tests {
             (&[("PUT", "/1/a", PLAIN), ("DELETE", "/1/a", IF_INDEX)], true),
         ];
         for (requests, left) in cases {
-            assert_eq!(after(requests).any_left(9), left, "{requests:?}");
+            assert_eq!(any_left(&after(requests), 9), left, "{requests:?}");
         }
     }
 
     #[test]
     fn a_deletion_that_was_not_committed_does_not_count() {
         let mut names = after(&[("PUT", "/1/a", PLAIN), ("DELETE", "/1/a", PLAIN)]);
-        assert!(names.any_left(1));
+        assert!(any_left(&names, 1));
         names.truncate(3);
-        assert!(!names.any_left(9));
+        assert!(!any_left(&names, 9));
         names.truncate(2);
-        assert!(names.any_left(9));
+        assert!(any_left(&names, 9));
     }
 }

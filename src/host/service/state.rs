@@ -82,6 +82,8 @@ pub struct ServiceState {
     pub directories: super::Directories,
     /// The index of the last log entry in the newest raft snapshot.
     pub raft_snapshot: Option<u64>,
+    /// The newest Raft snapshot or the end of the WAL mentions v2 client data. Only checked for `health` and upgrades.
+    pub has_v2_traces: bool,
     /// The processes that have the data or WAL directory open (pid and command).
     pub holders: Vec<String>,
     /// The client and peer ports that accept connections on the host itself.

@@ -5,10 +5,12 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Authentication, Observed, PermanentKeys, Symptom};
 use crate::cluster::proxy::Proxy;
+use crate::etcd_files::wal::V2Kind;
 use crate::observe::member_lists::{MemberListVersion, member_label, rank_member_lists};
 use crate::observe::responses::{EndpointResponses, Responses};
 use crate::observe::{Evidence, separate_clusters, sides};
-use crate::op::{EtcdResponse, Fault, HttpResponse};
+use crate::op::v2::V2Content;
+use crate::op::{EtcdResponse, Fault};
 
 pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence {
     let Responses { endpoints, services, logs } = responses;
@@ -40,7 +42,10 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         let those = endpoints.iter().filter(|endpoint| is(endpoint));
         those.map(|endpoint| endpoint.url.clone()).collect()
     };
-    let mut v2_responses = endpoints.iter().filter_map(|endpoint| endpoint.v2_keys.as_ref()?.as_ref().ok());
+    let mut v2 = Box::<V2Content>::default();
+    for listing in endpoints.iter().filter_map(|endpoint| endpoint.v2_keys.as_ref()?.as_ref().ok()) {
+        v2.add_listing(V2Kind::Key, listing);
+    }
     let counts = endpoints.iter().filter_map(|endpoint| Some((endpoint.url.clone(), endpoint.keys?)));
     Evidence {
         observed: Observed {
@@ -75,7 +80,7 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         read_denied: endpoints
             .iter()
             .any(|endpoint| matches!(&endpoint.read, Some(Err(error)) if error.fault == Fault::Auth)),
-        v2_data: v2_responses.find_map(HttpResponse::has_v2_keys),
+        v2,
         alarms: builder.alarms(),
         key_counts: counts.collect(),
         metrics: endpoints

@@ -3,7 +3,9 @@
 use super::Survey;
 use crate::cluster::host::Host;
 use crate::cluster::member::Member;
+use crate::etcd_files::wal::{V2Kind, V2Name};
 use crate::observe::responses::EndpointQuery;
+use crate::op::v2;
 use crate::op::{self, CallTarget, EtcdOp, HttpRequest};
 
 impl<'a> Survey<'a> {
@@ -21,7 +23,7 @@ impl<'a> Survey<'a> {
             EndpointQuery::Ready => client("/health?exclude=NOSPACE&exclude=CORRUPT"),
             EndpointQuery::Keys => etcd(EtcdOp::CountKeys { revision: 0 }),
             EndpointQuery::Leases => etcd(EtcdOp::CountLeasedKeys),
-            EndpointQuery::V2Keys => client("/v2/keys/"),
+            EndpointQuery::V2Keys => Some(CallTarget::Http(v2::build_request(url, &V2Name::new(V2Kind::Key, "")))),
             EndpointQuery::Quota => client("/metrics"),
             EndpointQuery::PeerVersion => peer("/version"),
             EndpointQuery::PeerMembers => peer("/members"),

@@ -164,7 +164,7 @@ v2_entries() {
   v2_path='[^0]'
   case $for_upgrade.$versions_then in
     yes.*'etcd Version: 3.6.'*) v2_path=. ;;
-    yes.*'etcd Version: 3.5.'*) ;;
+    yes.*'etcd Version: 3.'[345].*) ;;
     *'etcd Version: 3.'[6-9]* | *'etcd Version: 3.'[1-9][0-9]*) [ "${pid:-0}" = 0 ] || [ ! "/proc/$pid/exe" -ef "$binary" ] || return 0 ;;
     *) return 0 ;;
   esac
@@ -174,12 +174,15 @@ v2_entries() {
     unset IFS; set +f
     snap=
     for f in "$d"/member/snap/*.snap; do [ ! -e "$f" ] || snap=${f##*/}; done
+    [ -z "$snap" ] || ! LC_ALL=C grep -qsaE '"Path":"/(1|2/users|2/roles)/' "$d/member/snap/$snap" || put v2_traces yes
     for w in "$d/member/wal" $dirs_of_logs; do
       set -- "$w"/*.wal
       [ -e "$1" ] || continue
       while [ $# -gt 2 ]; do shift; done
       # A quick search first: most logs have none.
-      LC_ALL=C grep -qzaE "$(printf '\022(\003GET|\004(QGET|POST|SYNC)|\006DELETE|\003PUT\032./%s)' "$v2_path")" "$@" || continue
+      LC_ALL=C grep -qzaE "$(printf '\022(\003GET|\004(QGET|POST|SYNC)|\006DELETE|\003PUT\032..?/%s)' "$v2_path")" "$@" || continue
+      ! LC_ALL=C grep -qzaE "$(printf '\022(\003PUT|\004POST)\032..?/[12]')" "$@" || put v2_traces yes
+      case $versions_then in *'etcd Version: 3.'[34].*) continue ;; esac
       # Term, index, and the request that begins with an ID, its method and its path.
       { printf '%s\n%s\n' "$w" "$snap"
         v2_matches "$1"

@@ -1,6 +1,7 @@
 //! Reads the WAL, the Raft snapshots and some database pages, even while etcd is running.
 
 use super::{HostQuery, Op};
+use crate::etcd_files::wal::V2OnDisk;
 use crate::op::DataDirState;
 
 pub const FUNCTIONS: &str = include_str!("read_copy.sh");
@@ -44,4 +45,18 @@ impl Op for VerifyDataDir {
 
 impl HostQuery for VerifyDataDir {
     type Response = DataDirState;
+}
+
+/// Reads the names of v2 keys, users and roles from the Raft snapshot and the WAL.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ReadV2Names;
+
+impl Op for ReadV2Names {
+    fn description(&self) -> String {
+        "read the v2 store".to_owned()
+    }
+}
+
+impl HostQuery for ReadV2Names {
+    type Response = V2OnDisk;
 }

@@ -14,6 +14,11 @@ pub(super) fn name(context: &StepContext<'_>, purpose: Option<&str>) -> String {
     format!("{}-{}", context.run, sanitize_file_name(purpose.unwrap_or(context.step)))
 }
 
+/// The name of the first backup that `backup-offline` takes of a host in this run.
+pub(crate) fn name_offline_backup(context: &StepContext<'_>, host: &str) -> String {
+    name(context, Some(&unique_purpose("", &format!("cold-{host}"), &[])))
+}
+
 /// The purpose of a backup if the runbook gives none. `None`: the action creates no backup.
 pub fn default_purpose(action: &Invocation, host: Option<&str>) -> Option<String> {
     let host = host.unwrap_or_default();

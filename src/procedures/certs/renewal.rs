@@ -140,7 +140,7 @@ impl HostAccess<'_> {
                     self.change(&write, sub_tag(tag, number).as_ref()).await?;
                 }
             }
-            Issuer::Command(command) => self.by_command(command, renewal, tag).await?,
+            Issuer::Command(command) => Box::pin(self.by_command(command, renewal, tag)).await?,
         }
         let Some(reason) = self.why_not_in_use().await? else {
             return Ok(());

@@ -6,6 +6,7 @@ mod coverage;
 mod hosts;
 mod member_list;
 mod trial_write;
+mod v2_store;
 
 use std::time::Duration;
 
@@ -34,6 +35,7 @@ use crate::observe::losses::CurrentState;
 use crate::observe::record::{LastKnown, LossPredicate};
 use crate::observe::streams::{self, LogAccess, Stream};
 use crate::observe::{Depth, Evidence, observe_with_metrics};
+use crate::op::v2::V2Content;
 use crate::step::peer_links::responsive_members;
 use crate::transport::Transport;
 
@@ -58,6 +60,8 @@ pub struct Request<'a> {
     pub dead: &'a [String],
     /// Recent responses of hosts, which are used instead of a new inspection.
     pub inspected: &'a [HostResponse],
+    /// A recent reading of the v2 store, which is used instead of a new one.
+    pub v2: Option<&'a V2Content>,
     pub hashing: HashPolicy,
     /// The operator accepts the current state as correct.
     pub accept: bool,
@@ -85,6 +89,7 @@ impl Request<'_> {
             no_hosts: None,
             dead: &[],
             inspected: &[],
+            v2: None,
             hashing: HashPolicy::InDoubt,
             try_write: false,
             metrics: false,
@@ -200,6 +205,12 @@ pub fn examine<'a>(
         } else {
             Vec::new()
         };
+        if let Some(recent) = request.v2 {
+            *state.evidence.v2 = recent.clone();
+        } else if request.depth != Depth::Brief {
+            let left = request.limit.0.saturating_sub(transport.now().duration_since(began).unsigned_abs());
+            Box::pin(v2_store::complete_content(&mut state.evidence, &hosts, transport, Span(left))).await;
+        }
         let runs = state.explain(cluster, request, &hosts);
         let (evidence, health) = judge(cluster, &state, &hosts, &streams);
         Examined { evidence, health, hosts, record: state.record, runs }

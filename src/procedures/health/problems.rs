@@ -145,7 +145,7 @@ fn old_data(evidence: &Evidence) -> Option<Problem> {
     // The copy needs a stop, which matters least on a follower.
     let by_preference = |state: &&MemberState| (state.host.is_some(), state.role == Some(Role::Follower));
     let host = members.iter().max_by_key(by_preference);
-    (evidence.v2_data == Some(true)).then(|| {
+    evidence.v2.describe().map(|found| {
         let backup = etcdops("backup").arg("--offline");
         let backup = match host {
             Some(state) => backup.arg(host_or_name(state)),
@@ -153,8 +153,9 @@ fn old_data(evidence: &Evidence) -> Option<Problem> {
         };
         warning(
             Code::V2Data,
-            "The cluster has v2 data (/v2/keys), which snapshots do not include.",
-            Hint::when("To back it up", backup).line("Migrate the v2 data before you upgrade to etcd 3.6."),
+            format!("The cluster {found}. Snapshots do not include v2 data."),
+            Hint::when("To back it up", backup)
+                .line(Hint::when("Before you upgrade to etcd 3.6", etcdops("migrate-v2"))),
         )
     })
 }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::op::http::HttpRequest;
-use crate::op::{Call, CallTarget, HttpResponse, Observations, Reply};
+use crate::op::{Call, CallTarget, HttpResponse, Observations, Reply, RequestKind};
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, StepContext, not_yet};
 
 /// Sends an HTTP request from this machine. The request may be retried, so it must be idempotent.
@@ -44,6 +44,7 @@ impl HttpRequestAction {
 
     fn request(&self) -> Option<HttpRequest> {
         Some(HttpRequest {
+            kind: RequestKind::Plain,
             method: self.method.to_ascii_uppercase(),
             url: self.url.known()?.clone(),
             body: self.body.clone(),

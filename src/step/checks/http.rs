@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::op::Observations;
+use crate::op::RequestKind;
 use crate::op::http::HttpRequest;
 use crate::step::StepContext;
 use crate::step::actions::http_request::has_expected_status;
@@ -40,6 +41,7 @@ impl Condition for HttpResponds {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let request = HttpRequest {
+            kind: RequestKind::Plain,
             method: "GET".to_owned(),
             url: self.url.clone(),
             body: None,

@@ -1,7 +1,8 @@
 //! Lists, reads and writes single keys.
 
 use etcd_client::{
-    Client, Compare, CompareOp, Error, GetOptions, GetResponse, KeyValue, KvClient, Txn, TxnOp, TxnOpResponse,
+    Client, Compare, CompareOp, Error, GetOptions, GetResponse, KeyValue, KvClient, PutOptions, Txn, TxnOp,
+    TxnOpResponse,
 };
 
 use super::convert::{header, signed, unsigned};
@@ -82,7 +83,11 @@ fn with_content(key: &KeyValue) -> KeyState {
 
 fn written(write: &KeyWrite) -> TxnOp {
     match &write.value {
-        Some(value) => TxnOp::put(write.key.clone(), value.expose().clone(), None),
+        Some(value) => TxnOp::put(
+            write.key.clone(),
+            value.expose().clone(),
+            write.lease.map(|id| PutOptions::new().with_lease(id)),
+        ),
         None => TxnOp::delete(write.key.clone(), None),
     }
 }

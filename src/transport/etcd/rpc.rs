@@ -59,6 +59,9 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<Etcd
         }
         EtcdOp::ReadKeys { keys, revision, values } => Box::pin(keys::read(client, keys, *revision, *values)).await?,
         EtcdOp::WriteKeys(writes) => Box::pin(keys::write(client, writes)).await?,
+        EtcdOp::GrantLease { seconds } => {
+            EtcdResponse::LeaseGranted(client.lease_grant(signed(*seconds), None).await?.id())
+        }
         EtcdOp::SampleWrites { length } => Box::pin(super::writes::sample(client, *length)).await?,
         EtcdOp::MemberAdd { peer_urls, learner } => {
             let options = learner.then(|| MemberAddOptions::new().with_is_learner());

@@ -23,6 +23,7 @@ pub fn manual(call: &Call, cluster: &ClusterConfig, service: Option<&ServiceStat
         },
         CallTarget::Etcd { endpoint, op } => etcdctl(cluster, endpoint, op),
         CallTarget::Http(request) => curl(cluster, request),
+        CallTarget::V2(op) => format!("# {}", op.description()),
         CallTarget::Bastion { command, .. } => command.clone(),
         CallTarget::BackupStore(op) => backup_store::manual(cluster, op),
     }

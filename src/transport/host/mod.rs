@@ -155,7 +155,7 @@ impl Hosts {
                 Ok(HostResponse::Part(FilePart { bytes, size }))
             }
             HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
-            HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::VerifyDataDir(_) => {
+            HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::VerifyDataDir(_) | HostOp::ReadV2Names(_) => {
                 // An unreachable host must not delay the others for the full read timeout.
                 let first = HostCall {
                     deadline: Instant::now() + timeout.min(FIRST_CONTACT_TIMEOUT),
@@ -164,12 +164,18 @@ impl Hosts {
                 };
                 let read = async {
                     let service = first.inspect().await?;
+                    if matches!(op, HostOp::ReadV2Names(_)) {
+                        return request.read_v2_names(&service).await.map(HostResponse::from);
+                    }
                     if matches!(op, HostOp::VerifyDataDir(_)) {
                         request.verify_database(&service).await?;
                     }
-                    request.read_data_dir(service, !matches!(op, HostOp::ReadCurrentData(_))).await
+                    request
+                        .read_data_dir(service, !matches!(op, HostOp::ReadCurrentData(_)))
+                        .await
+                        .map(HostResponse::from)
                 };
-                Box::pin(read).await.map(|data_dir| HostResponse::DataDir(Box::new(data_dir)))
+                Box::pin(read).await
             }
             HostOp::PutFile(put) => {
                 Box::pin(request.upload(put, tag, &self.uploads)).await?;

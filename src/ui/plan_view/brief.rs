@@ -148,6 +148,8 @@ mod tests {
         "plan.impact",
         "plan.result",
         "plan.next_step",
+        "v2.copy",
+        "v2.drop",
         "wait",
     ];
 

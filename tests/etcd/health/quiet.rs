@@ -5,7 +5,9 @@ use std::time::Duration;
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::ClusterConfig;
 use etcdops::observe::{Depth, execute_query, observe_with_evidence};
-use etcdops::op::{Call, CallTarget, EtcdOp, EtcdResponse, HttpRequest, NoProgress, Observation, Query, Reply};
+use etcdops::op::{
+    Call, CallTarget, EtcdOp, EtcdResponse, HttpRequest, NoProgress, Observation, Query, Reply, RequestKind,
+};
 use etcdops::transport::Transport;
 
 use super::{all_healthy, cluster_of, transport, until};
@@ -21,6 +23,7 @@ async fn ask(transport: &dyn Transport, to: CallTarget) -> Reply {
 
 async fn get(cluster: &ClusterConfig, path: &str) -> String {
     let request = HttpRequest {
+        kind: RequestKind::Plain,
         method: "GET".to_owned(),
         url: format!("{}{path}", cluster.endpoints[0]),
         body: None,

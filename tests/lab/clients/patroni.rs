@@ -1,4 +1,4 @@
-//! Recoveries of etcd on real hosts, under a real Patroni with synchronous replication.
+//! Recoveries and migrations of etcd on real hosts, under a real Patroni with synchronous replication.
 
 use crate::support::lab::Lab;
 use crate::support::patroni::Patroni;
@@ -61,4 +61,45 @@ fn a_restore_keeps_a_pause_that_follows_its_plan() {
     patroni.await_primary("pg1");
     patroni.await_role("pg2", "Sync Standby");
     wal_is_preallocated(&lab, "etcd-1");
+}
+
+#[test]
+fn patroni_moves_from_v2_to_v3_without_a_failover() {
+    const NODES: [&str; 3] = ["pg1", "pg2", "pg3"];
+    let lab = Lab::up(&["--members", "3", "--etcd", "3.5.35", "--v2"]);
+    let mut patroni = Patroni::start_with_api("etcd", &urls(3), Some(lab.bastion()));
+    patroni.sql("pg1", "create table orders as select generate_series(1, 10)").unwrap();
+    let state = "select pg_postmaster_start_time(), pg_is_in_recovery(), timeline_id from pg_control_checkpoint()";
+    let before = NODES.map(|name| patroni.sql(name, state).unwrap());
+    let plan = lab.etcdops(&["migrate-v2", "--plan"]).good();
+    assert!(plan.contains("/db/demo is not paused"), "{plan}");
+
+    patroni.control(&["pause", "--wait"]);
+    for name in NODES {
+        patroni.stop_node(name);
+    }
+    let copied = lab.etcdops(&["migrate-v2", "--yes"]).good();
+    assert!(copied.contains("patronictl resume"), "{copied}");
+    patroni.sql("pg1", "insert into orders select generate_series(11, 20)").unwrap();
+    for name in NODES.into_iter().rev() {
+        let logged = patroni.log(name).len();
+        patroni.configure(name, "etcd3", &urls(3));
+        patroni.start_node(name);
+        wait_until("the node has registered", || {
+            lab.etcdctl(&["get", &format!("/db/demo/members/{name}")]).contains("running")
+                && patroni.log(name)[logged..].contains("PAUSE")
+        });
+    }
+    patroni.await_primary("pg1");
+    patroni.await_role("pg2", "Sync Standby");
+    assert!(patroni.is_paused());
+    patroni.control(&["resume", "--wait"]);
+    assert!(!patroni.is_paused());
+
+    lab.etcdops(&["migrate-v2", "--drop", "--yes"]).good();
+    lab.etcdops(&["upgrade", "--to", "3.6", "--binaries", &crate::lab::upgrade::programs(), "--yes"]).good();
+    patroni.await_primary("pg1");
+    patroni.sql("pg1", "insert into orders select generate_series(21, 30)").unwrap();
+    wait_until("pg3 has all rows", || patroni.sql("pg3", ROWS).as_deref() == Some("30"));
+    assert_eq!(NODES.map(|name| patroni.sql(name, state).unwrap()), before);
 }

@@ -27,7 +27,7 @@ fn an_upgrade_names_the_spare_hosts_that_keep_their_version() {
 fn an_upgrade_does_not_claim_v2_keys_that_no_member_serves() {
     let (world, cluster) = World::of(V35, 3).build();
     world.hold_v2_data();
-    upgrade().refused(&world, &cluster, "cannot tell whether");
+    upgrade().refused(&world, &cluster, "may have v2 data (/app)");
 }
 
 #[test]

@@ -137,6 +137,8 @@ fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
         "leader.move",
         "member.promote",
         "members.expect",
+        "v2.copy",
+        "v2.drop",
     ];
     let later = later.map(str::to_owned).into();
     assert!(silent.is_subset(&later), "changes that no line stands for: {silent:?}");

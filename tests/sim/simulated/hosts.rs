@@ -2,6 +2,7 @@
 
 use super::*;
 use etcdops::op;
+use etcdops::op::RequestKind;
 
 const STOP: HostOp = HostOp::Stop(op::Stop { disable: false, start_again: None });
 
@@ -10,6 +11,7 @@ fn the_log_level_is_set_live_up_to_3_4_and_not_at_all_later() {
     for version in ALL {
         let (world, _) = World::of(version, 1).build();
         let put = HttpRequest {
+            kind: RequestKind::Plain,
             method: "PUT".to_owned(),
             url: "http://etcd-1:2379/config/local/log".to_owned(),
             body: Some("{\"Level\":\"debug\"}".to_owned()),

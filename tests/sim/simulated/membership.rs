@@ -2,6 +2,7 @@
 
 use super::*;
 use etcdops::op;
+use etcdops::op::RequestKind;
 
 #[test]
 fn the_leader_dies_and_another_is_elected_after_a_while() {
@@ -31,6 +32,7 @@ fn without_quorum_reads_fail_status_answers_and_a_restarted_member_is_mute() {
     let service_state = service(&world, "etcd-1");
     assert_eq!((service_state.active.as_str(), service_state.ports_open.len()), ("activating", 2));
     let members = HttpRequest {
+        kind: RequestKind::Plain,
         method: "GET".to_owned(),
         url: "http://etcd-1:2380/members".to_owned(),
         body: None,

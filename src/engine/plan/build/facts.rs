@@ -28,8 +28,13 @@ impl Builder<'_> {
                 }
                 // A query is missing. Continue, so that the queries of all facts are requested in one round.
                 Ok(None) => {}
-                Err(reason) => {
-                    let hint = self.suggest_other_host(fact, scope);
+                Err(failure) => {
+                    let (reason, hint) = match failure {
+                        NotDone::Refused { reason, hint } => (reason, Some(hint)),
+                        NotDone::NotYet(reason) | NotDone::Conflict(reason) | NotDone::Unknown(reason) => {
+                            (reason, self.suggest_other_host(fact, scope))
+                        }
+                    };
                     self.refusals.push(Refusal { hint, ..Refusal::at(&place, reason) });
                     return None;
                 }
@@ -116,7 +121,7 @@ impl Builder<'_> {
 
     /// Returns the output of the fact's action, or `None` if a query is missing. With `hosts`, the field `all` lists
     /// each host's output. If there is only one, its fields are also available at the top level.
-    fn eval_fact(&self, fact: &Fact, scope: &Scope) -> Result<Option<Value>, String> {
+    fn eval_fact(&self, fact: &Fact, scope: &Scope) -> Result<Option<Value>, NotDone> {
         let Some(hosts) = &fact.hosts else {
             return self.eval_fact_on(fact, scope, None);
         };
@@ -142,14 +147,11 @@ impl Builder<'_> {
         Ok(Some(Value::Object(found)))
     }
 
-    fn eval_fact_on(&self, fact: &Fact, scope: &Scope, host: Option<&str>) -> Result<Option<Value>, String> {
+    fn eval_fact_on(&self, fact: &Fact, scope: &Scope, host: Option<&str>) -> Result<Option<Value>, NotDone> {
         let named = self.eval_entry(&fact.action, scope)?;
         let action = registry::build_action(&named)?;
         let context = self.context(host, "facts");
-        match self.observations.try_evaluate(|observations| action.probe(&context, None, observations)).transpose() {
-            Ok(value) => Ok(value),
-            Err(NotDone::NotYet(reason) | NotDone::Conflict(reason) | NotDone::Unknown(reason)) => Err(reason),
-        }
+        self.observations.try_evaluate(|observations| action.probe(&context, None, observations)).transpose()
     }
 }
 

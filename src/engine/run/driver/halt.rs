@@ -11,6 +11,7 @@ use crate::engine::run::journal::JournalError;
 use crate::engine::run::lock::LockLost;
 use crate::engine::run::next::list_due_releases;
 use crate::engine::run::state::CallState;
+use crate::step::start_over_hint;
 
 /// Why a run stops in the middle of a step.
 #[derive(Debug)]
@@ -203,10 +204,13 @@ impl Driver<'_, '_> {
                 .report_failure(outcome)
                 .causes(["Only the cleanup failed. All other steps are done."])
                 .hints(self.resume_hints("retry the cleanup")),
-            RunOutcome::Failed => self
-                .report_failure(outcome)
-                .hints(self.resume_hints("fix the cause, then run"))
-                .hints(self.stuck_hint()),
+            RunOutcome::Failed => {
+                let (failure, start_over) = (self.report_failure(outcome), start_over_hint(&self.plan.run));
+                if failure.hints.iter().any(|hint| hint.contains(&start_over)) {
+                    return failure;
+                }
+                failure.hints(self.resume_hints("fix the cause, then run")).hints(self.stuck_hint())
+            }
             RunOutcome::InDoubt => self.report_in_doubt("the outcome of a step is unknown").hints(self.stuck_hint()),
             RunOutcome::Stopped => RunResult::new(outcome, "the run was interrupted")
                 .causes(self.describe_pending_releases())

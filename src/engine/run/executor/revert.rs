@@ -111,7 +111,9 @@ impl CallExecutor<'_, '_, '_> {
                 self.driver.observe(|observations| start.probe(&context, before.as_ref(), observations)).await;
             let mut reason = match probe {
                 Ok(_) => return Ok(None),
-                Err(NotDone::Conflict(reason)) => return Ok(Some(to_failure(format!("{lost}: {reason}")))),
+                Err(NotDone::Conflict(reason) | NotDone::Refused { reason, .. }) => {
+                    return Ok(Some(to_failure(format!("{lost}: {reason}"))));
+                }
                 Err(NotDone::NotYet(reason) | NotDone::Unknown(reason)) => reason,
             };
             if self.driver.transport.now() >= until {

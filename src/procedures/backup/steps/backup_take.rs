@@ -12,7 +12,8 @@ use crate::etcd_files::{Agreement, Manifest, StoredBackup};
 use crate::findings::Change;
 use crate::findings::login::login_hint;
 use crate::op::backup_store::TakeSnapshot;
-use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Fault, HttpRequest, Observation, Observations, Query};
+use crate::op::v2::{V2Api, V2Content, V2Sources, WARNING_TIMEOUT};
+use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Fault, Observation, Observations, Query};
 use crate::procedures::backup::naming::name;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
@@ -84,12 +85,18 @@ pub(super) fn alarm_note(manifest: &Manifest) -> String {
     }
 }
 
-/// The warning if the cluster has keys of the v2 API. etcd 3.6 has removed that API.
+/// The warning if the cluster has v2 data. A backup needs no SSH, so the disk is read only if the v2 API is enabled.
 fn v2_warning(observed: &Observed, observations: &Observations) -> Option<String> {
-    let member = candidates(observed).into_iter().find(|state| state.version < Some(Version::new(3, 6, 0)))?;
-    let response = observations.http(HttpRequest::get(&member.endpoint, "/v2/keys/")).ok()?;
+    let mut old = candidates(observed).into_iter().filter(|state| state.version.is_none_or(Version::has_v2_api));
+    let member = old.find(|state| observations.v2_api(&state.endpoint).is_ok_and(V2Api::is_enabled))?;
+    let sources = V2Sources {
+        endpoints: vec![member.endpoint.clone()],
+        hosts: member.host.iter().cloned().collect(),
+        timeout: WARNING_TIMEOUT,
+    };
+    let names = observations.read::<V2Content>(&Query::V2Content(sources)).ok()?.describe_names()?;
     let offline = etcdops("backup").args(["--offline", member.host.as_deref().unwrap_or("HOST")]);
-    response.has_v2_keys()?.then(|| format!("The backup lacks the cluster's v2 data. To include it: {offline}"))
+    Some(format!("The backup lacks the cluster's v2 data ({names}). To include it: {offline}"))
 }
 
 impl BackupTake {

@@ -120,7 +120,7 @@ async fn compare(
     let v2_keys = if tools.v2_data { client::v2_keys(dir).await } else { None };
     if v2_keys == Some(0) {
         return Err(BootFailure::NotTried(format!(
-            "etcd {version} started from it has no key of the v2 API, although its log mentions some: they may all have been deleted"
+            "etcd {version} started from it lists no key of the v2 API. Its v2 data is hidden, was deleted, or has only users and roles"
         )));
     }
     Ok(BootVerification::Booted { version, v2_keys })

@@ -279,7 +279,7 @@ fn lag_degrades_and_warnings_do_not() {
     other.certificate_not_after = Some("2026-12-01T12:00:00Z".parse().unwrap());
     other.db_size = Some(1_900_000_000);
     let mut evidence = evidence(true, vec![row(1), other, row(3), row(4)]);
-    evidence.v2_data = Some(true);
+    evidence.v2.api = crate::op::v2::V2Api::Denied;
     let health = judge(&evidence);
     assert_eq!(health.verdict, ClusterVerdict::Healthy);
     for part in

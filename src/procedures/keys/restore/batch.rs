@@ -10,7 +10,7 @@ use crate::op::CallError;
 use crate::op::keys::KeyWrite;
 
 /// The size of a transaction in bytes. etcd takes 1.5 MiB, including what it adds itself; a longer key is sent alone.
-const BYTES_AT_ONCE: usize = 1 << 20;
+pub(super) const BYTES_AT_ONCE: usize = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct ListedWrite {
@@ -28,6 +28,7 @@ impl ListedWrite {
             value = value.map(|value| without_owners(&value).unwrap_or(value));
         }
         let write = KeyWrite {
+            lease: None,
             unless_leased: difference.is_in_cluster() && !difference.despite_lease,
             key: difference.key,
             expected_revision: difference.mod_revision,

@@ -35,7 +35,7 @@ use crate::transport::etcd::Etcd;
 
 const READ: &str = "read keys";
 /// The default of etcd's `--max-txn-ops`.
-const MAX_TXN_OPS: usize = 128;
+pub(crate) const MAX_TXN_OPS: usize = 128;
 const MAX_REPORTED_KEYS: usize = 20;
 
 /// Restores keys from the backups of one cluster.
@@ -101,20 +101,20 @@ impl KeyRestorer<'_> {
 
 /// Sends requests to one member.
 #[derive(Clone, Copy)]
-struct MemberClient<'a> {
-    etcd: &'a Etcd,
-    endpoint: &'a str,
-    timeout: Duration,
-    watch: &'a dyn ProgressSink,
+pub(crate) struct MemberClient<'a> {
+    pub etcd: &'a Etcd,
+    pub endpoint: &'a str,
+    pub timeout: Duration,
+    pub watch: &'a dyn ProgressSink,
 }
 
 impl MemberClient<'_> {
-    async fn request(self, op: &EtcdOp) -> Result<EtcdResponse, CallError> {
+    pub(crate) async fn request(self, op: &EtcdOp) -> Result<EtcdResponse, CallError> {
         self.etcd.perform(self.endpoint, op, self.timeout, self.watch).await
     }
 
     /// Reads keys with their content at a revision (0: the latest), and calls `each` for every key that exists.
-    async fn read(
+    pub(crate) async fn read(
         self,
         keys: Vec<Vec<u8>>,
         revision: u64,
@@ -162,7 +162,7 @@ impl MemberClient<'_> {
         Ok(())
     }
 
-    fn unexpected_response(self, what: &str) -> CallError {
+    pub(crate) fn unexpected_response(self, what: &str) -> CallError {
         CallError::new(Fault::InvalidResponse, what, self.endpoint, "unexpected response")
     }
 }

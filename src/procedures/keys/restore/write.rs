@@ -6,13 +6,13 @@ use std::time::Duration;
 use tokio::task::block_in_place;
 
 use super::batch::{self, ListedWrite};
-use super::handling::{OnChange, uid_of};
+use super::handling::{Handling, OnChange, uid_of};
 use super::list::{KeyChangeList, WrittenKeys};
 use super::{KeyRestorer, MAX_REPORTED_KEYS, MemberClient, is_too_large, refused, undo, verify};
 use crate::base::printable::escape_key;
 use crate::etcd_files::keys::KeyValues;
 use crate::etcd_files::kubernetes::Edition;
-use crate::op::keys::{KeysRestored, RestoreKeys};
+use crate::op::keys::{KeyWrite, KeysRestored, RestoreKeys};
 use crate::op::{BackupStoreResponse, CallError, EtcdOp, EtcdResponse, Fault, THIS_MACHINE};
 
 const WHAT: &str = "write keys";
@@ -53,7 +53,7 @@ impl KeyRestorer<'_> {
             }
             let bytes: usize = writes.iter().map(ListedWrite::bytes).sum();
             progress.verify |= writes.iter().any(|write| write.object.verify);
-            Box::pin(write(member, writes, &mut progress)).await?;
+            Box::pin(write(member, writes, Oversized::Fail, &mut progress)).await?;
             progress.place = list.place();
             progress.bytes = restore.bytes.min(progress.bytes + bytes as u64);
             KeyChangeList::keep(&dir, &progress)?;
@@ -78,11 +78,36 @@ impl KeyRestorer<'_> {
     }
 }
 
+impl MemberClient<'_> {
+    /// Applies the writes whose keys are at the expected revision, and skips those that are too large for the cluster.
+    pub(crate) async fn write_unchanged(self, writes: Vec<KeyWrite>) -> Result<(), CallError> {
+        let listed = writes.into_iter().map(|write| ListedWrite { write, object: Handling::default(), place: 0 });
+        let (mut transaction, mut bytes, mut progress) = (Vec::new(), 0, WrittenKeys::default());
+        for next in listed {
+            if bytes + next.bytes() > batch::BYTES_AT_ONCE {
+                write(self, std::mem::take(&mut transaction), Oversized::Skip, &mut progress).await?;
+                bytes = 0;
+            }
+            bytes += next.bytes();
+            transaction.push(next);
+        }
+        write(self, transaction, Oversized::Skip, &mut progress).await
+    }
+}
+
+/// What happens to a key that exceeds `--max-request-bytes`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Oversized {
+    Fail,
+    Skip,
+}
+
 /// Writes the keys that have not changed since the comparison. A key that already has the wanted value was written before, by this run
 /// or by others.
 async fn write(
     member: MemberClient<'_>,
     writes: Vec<ListedWrite>,
+    oversized: Oversized,
     progress: &mut WrittenKeys,
 ) -> Result<(), CallError> {
     let mut groups = vec![writes];
@@ -108,6 +133,7 @@ async fn write(
                 let rest = writes.split_off(writes.len() / 2);
                 groups.extend([rest, writes]);
             }
+            Err(error) if is_too_large(&error) && oversized == Oversized::Skip => {}
             Err(error) if is_too_large(&error) => {
                 let reason = format!(
                     "{}: the value of {} is longer than what this cluster takes (--max-request-bytes)",
@@ -250,7 +276,7 @@ mod tests {
         let value = json!({"apiVersion": "v1", "kind": "K", "metadata": {"name": "a", "uid": "restored"}});
         let value = Some(Secret::new(value.to_string().into_bytes()));
         ListedWrite {
-            write: KeyWrite { key: key.into(), expected_revision: 0, value, unless_leased: false },
+            write: KeyWrite { key: key.into(), expected_revision: 0, value, lease: None, unless_leased: false },
             object,
             place: 7,
         }

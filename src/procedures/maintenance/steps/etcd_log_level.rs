@@ -11,7 +11,7 @@ use crate::host::service::ServiceState;
 use crate::host::service::log_level::{impossible, old_name, to_set};
 use crate::op::host::LogState;
 use crate::op::http::HttpRequest;
-use crate::op::{self, Call, CallTarget, Observations};
+use crate::op::{self, Call, CallTarget, Observations, RequestKind};
 use crate::step::actions::service_override::arm_revert_timer;
 use crate::step::log_level::{Level, current, parse_level_change, read_level_changes};
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
@@ -142,6 +142,7 @@ impl Action for EtcdLogLevel {
             level.make_ascii_lowercase();
         }
         Some(context.call(CallTarget::Http(HttpRequest {
+            kind: RequestKind::Plain,
             method: "PUT".to_owned(),
             url: format!("{}/config/local/log", client_url_of(context, service)?),
             body: Some(json!({ "Level": level }).to_string()),

@@ -16,10 +16,10 @@ use crate::cluster::upgrade::{WantedVersion, path_down, path_up};
 use crate::cluster::version::Version;
 use crate::host::service::ServiceState;
 use crate::op::host::{Command, RunOutput};
-use crate::op::http::HttpRequest;
 use crate::op::{self, DataDirState, Observations, QueryResult};
+use crate::procedures::v2::steps::gate;
 use crate::step::{
-    Action, ActionKind, NotDone, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, observation,
+    Action, ActionKind, NotDone, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, membership, observation,
 };
 
 /// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
@@ -37,7 +37,7 @@ pub struct UpgradePath {
     /// Plan a downgrade.
     #[serde(default)]
     pub down: bool,
-    /// A member runs a version before 3.6, so v2 keys and authentication must be checked.
+    /// A member runs a version before 3.6, so its member list and authentication must be checked.
     #[serde(default)]
     pub old: bool,
 }
@@ -138,7 +138,7 @@ impl UpgradePath {
         }
     }
 
-    fn path(&self, context: &StepContext<'_>, observations: &Observations) -> Result<Value, String> {
+    fn path(&self, context: &StepContext<'_>, observations: &Observations) -> Probe {
         let to: WantedVersion =
             self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
         let (units, observed) = (observations.query_hosts(&self.hosts, &op::InspectForUpgrade), observations.cluster());
@@ -146,11 +146,6 @@ impl UpgradePath {
         let old = || self.hosts.iter().filter(|_| self.old);
         let data_dirs: Vec<&DataDirState> =
             old().filter_map(|host| observations.query_host(host, op::ReadDataDir).ok()).collect();
-        let client_url = |host: &String| {
-            let listed = || Some(observed.as_ref().ok()?.on_host(host)?.endpoint.as_str());
-            context.cluster.host(host)?.client_url.as_deref().or_else(listed)
-        };
-        let has_v2_keys = has_v2_keys(old().filter_map(client_url), observations);
         let observed = observed?;
         // First, because the host of a member that is down often does not respond either.
         let running = member_versions(observed)?;
@@ -161,7 +156,7 @@ impl UpgradePath {
         let available = if is_there { None } else { self.available_versions(context, observations, to)? };
         let (lowest, highest) = (running.iter().min(), running.iter().max());
         let (Some(lowest), Some(highest)) = (lowest.copied(), highest.copied()) else {
-            return Err("no member reports its version".to_owned());
+            return conflict("no member reports its version");
         };
         let steps = if self.down {
             path_down(highest, to, available.as_deref())?
@@ -171,16 +166,18 @@ impl UpgradePath {
         let by_host = |state: &MemberState| Some((state.host.clone()?, state.version?));
         let running: BTreeMap<String, Version> = observed.members.iter().filter_map(by_host).collect();
 
+        let goal = steps.last().map_or(lowest, WantedVersion::version);
+        let changes_minor = !self.down && goal.series() > lowest.series();
+        let v2 = if changes_minor { gate::query_content(observed, observations)? } else { None };
+        if let Some((reason, hint)) = v2.filter(|_| !goal.has_v2_api()).and_then(gate::refuse_upgrade) {
+            return Err(NotDone::Refused { reason, hint });
+        }
         let path = gates::VersionPath {
             from: if self.down { highest } else { lowest },
             steps: &steps,
             running: &running,
             down: self.down,
-            v2_keys: match has_v2_keys {
-                Some(true) => gates::V2Keys::Present,
-                None if data_dirs.iter().any(|data_dir| data_dir.v2_data) => gates::V2Keys::Unknown,
-                Some(false) | None => gates::V2Keys::Absent,
-            },
+            v2,
         };
         let checked = path.check(&units, &data_dirs)?;
         let validator =
@@ -206,15 +203,6 @@ impl UpgradePath {
             "found": disk_space::places(&units),
         }))
     }
-}
-
-/// Whether there are keys of the v2 API, according to the members that serve it. `None`: no member does. The data on disk can then
-/// only show that there are none.
-fn has_v2_keys<'u>(client_urls: impl Iterator<Item = &'u str>, observations: &Observations) -> Option<bool> {
-    let responses = client_urls.filter_map(|url| observations.http(HttpRequest::get(url, "/v2/keys/")).ok());
-    let served = responses.filter(|response| response.status == 200);
-    let has_keys = served.map(|response| response.body.contains("\"nodes\":["));
-    has_keys.reduce(|one, other| one || other)
 }
 
 /// The version of each member.
@@ -255,35 +243,17 @@ impl Action for UpgradePath {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        self.path(context, observations).map_err(NotDone::Conflict)
+        self.path(context, observations).map_err(|failure| match failure {
+            NotDone::Unknown(reason) => NotDone::Conflict(reason),
+            other => other,
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{has_v2_keys, member_versions, versions_of_apt};
-    use crate::op::http::HttpResponse;
-    use crate::op::{Observation, Observations};
-    use crate::step::membership::tests::{member, mock_observations, observed};
-
-    #[test]
-    fn keys_of_the_v2_api_are_those_that_a_member_serves() {
-        let response = |status, body: &str| {
-            let body = body.to_owned();
-            Observation::Http(HttpResponse { status, body })
-        };
-        let empty = response(200, r#"{"action":"get","node":{"dir":true}}"#);
-        let one = response(200, r#"{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","value":"x"}]}}"#);
-        let off = response(404, "404 page not found");
-        let served = |responses: &[Observation]| {
-            let urls = || ["http://a:2379", "http://b:2379", "http://c:2379"].into_iter().take(responses.len());
-            let queries = Observations::required_queries(|observations| has_v2_keys(urls(), observations));
-            has_v2_keys(urls(), &mock_observations(queries, responses))
-        };
-        assert_eq!(served(std::slice::from_ref(&off)), None);
-        assert_eq!(served(&[off.clone(), empty.clone()]), Some(false));
-        assert_eq!(served(&[empty, one, off]), Some(true));
-    }
+    use super::{member_versions, versions_of_apt};
+    use crate::step::membership::tests::{member, observed};
 
     #[test]
     fn a_member_without_a_version_is_named_with_the_next_command() {

@@ -8,6 +8,7 @@ mod on_host;
 mod put_aside;
 mod through_ssh;
 mod upgrade_backups;
+mod v2;
 mod verdict;
 
 #[cfg(test)]
@@ -16,7 +17,7 @@ mod tests;
 use super::HostCall;
 use crate::etcd_files::judge::Judged;
 use crate::etcd_files::voters::Voters;
-use crate::etcd_files::wal::{self, Position, SegmentName, Snap};
+use crate::etcd_files::wal::{self, Position, ReplayedLog, SegmentName, Snap, V2OnDisk, V2Paths};
 use crate::host::service::{ServiceState, manager};
 use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
@@ -44,6 +45,10 @@ impl MemberDir<'_> {
     /// The index of the last entry in the raft snapshot. The WAL may no longer contain that entry.
     fn snapshot_index(&self) -> u64 {
         self.snap.as_ref().map_or(0, |snap| snap.at.index)
+    }
+
+    fn list_v2_names(&self, log: &ReplayedLog) -> V2OnDisk {
+        V2OnDisk::new(self.snap.as_ref().map(|snap| &snap.v2), &log.v2_changes)
     }
 }
 
@@ -105,7 +110,7 @@ impl HostCall<'_> {
         (member, log): (&'a str, &'a str),
         listing: Listing,
     ) -> Result<MemberDir<'a>, CallError> {
-        let (snap, notes) = self.newest_snap(&format!("{member}/snap"), &listing).await?;
+        let (snap, notes) = self.newest_snap(&format!("{member}/snap"), &listing, MAX_SNAP_BYTES).await?;
         data_dir.notes.extend(notes);
         let dir = MemberDir { member, log, live: data_dir.running, listing, snap };
         let mut names: Vec<_> = dir.listing.segments.keys().copied().collect();
@@ -129,7 +134,7 @@ impl HostCall<'_> {
     ) -> Result<(Judged, Option<String>), CallError> {
         match self.on_host(dir, names).await? {
             Some(judged) => Ok((judged, None)),
-            None => self.through_ssh(dir, names).await,
+            None => self.through_ssh(dir, names, through_ssh::LONGEST_LOG).await,
         }
     }
 
@@ -166,12 +171,17 @@ impl HostCall<'_> {
 
     /// Returns the newest readable raft snapshot, and a note for each newer unreadable one. Those do not count as
     /// damage, because etcd ignores a torn snapshot if the WAL reaches back far enough.
-    async fn newest_snap(&self, dir: &str, listing: &Listing) -> Result<(Option<Snap>, Vec<String>), CallError> {
+    async fn newest_snap(
+        &self,
+        dir: &str,
+        listing: &Listing,
+        max_bytes: u64,
+    ) -> Result<(Option<Snap>, Vec<String>), CallError> {
         let mut torn = Vec::new();
         for (name, size) in listing.snaps.iter().rev() {
-            if *size > MAX_SNAP_BYTES {
+            if *size > max_bytes {
                 let at = Position { term: name.term, index: name.index };
-                return Ok((Some(Snap { at, members: Voters::default(), v2_keys: true }), torn));
+                return Ok((Some(Snap { at, members: Voters::default(), v2: V2Paths::unread() }), torn));
             }
             let known = listing.newest_snap.as_ref().filter(|_| torn.is_empty());
             let bytes = match known.filter(|bytes| bytes.len() as u64 == *size) {

@@ -79,7 +79,11 @@ fn a_log_that_ends_before_its_database_is_damaged_but_not_the_database() {
 #[test]
 fn a_database_behind_the_raft_snapshot_and_one_with_a_bad_page_are_damage() {
     let at = Position { term: 2, index: 9 };
-    let snap = Snap { at: Position { term: 2, index: 10 }, members: Voters::default(), v2_keys: false };
+    let snap = Snap {
+        at: Position { term: 2, index: 10 },
+        members: Voters::default(),
+        v2: crate::etcd_files::wal::V2Paths::default(),
+    };
     assert_eq!(data_dir_state(&sound(), Some(Snap { at, ..snap.clone() })).damage, [""; 0]);
     assert!(data_dir_state(&sound(), Some(snap)).damage[0].contains("before the raft snapshot at 10"));
     let judged = Judged { database: None, database_damage: Some("page 45: calls itself page 7".to_owned()), ..sound() };

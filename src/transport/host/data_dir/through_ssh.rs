@@ -22,7 +22,7 @@ const FIRST_PIECE: u64 = 256 << 10;
 /// The bytes of each further part.
 const PIECE: u64 = 4 << 20;
 /// If more than this would have to be read of the log, in bytes, only its last segment is read.
-const LONGEST_LOG: u64 = 512 << 20;
+pub(super) const LONGEST_LOG: u64 = 512 << 20;
 
 impl HostCall<'_> {
     /// The result, and a note on parts that were not read.
@@ -30,6 +30,7 @@ impl HostCall<'_> {
         &self,
         dir: &MemberDir<'_>,
         names: &[SegmentName],
+        max_wal_bytes: u64,
     ) -> Result<(Judged, Option<String>), CallError> {
         let mut found = Judged::default();
         if let Some(size) = dir.listing.database {
@@ -42,7 +43,7 @@ impl HostCall<'_> {
         let mut names = names.to_vec();
         let sizes = &dir.listing.segments;
         let total: u64 = names.iter().filter_map(|name| sizes.get(name)).sum();
-        let note = (total > LONGEST_LOG).then(|| {
+        let note = (total > max_wal_bytes).then(|| {
             names.drain(..names.len() - 1);
             format!("only the last segment of the log was read: all of it is {} MB", total >> 20)
         });

@@ -38,7 +38,7 @@ pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Ju
     let last = log.last.max(base.filter(|at| log.last.is_none_or(|last| last.index < at.index)));
     data_dir.last_term = last.unwrap_or_default().term;
     data_dir.last_index = last.unwrap_or_default().index;
-    data_dir.v2_data = log.v2_writes || dir.snap.as_ref().is_some_and(|snap| snap.v2_keys);
+    data_dir.v2_data = !dir.list_v2_names(log).names.is_empty();
     data_dir.unapplied = log.unapplied.committed + log.unapplied.uncertain;
     if let Some((segment, offset)) = &log.torn {
         data_dir.notes.push(format!("the log ends torn in {segment}, byte {offset}: normal after a crash"));

@@ -84,6 +84,7 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
         let index = u64::from_str_radix(index, 16).ok()?;
         (service.data_dir.as_ref() == Some(&dir)).then_some(index)
     });
+    service.has_v2_traces = frame.text("v2_traces").is_some();
     service.ids = member_ids(service, frame);
     service.start_environment = ground(host, service, frame, working);
 }

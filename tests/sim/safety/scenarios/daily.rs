@@ -42,7 +42,37 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
 /// Bytes of old revisions that make a database worth a defragmentation.
 const HISTORY: u64 = 1 << 30;
 
+fn v2_migrations() -> Vec<Way> {
+    const SERVED: Way = Way {
+        sizes: &[1, 3],
+        on: |_, version| version.has_v2_api(),
+        prepare: |world, _| world.serve_v2_data(),
+        ..PLAIN
+    };
+    vec![
+        Way { end: |world| (!world.v2_state().is_copied).then(|| "the keys are not copied".to_owned()), ..SERVED },
+        Way {
+            label: "that drops the data",
+            parameters: |_| json!({ "drop": true }),
+            end: |world| (!world.v2_state().is_dropped).then(|| "the data is left".to_owned()),
+            ..SERVED
+        },
+        Way { label: "without v2 data", sizes: &[3], ..PLAIN },
+        Way {
+            label: "while the v2 API is disabled",
+            on: |_, version| version.series() == (3, 5),
+            prepare: |world, _| world.hold_v2_data(),
+            refused: |_, _| true,
+            refusal: "the v2 API is disabled",
+            ..SERVED
+        },
+    ]
+}
+
 fn databases(name: &str) -> Option<Vec<Way>> {
+    if name == "migrate-v2" {
+        return Some(v2_migrations());
+    }
     if name == "move-leader" {
         return Some(vec![
             PLAIN,
@@ -246,7 +276,7 @@ fn upgrades(name: &str) -> Option<Vec<Way>> {
                 label: "with keys of the v2 API",
                 on: |_, version| version == Version::new(3, 5, 35),
                 refused: |_, _| true,
-                refusal: "keys of the v2 API",
+                refusal: "v2 data (/app)",
                 prepare: |world, _| world.hold_v2_data(),
                 parameters: |_| json!({ "to": "3.6" }),
                 ..UP

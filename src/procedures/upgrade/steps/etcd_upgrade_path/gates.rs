@@ -13,6 +13,7 @@ use crate::host::settings::next_start::{self, Ground, KnownCluster, StartFault, 
 use crate::host::settings::writer::{self, Edit, WantedSettings};
 use crate::host::settings::{self, ConfigState, renamed};
 use crate::op::DataDirState;
+use crate::op::v2::V2Content;
 
 const V3_4: Version = Version::new(3, 4, 0);
 const V3_5: Version = Version::new(3, 5, 0);
@@ -21,22 +22,13 @@ const V3_7: Version = Version::new(3, 7, 0);
 
 const ENABLE_V2: &str = "enable-v2";
 
-/// Whether the cluster has keys of the v2 API.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum V2Keys {
-    Absent,
-    /// A member serves some.
-    Present,
-    /// No member serves the API, and the data on disk does not show that all keys were deleted or have expired.
-    Unknown,
-}
-
 /// A path of versions from the present one to the wanted one.
 pub(super) struct VersionPath<'a> {
     pub(super) from: Version,
     pub(super) steps: &'a [WantedVersion],
     pub(super) down: bool,
-    pub(super) v2_keys: V2Keys,
+    /// `None` if the v2 store does not matter on this path.
+    pub(super) v2: Option<&'a V2Content>,
     /// The version that the member on each host runs now.
     pub(super) running: &'a BTreeMap<String, Version>,
 }
@@ -164,7 +156,7 @@ impl VersionPath<'_> {
     /// The value that `enable-v2` needs before the first member is upgraded. The previous version works with it too.
     fn enable_v2(&self, now: Version, next: Version, hosts: &[PlannedHost<'_>]) -> Option<bool> {
         let unset = hosts.iter().all(|planned| planned.config.value(ENABLE_V2).is_none());
-        if now < V3_4 && unset && self.v2_keys != V2Keys::Absent {
+        if now < V3_4 && unset && self.v2.and_then(V2Content::describe).is_some() {
             // The default changes from on to off.
             return Some(true);
         }
@@ -172,24 +164,10 @@ impl VersionPath<'_> {
         (now < V3_6 && next >= V3_6 && hosts.iter().any(PlannedHost::serves_v2)).then_some(false)
     }
 
-    /// Checks the data for keys of the v2 API, wrongly removed members and authentication.
+    /// Checks the data for wrongly removed members and authentication.
     fn check_data(&self, data_dirs: &[&DataDirState]) -> Result<(), String> {
         let goal = self.steps.last().map_or(self.from, WantedVersion::version);
         let reaches = |version: Version| self.from < version && goal >= version;
-        if reaches(V3_6) && self.v2_keys == V2Keys::Unknown {
-            return Err(
-                "cannot tell whether the cluster still has keys of the v2 API, with which etcd 3.6 does not start. No member serves that API, \
-                 and the data on disk shows that it was used. Set ETCD_ENABLE_V2=true on one member, restart it, and repeat this command"
-                    .to_owned(),
-            );
-        }
-        if reaches(V3_6) && self.v2_keys == V2Keys::Present {
-            return Err(
-                "the cluster has keys of the v2 API, which etcd 3.6 neither serves nor starts with: move their users to the v3 API and \
-                 delete them (with ETCD_ENABLE_V2=true members serve them), or go only as far as 3.5"
-                    .to_owned(),
-            );
-        }
         let wrongly_removed = data_dirs.iter().flat_map(|data_dir| &data_dir.wrongly_removed).next();
         if let Some(id) = wrongly_removed.filter(|_| reaches(V3_6)) {
             return Err(why_wrong(*id));
@@ -215,7 +193,9 @@ impl VersionPath<'_> {
             // 3.6 would remove them.
             next if next < V3_6 => true,
             // Earlier steps of this plan write such entries.
-            next if next < V3_7 => self.from < V3_5 || hosts.iter().any(has_v2_requests),
+            next if next < V3_7 => {
+                self.from < V3_5 || self.v2.is_some_and(|v2| v2.disk.has_traces) || hosts.iter().any(has_v2_requests)
+            }
             _ => self.from < V3_6 || hosts.iter().any(has_v2_requests),
         }
     }

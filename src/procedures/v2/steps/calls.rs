@@ -1,0 +1,37 @@
+//! How `v2.copy` and `v2.drop` make their call and handle its failure.
+
+use crate::base::hint::Command;
+use crate::cluster::observed::Symptom;
+use crate::op::v2::{V2Op, V2Task};
+use crate::op::{Call, CallError, CallTarget, Observations};
+use crate::step::{Probe, StepContext, membership, not_yet, start_over_hint, unknown};
+
+/// The call verifies its own effect, so the probe only waits for the member. No other member can take its place, because
+/// v2 indexes may differ between members.
+pub(super) fn probe_member(host: &str, observations: &Observations) -> Probe {
+    if !observations.cluster()?.on_host(host).is_some_and(membership::is_healthy_voter) {
+        return unknown(format!("the member on {host} is not healthy"));
+    }
+    not_yet("the result is not verified yet")
+}
+
+pub(super) fn build_call(
+    context: &StepContext<'_>,
+    observations: &Observations,
+    host: &str,
+    prefix: String,
+    task: V2Task,
+) -> Option<Call> {
+    let endpoint = observations.cluster().ok()?.on_host(host)?.endpoint.clone();
+    Some(context.call(CallTarget::V2(Box::new(V2Op { host: host.to_owned(), endpoint, prefix, task }))))
+}
+
+/// A short lease can expire before its key is written.
+pub(super) fn is_temporary(error: &CallError) -> bool {
+    error.is_connection_fault() || membership::is_temporary(error) || error.message.contains("lease not found")
+}
+
+pub(super) fn suggest_new_run(context: &StepContext<'_>, error: &CallError, command: &Command) -> Option<String> {
+    (error.symptom == Some(Symptom::V2StoreChanged))
+        .then(|| format!("{}\nstop the v2 clients, then run: {command}", start_over_hint(context.run)))
+}

@@ -1,0 +1,39 @@
+//! Keeps a cluster with v2 data from being upgraded to etcd 3.6.
+
+use crate::cluster::observed::Observed;
+use crate::cluster::version::Version;
+use crate::op::v2::{READ_TIMEOUT, V2Api, V2Content, V2Sources};
+use crate::op::{CHECK_CONNECTIONS_HINT, CallError, Observations, Query};
+
+pub(super) const ENABLE_API_HINT: &str = "enable the v2 API first: etcdops settings set enable-v2=true";
+
+/// The v2 content of all members before 3.6, or `None` if there is no such member.
+pub(crate) fn query_content<'o>(
+    observed: &Observed,
+    observations: &'o Observations,
+) -> Result<Option<&'o V2Content>, &'o CallError> {
+    let old = || {
+        observed.members.iter().filter(|state| state.member.is_some() && state.version.is_some_and(Version::has_v2_api))
+    };
+    let sources = V2Sources {
+        endpoints: old().map(|state| state.endpoint.clone()).collect(),
+        hosts: old().filter_map(|state| state.host.clone()).collect(),
+        timeout: READ_TIMEOUT,
+    };
+    (!sources.endpoints.is_empty()).then(|| observations.read(&Query::V2Content(sources))).transpose()
+}
+
+/// The reason and the hint, unless the v2 store is known to be empty.
+pub(crate) fn refuse_upgrade(content: &V2Content) -> Option<(String, String)> {
+    let reason = format!("the cluster {}\netcd 3.6 does not support v2 keys, users or roles.", content.describe()?);
+    if content.describe_names().is_none() {
+        return Some((reason, CHECK_CONNECTIONS_HINT.to_owned()));
+    }
+    let login = if content.api == V2Api::Denied { "\nto log in to the v2 API, add: --user root" } else { "" };
+    let enable = if content.api == V2Api::Disabled { format!("{ENABLE_API_HINT}\n") } else { String::new() };
+    let hint = format!(
+        "{enable}to keep the keys, copy them to v3: etcdops migrate-v2\n\
+         then delete the v2 data: etcdops migrate-v2 --drop{login}"
+    );
+    Some((reason, hint))
+}
