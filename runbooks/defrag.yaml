@@ -22,7 +22,7 @@ parameters:
   members:
     type: member
     many: true
-    default: "cluster.members | selectattr('up') | list"
+    default: "cluster.members | rejectattr('down') | list"
     help: "The members to defragment (default: all healthy members)."
   min_gain: {type: number, default: 10, help: Skip members with less than this percentage of reclaimable space.}
   compact:

@@ -4,7 +4,7 @@ use super::CliCommand;
 use crate::commands::runs::RunsCommand;
 use crate::session::Failure;
 
-/// Refuses a command that needs the hosts or changes something. `None` is bare `etcdops`.
+/// Refuses a command that needs the hosts or changes the cluster. `None` is bare `etcdops`.
 pub(super) fn check(command: Option<&CliCommand>) -> Result<(), Failure> {
     let Some(command) = command else { return Ok(()) };
     let is_supported = match command {
@@ -15,6 +15,7 @@ pub(super) fn check(command: Option<&CliCommand>) -> Result<(), Failure> {
         | CliCommand::History(_)
         | CliCommand::Config(_)
         | CliCommand::Help(_) => true,
+        CliCommand::Backup(args) => args.offline.is_none() && args.install_timer.is_none() && !args.remove_timer,
         CliCommand::Alarms(args) => args.what.is_none(),
         CliCommand::Runs(what) => {
             matches!(what, RunsCommand::List | RunsCommand::Show { .. } | RunsCommand::Report { .. })
@@ -25,6 +26,6 @@ pub(super) fn check(command: Option<&CliCommand>) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::usage("cannot use --no-ssh with this command")
-        .cause("It works with health, diagnose, members, alarms, top, history, config, runs list, runs show and runs report.")
+        .cause("It works with health, diagnose, members, alarms, top, history, backup, config, runs list, runs show and runs report.")
         .hint("run the command without --no-ssh"))
 }

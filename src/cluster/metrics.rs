@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::member::Id;
+
 pub const WAL_FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
 pub const START_TIME: &str = "process_start_time_seconds";
 
@@ -65,6 +67,11 @@ impl Metrics {
             limit: to_integer(self.value("process_max_fds")?),
         })
     }
+}
+
+/// The member that these metrics describe.
+pub fn parse_member_id(text: &str) -> Option<Id> {
+    text.split_once("\netcd_server_id{server_id=\"")?.1.split_once('"')?.0.parse().ok()
 }
 
 impl Timings {

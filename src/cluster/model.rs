@@ -38,6 +38,9 @@ pub struct Model {
     /// machine.
     #[serde(rename = "proved", default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unobserved_quorum: bool,
+    /// Members that are probably running, but unreachable from this machine. They never count as up for a change.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub out_of_reach: BTreeSet<Id>,
 }
 
 impl Model {
@@ -65,6 +68,11 @@ impl Model {
     /// Whether the cluster has a quorum that depends on voters this machine cannot reach.
     pub fn is_quorum_unreachable(&self) -> bool {
         self.has_unobserved_quorum && !self.has_quorum()
+    }
+
+    /// Whether the member is neither up nor only out of reach.
+    pub fn is_down(&self, member: &ModelMember) -> bool {
+        !member.up && member.id.is_none_or(|id| !self.out_of_reach.contains(&id))
     }
 
     /// Whether all serving members are outside the model, for example after one side of a split was fenced.

@@ -152,6 +152,12 @@ pub struct MemberState {
     #[serde(default)]
     pub own_list: MemberListView,
     pub cause: Option<Cause>,
+    /// For an unreachable member, the names of the reachable members that are connected to it. `None`: unknown.
+    #[serde(skip)]
+    pub connected_peers: Option<Vec<String>>,
+    /// The member is unreachable from this machine, but is probably running. See `observe::reach`.
+    #[serde(skip)]
+    pub is_out_of_reach: bool,
 }
 
 /// A member's own member list (IDs, peer URLs, learners) compared with that of the others.
@@ -167,6 +173,23 @@ pub enum MemberListView {
 }
 
 impl MemberState {
+    pub fn id(&self) -> Option<Id> {
+        self.member.as_ref().map(|member| member.id)
+    }
+
+    pub fn is_voter(&self) -> bool {
+        self.member.as_ref().is_some_and(|member| !member.learner)
+    }
+
+    pub fn has_connected_peers(&self) -> bool {
+        self.connected_peers.as_ref().is_some_and(|peers| !peers.is_empty())
+    }
+
+    /// Whether the member counts as up although this machine cannot reach it.
+    pub fn is_up_for_peers(&self) -> bool {
+        self.is_out_of_reach && self.has_connected_peers()
+    }
+
     pub fn symptom(&self) -> Option<Symptom> {
         self.cause.as_ref()?.symptom
     }
@@ -325,6 +348,10 @@ impl Observed {
         self.members.iter().filter_map(|state| state.version).any(Version::restricts_maintenance)
     }
 
+    pub fn out_of_reach(&self) -> impl Iterator<Item = &MemberState> {
+        self.members.iter().filter(|state| state.is_out_of_reach)
+    }
+
     pub fn by_id(&self, id: Id) -> Option<&MemberState> {
         self.members.iter().find(|state| state.member.as_ref().is_some_and(|member| member.id == id))
     }
@@ -387,7 +414,8 @@ impl Observed {
             up: state.standing == MemberHealth::Healthy,
             version: state.version,
         });
-        let model = Model { cluster_id: self.cluster_id, members: members.collect(), ..Model::default() };
+        let out_of_reach = self.out_of_reach().filter_map(MemberState::id).collect();
+        let model = Model { cluster_id: self.cluster_id, members: members.collect(), out_of_reach, ..Model::default() };
         let has_unobserved_quorum = self.quorum_verified && model.voter_count() > 0 && !model.has_quorum();
         let waiting = if self.quorum_verified { BTreeSet::new() } else { self.waiting_voters() };
         // If enough voters are running, the lack of quorum has another cause, and starting more would not help.

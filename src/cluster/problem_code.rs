@@ -84,6 +84,7 @@ codes! {
     }
     "Members" {
         MemberUnreachable: "A member does not respond, and the cause is unknown.",
+        MemberOutOfReach: "A member is connected to its peers, but is [unreachable from this machine](health.md#proxies-and-load-balancers).",
         MemberUnhealthy: "A member runs but reports an error, or has no leader.",
         MemberStopped: "The service of a member is stopped.",
         MemberFenced: "The service of a member is fenced.",

@@ -244,6 +244,12 @@ impl<'a> BackupCommands<'a> {
         } else if found.backups.is_empty() {
             ui.info(&format!("No backups found for cluster {}.", cluster.name));
             ui.hint("take a backup: etcdops backup");
+        } else if !self.settings.knows_hosts
+            && let Some(tables) = backups_view::tables_by_cluster_id(ui, &found.backups, self.context.now())
+        {
+            ui.data(&tables);
+            ui.warn(&format!("the backups of {} come from several clusters", cluster.name));
+            ui.hint("to keep them apart, give each cluster a name in the inventory: etcdops init");
         } else {
             ui.data(&backups_view::table(ui, &found.backups, self.context.now()));
         }

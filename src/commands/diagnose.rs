@@ -56,7 +56,8 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     }
     evidence.apply_last_known_members(cluster, &last_known(&cluster.name).members);
     let request = Request { window: args.window, logs: args.since, timeout, inventory: settings.knows_hosts };
-    let samples = Box::pin(collect(&transport, &evidence.with_last_known_members(cluster), request)).await;
+    let samples =
+        Box::pin(collect(&settings.cluster, &transport, &evidence.with_last_known_members(cluster), request)).await;
     ui.status(None);
     if samples.members.is_empty() {
         let what = format!("cannot diagnose {}: no member or endpoint is known", cluster.name);

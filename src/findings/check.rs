@@ -68,6 +68,7 @@ impl Check {
             | Code::NotEtcd
             | Code::ClientUrlWrong
             | Code::MemberUnreachable
+            | Code::MemberOutOfReach
             | Code::MemberUnhealthy
             | Code::MemberStopped
             | Code::MemberFenced

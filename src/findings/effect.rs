@@ -117,6 +117,7 @@ impl Code {
             | Self::TlsFailed
             | Self::NotEtcd
             | Self::MemberUnreachable
+            | Self::MemberOutOfReach
             | Self::MemberUnhealthy
             | Self::MemberStopped
             | Self::MemberFenced

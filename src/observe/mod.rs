@@ -12,6 +12,7 @@ pub mod losses;
 pub(crate) mod member_lists;
 pub mod parallel;
 pub mod peer_ports;
+mod reach;
 pub mod record;
 pub mod responses;
 mod routine_comparison;
@@ -99,7 +100,7 @@ pub struct Evidence {
     pub alarms: Vec<Alarm>,
     /// The number of keys in each member's store, by endpoint, if counted.
     pub key_counts: BTreeMap<String, KeyCount>,
-    /// The metrics by endpoint. Only `health` reads them.
+    /// The metrics by endpoint. They are read only if they are needed.
     pub metrics: BTreeMap<String, Metrics>,
     /// Members that serve a cluster of their own.
     pub separate_clusters: Vec<SeparateCluster>,
@@ -242,6 +243,7 @@ pub fn observe_with_metrics<'a>(
                 sides::dismiss_fork(&mut evidence);
             }
         }
+        Box::pin(reach::consult_peers(&mut evidence, cluster, transport)).await;
         evidence.observed.recorded_revision = record.as_ref().and_then(|record| record.revision);
         if let Some(record) = record {
             evidence.observed.doubt = record.doubt(&evidence.current_state(cluster, transport.now()));

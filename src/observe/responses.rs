@@ -62,6 +62,8 @@ pub struct EndpointResponses {
     pub peer_version: Option<Result<HttpResponse, CallError>>,
     pub peer_members: Option<Result<HttpResponse, CallError>>,
     pub metrics: Option<Result<HttpResponse, CallError>>,
+    /// The member that the metrics below came from.
+    pub metrics_source: Option<Id>,
     /// In bytes, from the metrics.
     pub quota: Option<u64>,
     /// Its metrics count writes that were refused for lack of space.

@@ -5,11 +5,13 @@ use std::time::Duration;
 use futures_util::future::{join, join_all};
 
 use crate::base::duration::Span;
+use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::comparison::host_or_endpoint;
 use crate::op::etcd::COMPACTED;
 use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, NoProgress, Reply, StoreState};
 use crate::transport::Transport;
+use crate::transport::target::DialError;
 
 /// The lowest rate at which etcd hashes a database, in bytes per second. A fast host takes 5 s for 8 GB.
 const MIN_HASH_BYTES_PER_SECOND: u64 = 50 << 20;
@@ -86,6 +88,7 @@ pub struct StoreHash {
 /// Queries the store of one member.
 pub struct StoreReader<'a> {
     endpoint: &'a str,
+    member: Option<Id>,
     transport: &'a dyn Transport,
     timeout: Span,
 }
@@ -93,7 +96,7 @@ pub struct StoreReader<'a> {
 impl<'a> StoreReader<'a> {
     /// The timeout is extended for the size of the member's database.
     pub fn new(member: &'a MemberState, transport: &'a dyn Transport, timeout: Span) -> Self {
-        Self { endpoint: &member.endpoint, transport, timeout: scaled_timeout(member, timeout) }
+        Self { endpoint: &member.endpoint, member: member.id(), transport, timeout: scaled_timeout(member, timeout) }
     }
 
     pub async fn count_keys(&self, revision: u64) -> Result<u64, CallError> {
@@ -136,9 +139,12 @@ impl<'a> StoreReader<'a> {
 
     async fn query_hash(&self, revision: u64) -> Result<StoreHash, CallError> {
         match self.query(EtcdOp::HashKv { revision }).await? {
-            Reply::Etcd(EtcdResponse::Hash { hash, revision, compacted }) => {
-                Ok(StoreHash { hash, revision, compacted })
-            }
+            Reply::Etcd(EtcdResponse::Hash { member, hash, revision, compacted }) => match self.member.zip(member) {
+                Some((expected, found)) if expected != found => {
+                    Err(DialError::wrong_member(expected, found).in_call("hash the keys", self.endpoint))
+                }
+                _ => Ok(StoreHash { hash, revision, compacted }),
+            },
             _ => Err(self.unexpected_reply()),
         }
     }

@@ -96,7 +96,7 @@ pub async fn check_streams(
     join_all(outgoing).await.concat()
 }
 
-fn is_active(metrics: &Metrics, source: &MemberState, own: Id, peer: Id) -> Option<bool> {
+pub(super) fn is_active(metrics: &Metrics, source: &MemberState, own: Id, peer: Id) -> Option<bool> {
     let value = metrics.value(&format!("etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}}"));
     // The series appears with the first connection. Early releases of etcd 3.3 never have it.
     let would_have_it = metrics.value("etcd_server_has_leader").is_some()

@@ -22,7 +22,7 @@ use super::{Depth, FIRST_ATTEMPT_TIMEOUT};
 use crate::base::duration::{Span, format_elapsed};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::metrics::Metrics;
+use crate::cluster::metrics::{Metrics, parse_member_id};
 use crate::op::{Call, CallError, EtcdResponse, Fault, NoProgress, Reply, extract_response};
 use crate::transport::{SILENCE_THRESHOLD, Transport};
 
@@ -328,6 +328,7 @@ impl<'a> Survey<'a> {
             EndpointQuery::Log => self.handle_log(endpoint, reply),
             _ => self.handle_http(endpoint, query, reply),
         }
+        self.replace_foreign_metrics(endpoint);
     }
 
     fn handle_http(&mut self, endpoint: usize, query: EndpointQuery, reply: Result<Reply, CallError>) {
@@ -348,6 +349,7 @@ impl<'a> Survey<'a> {
             EndpointQuery::Metrics => entry.metrics = Some(response),
             EndpointQuery::Quota => {
                 if let Ok(response) = response {
+                    entry.metrics_source = parse_member_id(&response.body);
                     entry.quota = follow_up::parse_quota(&response.body);
                     entry.refused_writes = follow_up::has_refused_writes(&response.body);
                     entry.started = follow_up::parse_metric(&response.body, "process_start_time_seconds");

@@ -87,7 +87,10 @@ pub enum EtcdOp {
         alarm: String,
     },
     /// Rewrites this member's database without its free pages. The member serves no requests meanwhile.
-    Defragment,
+    Defragment {
+        /// The call fails if another member responds.
+        member: Option<Id>,
+    },
     /// Drops the history before this revision. Returns once the pages are freed.
     Compact {
         revision: u64,
@@ -140,7 +143,7 @@ impl EtcdOp {
             Self::MoveLeader { .. } => "move the leadership",
             Self::AlarmList => "list the alarms",
             Self::AlarmDisarm { .. } => "disarm an alarm",
-            Self::Defragment => "defragment the database",
+            Self::Defragment { .. } => "defragment the database",
             Self::Compact { .. } => "compact the history",
             Self::LogEntries { .. } => "write entries to the log",
             Self::Downgrade { .. } => "enable the downgrade",
@@ -177,7 +180,7 @@ impl EtcdOp {
             Self::MoveLeader { to } => argv(&["move-leader", &to.to_string()]),
             Self::AlarmList => argv(&["alarm", "list"]),
             Self::AlarmDisarm { .. } => argv(&["alarm", "disarm"]),
-            Self::Defragment => argv(&["defrag", "--command-timeout=1h"]),
+            Self::Defragment { .. } => argv(&["defrag", "--command-timeout=1h"]),
             Self::Compact { revision } => argv(&["compact", "--physical", &revision.to_string()]),
             Self::Downgrade { to } => argv(&["downgrade", "enable", to]),
             Self::CancelDowngrade => argv(&["downgrade", "cancel"]),
@@ -278,6 +281,8 @@ pub enum EtcdResponse {
     /// The linearizable read was denied after it had reached quorum: quorum is proved, but the revision is unknown.
     ReadDenied,
     Hash {
+        /// The member that responded, if it is known.
+        member: Option<Id>,
         hash: u32,
         revision: u64,
         compacted: u64,

@@ -1,5 +1,7 @@
 //! One HTTP request from the bastion, with the cluster's TLS files.
 
+use crate::cluster::member::Id;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpRequest {
     /// `GET`, `PUT`, …
@@ -17,6 +19,8 @@ pub struct HttpRequest {
 pub enum RequestKind {
     /// Never carries credentials.
     Plain,
+    /// Like `Plain`, but only the metrics of this member are accepted. A load balancer may choose another one.
+    MetricsOf(Id),
     /// A request to etcd's v2 API. If it is denied, it is repeated as the etcd user.
     V2,
     /// Like `V2`, but the response is neither cut off nor redacted, and must not be printed.
@@ -34,6 +38,11 @@ impl HttpRequest {
             change: false,
             kind: RequestKind::Plain,
         }
+    }
+
+    /// A request for the metrics of `member`, or of whichever member responds at `endpoint`.
+    pub fn metrics(endpoint: &str, member: Option<Id>) -> Self {
+        Self { kind: member.map_or(RequestKind::Plain, RequestKind::MetricsOf), ..Self::get(endpoint, "/metrics") }
     }
 }
 

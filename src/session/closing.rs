@@ -165,7 +165,8 @@ fn warn_if_unhealthy(ui: &Ui, observed: &Observed, health: Option<&str>) {
     if summary::is_healthy(observed) {
         return;
     }
-    let unhealthy = observed.members.iter().filter(|state| state.standing != MemberHealth::Healthy);
+    let unhealthy =
+        observed.members.iter().filter(|state| state.standing != MemberHealth::Healthy && !state.is_out_of_reach);
     let names = unhealthy.filter_map(|state| Some(state.member.as_ref()?.name.as_str()));
     let names: Vec<&str> = names.filter(|name| !name.is_empty()).collect();
     let members = match names.as_slice() {

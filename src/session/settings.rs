@@ -45,6 +45,10 @@ pub struct GlobalOptions {
     #[arg(long, global = true, value_name = "FILE", help_heading = "Credentials")]
     pub cacert: Option<PathBuf>,
 
+    /// Expect this name in the certificate of the endpoints
+    #[arg(long, global = true, value_name = "NAME", help_heading = "Credentials")]
+    pub tls_server_name: Option<String>,
+
     /// Authenticate with this client certificate
     #[arg(long, global = true, value_name = "FILE", help_heading = "Credentials")]
     pub cert: Option<PathBuf>,
@@ -69,7 +73,7 @@ pub struct GlobalOptions {
     #[arg(short = 'K', long, global = true, help_heading = "Credentials")]
     pub ask_sudo_password: bool,
 
-    /// Never use SSH (read-only commands only)
+    /// Never use SSH (read-only commands and backup)
     #[arg(long, global = true)]
     pub no_ssh: bool,
 
@@ -126,6 +130,7 @@ impl GlobalOptions {
         ];
         let credentials = vec![
             ("--cacert", self.cacert.as_ref().map(path)),
+            ("--tls-server-name", self.tls_server_name.clone()),
             ("--cert", self.cert.as_ref().map(path)),
             ("--key", self.key.as_ref().map(path)),
             ("--user", self.user.clone()),

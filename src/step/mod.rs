@@ -26,7 +26,7 @@ use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
-use crate::cluster::observed::Observed;
+use crate::cluster::observed::{MemberState, Observed};
 use crate::etcd_files::backup_list::Upcoming;
 use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, CallTarget, Observations, Reply};
@@ -254,6 +254,10 @@ pub trait Action: Send + Sync {
     /// Whether its calls to this cluster need etcd's root role if authentication is enabled.
     fn needs_root_role(&self, _observed: &Observed) -> bool {
         false
+    }
+    /// The members whose own client port the action needs. A plan is refused if one of them is unreachable.
+    fn required_members<'o>(&self, _observed: &'o Observed) -> Vec<&'o MemberState> {
+        Vec::new()
     }
     /// Whether the action can continue after any member fails, as long as there is quorum.
     fn needs_only_quorum(&self) -> bool {

@@ -122,7 +122,7 @@ impl Dialer {
         let config = tls
             .config(protocol)
             .map_err(|error| DialError::new(Fault::Tls, error.to_string()).with_symptom(Symptom::UnknownCa))?;
-        let name = ServerName::try_from(target.host.clone())
+        let name = ServerName::try_from(tls.server_name(&target.host).to_owned())
             .map_err(|_| DialError::new(Fault::Tls, format!("`{}` is not a valid TLS server name", target.host)))?;
         let stream = TlsConnector::from(config)
             .connect(name, BufReader::with_capacity(TLS_READ_BYTES, plain))
@@ -244,7 +244,7 @@ fn tls_failure(
     forward: Option<&Forward>,
 ) -> DialError {
     if let Some(error) = inner_tls(error) {
-        return tls::explain(error, &target.host, tls.own().as_deref());
+        return tls::explain(error, tls.server_name(&target.host), tls.own().as_deref());
     }
     let nothing_came = with_notes(notes, |notes| notes.first_bytes.is_empty());
     if nothing_came {

@@ -17,6 +17,7 @@ use super::target::{DialError, target_of};
 use super::tls::Protocol;
 use crate::cluster::host::Credentials;
 use crate::cluster::inventory::address::Address;
+use crate::cluster::metrics::parse_member_id;
 use crate::cluster::url_policy::Guarded;
 use crate::op::{CallError, Fault, HttpRequest, HttpResponse, RequestKind};
 
@@ -26,6 +27,8 @@ const LONGEST_BODY: usize = 64 * 1024;
 const LONGEST_METRICS: usize = 4 << 20;
 /// The time that a server has to explain why it closed a connection.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
+/// A load balancer that chooses randomly among five members misses one of them this often in 1% of the cases.
+const MAX_ATTEMPTS_FOR_MEMBER: u32 = 20;
 
 /// HTTP for one cluster: with its certificates, or with the machine's CAs only.
 pub struct Http {
@@ -54,7 +57,8 @@ impl Http {
     pub async fn perform(&self, request: &HttpRequest, timeout: Duration) -> Result<HttpResponse, CallError> {
         let what = format!("{} request", request.method);
         let error = |found: DialError| found.in_call(&what, &request.url);
-        let credentials = self.credentials.as_ref().filter(|_| request.kind != RequestKind::Plain);
+        let credentials =
+            self.credentials.as_ref().filter(|_| matches!(request.kind, RequestKind::V2 | RequestKind::V2Data));
         let sent = SentRequest {
             credentials: credentials.and_then(|credentials| credentials.for_url(&request.url)),
             request,
@@ -63,7 +67,7 @@ impl Http {
             notes: SharedNotes::default(),
         };
         let ended = tokio::select! {
-            ended = sent.fetch_response() => ended,
+            ended = sent.fetch_from_member() => ended,
             late = sent.too_late(timeout) => Err(late),
         };
         ended.map_err(error)
@@ -71,6 +75,20 @@ impl Http {
 }
 
 impl SentRequest<'_> {
+    /// Each request has its own connection, so repeating it reaches the other members behind a load balancer.
+    async fn fetch_from_member(&self) -> Result<HttpResponse, DialError> {
+        let mut attempts = 1;
+        loop {
+            let response = self.fetch_response().await?;
+            let RequestKind::MetricsOf(expected) = self.request.kind else { return Ok(response) };
+            match parse_member_id(&response.body).filter(|found| *found != expected) {
+                None => return Ok(response),
+                Some(_) if attempts < MAX_ATTEMPTS_FOR_MEMBER => attempts += 1,
+                Some(found) => return Err(DialError::wrong_member(expected, found)),
+            }
+        }
+    }
+
     async fn fetch_response(&self) -> Result<HttpResponse, DialError> {
         if !self.dialer.silent_for(&self.request.url).is_zero() {
             // The port did not respond before. The dialer knows how long to wait for such a port.
@@ -95,7 +113,7 @@ impl SentRequest<'_> {
     async fn exchange(&self, client: &reqwest::Client) -> reqwest::Result<HttpResponse> {
         // The type of the request allows only letters here.
         let method = Method::from_bytes(self.request.method.as_bytes()).unwrap_or_default();
-        let mut message = client.request(method, &self.request.url);
+        let mut message = client.request(method, self.dialer.request_url(&self.request.url, &self.target));
         if let Some(body) = self.request.body.clone().filter(|body| !body.is_empty()) {
             message = message.header(CONTENT_TYPE, "application/json").body(body);
         }

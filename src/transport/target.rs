@@ -1,6 +1,7 @@
 //! The address that a URL leads to, and the error when no connection can be made.
 
 use crate::cluster::inventory::address::{Address, parse_url};
+use crate::cluster::member::Id;
 use crate::cluster::observed::Symptom;
 use crate::op::{CallError, Fault};
 
@@ -16,6 +17,14 @@ pub struct DialError {
 impl DialError {
     pub fn new(fault: Fault, message: impl Into<String>) -> Self {
         Self { fault, symptom: None, message: message.into() }
+    }
+
+    /// The connection leads to another member than the one that a call is meant for.
+    pub fn wrong_member(expected: Id, found: Id) -> Self {
+        Self::new(
+            Fault::Connect,
+            format!("member {found} responded instead of {expected}. The URL may be a load balancer"),
+        )
     }
 
     #[must_use]

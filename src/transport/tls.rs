@@ -37,6 +37,7 @@ pub struct Tls {
     /// Without a CA file it is set on first use. `None`: the machine has no CAs.
     verifier: OnceLock<Option<Verifier>>,
     on_loopback: bool,
+    server_name: Option<String>,
     identity: Option<tls::Identity>,
     /// The certificate of the identity.
     own: Option<Arc<OwnCertificate>>,
@@ -95,6 +96,7 @@ impl Tls {
         Ok(Self {
             verifier,
             on_loopback: false,
+            server_name: None,
             own,
             identity: material.identity,
             grpc: OnceLock::new(),
@@ -106,6 +108,17 @@ impl Tls {
     #[must_use]
     pub fn on_loopback(self) -> Self {
         Self { on_loopback: true, ..self }
+    }
+
+    /// Expects this name instead of the host in the URL.
+    #[must_use]
+    pub fn with_server_name(self, server_name: Option<String>) -> Self {
+        Self { server_name, ..self }
+    }
+
+    /// The name that the certificate at `host` must have.
+    pub fn server_name<'a>(&'a self, host: &'a str) -> &'a str {
+        self.server_name.as_deref().unwrap_or(host)
     }
 
     /// Our certificate, for [`explain`].
@@ -156,6 +169,7 @@ impl Tls {
     fn build(&self) -> Result<ClientConfig, TlsError> {
         let mut verifier = self.verifier().cloned().ok_or(TlsError::NoRoots)?;
         verifier.on_loopback = self.on_loopback;
+        verifier.server_name = self.server_name.clone().and_then(|name| name.try_into().ok());
         let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(verifier));
         Ok(match &self.identity {
             // `with_client_auth_cert` would reject X.509 version 1. The key was compared with the certificate when it was read.

@@ -1,5 +1,7 @@
 //! Backups for people and as JSON.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::paint::Tone;
@@ -49,6 +51,16 @@ pub fn table<'b>(ui: &Ui, backups: impl IntoIterator<Item = &'b StoredBackup>, n
     }
     let columns = ui.screen.data_columns;
     table.fitted(columns, &["ETCD", "REVISION", "TYPE"]).render(ui.paint(), columns)
+}
+
+/// One table for each cluster ID. Returns `None` unless there are several.
+pub fn tables_by_cluster_id(ui: &Ui, backups: &[StoredBackup], now: jiff::Timestamp) -> Option<String> {
+    let ids: BTreeSet<_> = backups.iter().map(|backup| backup.manifest.source.cluster_id).collect();
+    let tables = ids.iter().map(|id| {
+        let own = backups.iter().filter(|backup| backup.manifest.source.cluster_id == *id);
+        format!("Cluster ID {}\n{}", id.map_or_else(|| "unknown".to_owned(), |id| id.to_string()), table(ui, own, now))
+    });
+    (ids.iter().flatten().count() > 1).then(|| tables.collect::<Vec<_>>().join("\n\n"))
 }
 
 fn how(manifest: &Manifest) -> String {

@@ -34,6 +34,7 @@ fn status(state: &MemberState) -> Cell {
             Cell::toned("no leader", Tone::Bad)
         }
         MemberHealth::Unhealthy => Cell::toned("unhealthy", Tone::Bad),
+        MemberHealth::Unreachable if state.is_out_of_reach => Cell::toned("out of reach", Tone::Warning),
         MemberHealth::Unreachable => Cell::toned("unreachable", Tone::Bad),
     }
 }

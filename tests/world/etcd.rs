@@ -127,7 +127,7 @@ impl State {
                 self.alarms.retain(|(id, raised)| raised != alarm || member.is_some_and(|member| member.0 != *id));
                 Ok(EtcdResponse::Done)
             }
-            EtcdOp::Defragment => {
+            EtcdOp::Defragment { .. } => {
                 self.hosts[host].defragment(DB_SIZE + self.history)?;
                 let data = self.hosts[host].process.as_ref().map(|process| process.data);
                 let freed = data.and_then(|data| self.free_pages.remove(&data)).unwrap_or_default();
@@ -273,7 +273,12 @@ impl State {
         if let Some(damage) = self.damage(host).filter(|damage| *damage != 0) {
             damage.hash(&mut hasher);
         }
-        EtcdResponse::Hash { hash: u32::try_from(hasher.finish() & 0xffff_ffff).unwrap_or(0), revision, compacted: 0 }
+        EtcdResponse::Hash {
+            member: None,
+            hash: u32::try_from(hasher.finish() & 0xffff_ffff).unwrap_or(0),
+            revision,
+            compacted: 0,
+        }
     }
 
     fn count_keys(&self, host: usize, at: u64) -> EtcdResponse {

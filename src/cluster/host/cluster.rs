@@ -30,12 +30,15 @@ pub struct TlsFiles {
     pub ca: Option<PathBuf>,
     pub cert: Option<PathBuf>,
     pub key: Option<PathBuf>,
+    /// Replaces the host of a configured endpoint in SNI and in the verification of its certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server_name: Option<String>,
 }
 
 impl TlsFiles {
     /// Whether URLs without a scheme mean https.
     pub fn is_used(&self) -> bool {
-        self.ca.is_some() || self.cert.is_some()
+        self.ca.is_some() || self.cert.is_some() || self.server_name.is_some()
     }
 }
 
@@ -225,6 +228,11 @@ impl ClusterConfig {
         self.hosts.iter().find(|host| {
             [&host.client_url, &host.peer_url].into_iter().flatten().any(|known| known.trim_end_matches('/') == url)
         })
+    }
+
+    /// Whether the operator has configured this URL, and therefore expects it to be reachable.
+    pub fn lists_url(&self, url: &str) -> bool {
+        self.endpoints.iter().any(|endpoint| endpoint == url) || self.host_of_url(url).is_some()
     }
 
     /// The host that runs this member: by client or peer URL, by name, by the name in a URL. An unstarted member has only a peer

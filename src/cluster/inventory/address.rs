@@ -195,6 +195,14 @@ pub fn name(what: &str, text: &str) -> Result<(), AddressError> {
     }
 }
 
+/// Checks a name that a server certificate can be valid for.
+pub fn server_name(text: &str) -> Result<(), AddressError> {
+    rustls::pki_types::ServerName::try_from(text).map(drop).map_err(|_| {
+        AddressError::new("the TLS server name must be a DNS name or an IP address")
+            .hint("omit the scheme and the port")
+    })
+}
+
 /// The destination of ssh.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Destination {

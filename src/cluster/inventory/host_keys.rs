@@ -36,7 +36,9 @@ impl<'a> HostKeys<'_, 'a> {
     pub(super) fn tls(&self) -> TlsFiles {
         let tls = self.section("tls", keys::TLS);
         let file = |key| self.reader.given(&tls, key, InventoryReader::local_path);
-        TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key") }
+        let server_name =
+            self.reader.given(&tls, "server_name", |reader, node| reader.valid_text(node, address::server_name));
+        TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key"), server_name }
     }
 
     fn service(&self) -> Service {

@@ -96,6 +96,7 @@ pub(super) const TLS: &[Key] = &[
     Key("ca", Text, "The certificate authority of the members."),
     Key("cert", Text, "The client certificate."),
     Key("key", Text, "Its private key."),
+    Key("server_name", Text, "The name in the certificate of the endpoints (default: the host in the URL)."),
 ];
 
 pub(super) const SERVICE: &[Key] = &[

@@ -25,7 +25,12 @@ impl Dir {
 }
 
 fn files(ca: Option<&PathBuf>, pair: Option<(&PathBuf, &PathBuf)>) -> TlsFiles {
-    TlsFiles { ca: ca.cloned(), cert: pair.map(|(cert, _)| cert.clone()), key: pair.map(|(_, key)| key.clone()) }
+    TlsFiles {
+        ca: ca.cloned(),
+        cert: pair.map(|(cert, _)| cert.clone()),
+        key: pair.map(|(_, key)| key.clone()),
+        server_name: None,
+    }
 }
 
 fn error(files: &TlsFiles) -> String {

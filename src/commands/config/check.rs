@@ -21,6 +21,7 @@ use crate::host::service::{Absence, ServiceState};
 use crate::observe::{self, Depth};
 use crate::op::{CallError, Query};
 use crate::procedures::health::examine::{Request, examine};
+use crate::procedures::health::verdict::is_unlisted_and_up;
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure};
 use crate::step::checks::next_start::known_cluster;
@@ -148,6 +149,9 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
         let place = state.host.as_ref().unwrap_or(&state.endpoint);
         found.push(match (state.standing, &state.cause) {
             (MemberHealth::Healthy, _) => finding(place, "etcd", CheckVerdict::Ok, &state.endpoint),
+            (_, Some(cause)) if is_unlisted_and_up(cluster, state) => {
+                finding(place, "etcd", CheckVerdict::Warning, format!("running, but unreachable: {}", cause.message))
+            }
             (_, Some(cause)) => finding(place, "etcd", CheckVerdict::Wrong, &cause.message),
             (MemberHealth::Unhealthy, None) => finding(place, "etcd", CheckVerdict::Warning, "reachable but unhealthy"),
             (MemberHealth::Unreachable, None) => finding(place, "etcd", CheckVerdict::Wrong, "unreachable"),

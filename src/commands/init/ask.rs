@@ -78,7 +78,7 @@ impl<'a> Questions<'a> {
             let Some(key) = self.text("Client key file", key_beside(&cert).as_deref()).await? else {
                 return Ok(None);
             };
-            let files = TlsFiles { ca: None, cert: Some(path_of(&cert)), key: Some(path_of(&key)) };
+            let files = TlsFiles { ca: None, cert: Some(path_of(&cert)), key: Some(path_of(&key)), server_name: None };
             match usable(&files) {
                 Ok(()) => return Ok(files.cert.zip(files.key)),
                 Err(reason) => self.explain(&format!("  {reason}")),

@@ -80,6 +80,7 @@ pub(super) fn repeat(context: &Context, args: &InitArgs, target: Option<&str>, w
         ("--ssh-user", args.ssh_user.clone()),
         ("--spare", list(&args.spare)),
         ("--cacert", path(global.cacert.as_ref())),
+        ("--tls-server-name", global.tls_server_name.clone()),
         ("--cert", path(global.cert.as_ref())),
         ("--key", path(global.key.as_ref())),
         ("--user", global.user.clone()),

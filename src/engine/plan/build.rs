@@ -10,6 +10,7 @@ mod conditions;
 mod deletions;
 mod facts;
 mod findings;
+mod reach;
 mod requirements;
 mod root_role;
 mod services;
@@ -28,6 +29,7 @@ use super::request::{Refusal, Request};
 use super::summary::Summary;
 use super::targets::Targets;
 use crate::cluster::host::Host;
+use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
@@ -77,7 +79,10 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
     }
     builder.build();
     builder.request_service_states();
-    let mut unusable_hosts = builder.check_requirements();
+    let mut unusable_hosts = builder.check_reach();
+    if unusable_hosts.is_empty() {
+        unusable_hosts = builder.check_requirements();
+    }
     if unusable_hosts.is_empty() {
         unusable_hosts = builder.check_misplaced(inventory);
     }
@@ -134,6 +139,8 @@ struct Builder<'a> {
     unsupported: BTreeMap<String, (usize, Vec<String>)>,
     /// Maps each inaccessible host to its index in `refusals`.
     inaccessible: BTreeMap<String, usize>,
+    /// The members that a step must contact, and that are unreachable.
+    unreachable_members: BTreeSet<Id>,
     /// Hosts whose service a fact requires. They are checked like hosts that are changed.
     required_services: BTreeSet<String>,
     /// The first host that caused a refusal because its peer URL is not known.
@@ -188,6 +195,7 @@ impl<'a> Builder<'a> {
             refusals: Vec::new(),
             unsupported: BTreeMap::new(),
             inaccessible: BTreeMap::new(),
+            unreachable_members: BTreeSet::new(),
             required_services: BTreeSet::new(),
             without_peer_url: None,
             is_model_invalid: false,

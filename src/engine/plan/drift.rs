@@ -67,6 +67,8 @@ fn find_membership_changes(then: &Model, now: &Model) -> Vec<String> {
             Some(is) if is.version != was.version && is.version.is_some() && was.version.is_some() => {
                 found.push(format!("{} runs a different version", was.name));
             }
+            // A load balancer may lead to another member than it did during planning.
+            Some(is) if !then.out_of_reach.is_empty() && !then.is_down(was) && !now.is_down(is) => {}
             Some(is) if is.up != was.up => {
                 found.push(format!(
                     "{} was {}, now it is {}",

@@ -249,6 +249,7 @@ impl ExpressionCache<'_> {
             "client_urls": member.client_urls,
             "learner": member.learner,
             "up": member.up,
+            "down": self.model.is_down(member),
             "leads": self.is_leader(member),
             "version": member.version,
             "endpoint": state.map(|state| &state.endpoint),

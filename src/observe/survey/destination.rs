@@ -2,7 +2,7 @@
 
 use super::Survey;
 use crate::cluster::host::Host;
-use crate::cluster::member::Member;
+use crate::cluster::member::{Id, Member};
 use crate::etcd_files::wal::{V2Kind, V2Name};
 use crate::observe::responses::EndpointQuery;
 use crate::op::v2;
@@ -24,7 +24,10 @@ impl<'a> Survey<'a> {
             EndpointQuery::Keys => etcd(EtcdOp::CountKeys { revision: 0 }),
             EndpointQuery::Leases => etcd(EtcdOp::CountLeasedKeys),
             EndpointQuery::V2Keys => Some(CallTarget::Http(v2::build_request(url, &V2Name::new(V2Kind::Key, "")))),
-            EndpointQuery::Quota => client("/metrics"),
+            EndpointQuery::Quota => {
+                let member = self.responses.endpoints[endpoint].status_ok().map(|status| Id(status.member_id));
+                Some(CallTarget::Http(HttpRequest::metrics(url, member)))
+            }
             EndpointQuery::PeerVersion => peer("/version"),
             EndpointQuery::PeerMembers => peer("/members"),
             EndpointQuery::Metrics => {

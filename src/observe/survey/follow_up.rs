@@ -109,6 +109,16 @@ impl Survey<'_> {
         }
     }
 
+    /// Metrics that were requested before the status arrived may come from another member behind a load balancer.
+    pub(super) fn replace_foreign_metrics(&mut self, endpoint: usize) {
+        let entry = &mut self.responses.endpoints[endpoint];
+        let Some(member) = entry.status_ok().map(|status| status.member_id) else { return };
+        if entry.metrics_source.take_if(|source| source.0 != member).is_some() {
+            (entry.quota, entry.refused_writes, entry.started, entry.all_metrics) = (None, false, None, None);
+            self.send(endpoint, EndpointQuery::Quota, self.short_timeout());
+        }
+    }
+
     /// Retries the status query if enough voters may be running to elect a leader. They may have just started.
     fn await_leader(&mut self, endpoint: usize) {
         let dead = |entry: &EndpointResponses| {

@@ -10,13 +10,16 @@ use super::events::{self, Event};
 use super::figures::{CLIENT_IN, has_responded};
 use super::samples::{MemberSamples, Outcome, Probe, Samples, Scrape, Source};
 use crate::base::duration::Span;
+use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
+use crate::cluster::member::Id;
 use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{MemberState, Observed, Role};
 use crate::op::etcd::EndpointStatus;
 use crate::op::host::sample::HostSample;
 use crate::op::{self, Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, HttpRequest, NoProgress, Reply};
 use crate::procedures::health::problems::name;
+use crate::transport::target::DialError;
 use crate::transport::{Transport, query_host};
 
 /// The pause between two probes of the same kind.
@@ -48,6 +51,7 @@ pub struct Request {
 }
 
 struct Sampler<'a> {
+    cluster: &'a ClusterConfig,
     transport: &'a dyn Transport,
     request: Request,
     began: Timestamp,
@@ -55,7 +59,12 @@ struct Sampler<'a> {
 }
 
 /// Samples every member of `observed`, or every endpoint if no member is known.
-pub async fn collect(transport: &dyn Transport, observed: &Observed, request: Request) -> Samples {
+pub async fn collect(
+    cluster: &ClusterConfig,
+    transport: &dyn Transport,
+    observed: &Observed,
+    request: Request,
+) -> Samples {
     let knows_members = observed.members.iter().any(|state| state.member.is_some());
     let is_sampled =
         |state: &&MemberState| state.role != Some(Role::Unstarted) && state.member.is_some() == knows_members;
@@ -63,7 +72,7 @@ pub async fn collect(transport: &dyn Transport, observed: &Observed, request: Re
     let peer_urls = rows.iter().flat_map(|state| &state.member).flat_map(|member| &member.peer_urls);
     let peer_ports: BTreeSet<u16> = peer_urls.filter_map(|url| Some(parse_url(url)?.port)).collect();
     let began = transport.now();
-    let sampler = Sampler { transport, request, began, peer_ports: peer_ports.into_iter().collect() };
+    let sampler = Sampler { cluster, transport, request, began, peer_ports: peer_ports.into_iter().collect() };
     // Connecting and logging in must not count as the latency of a probe.
     let first = rows.iter().map(async |state| {
         let (scrape, _) = tokio::join!(sampler.scrape(state), sampler.perform(etcd(state, EtcdOp::Status), TIMEOUT));
@@ -103,6 +112,8 @@ struct Series {
     probes: Vec<Probe>,
     reply: Option<Reply>,
     error: Option<CallError>,
+    /// The members that have reported their status.
+    responders: BTreeSet<Id>,
 }
 
 impl Sampler<'_> {
@@ -114,12 +125,21 @@ impl Sampler<'_> {
         self.transport.now().duration_since(since).unsigned_abs()
     }
 
+    /// An HTTP ping opens a new connection, which a load balancer may send to another member. At a URL that is not the
+    /// member's own, a request on the existing gRPC connection replaces it.
+    fn ping(&self, state: &MemberState) -> CallTarget {
+        let owner = self.cluster.host_of_url(&state.endpoint).map(|host| &host.name);
+        let is_own = state.member.as_ref().is_none_or(|member| member.client_urls.contains(&state.endpoint))
+            || owner.is_some() && owner == state.host.as_ref();
+        if is_own { CallTarget::Http(HttpRequest::get(&state.endpoint, PING)) } else { etcd(state, EtcdOp::MemberList) }
+    }
+
     /// The samples of one member, and its last status.
     async fn member(&self, state: &MemberState, before: Option<Scrape>) -> (MemberSamples, Option<EndpointStatus>) {
         let learner = state.role == Some(Role::Learner);
         let window = async {
             let (pings, statuses, reads) = tokio::join!(
-                self.probe(CallTarget::Http(HttpRequest::get(&state.endpoint, PING))),
+                self.probe(self.ping(state)),
                 self.probe(etcd(state, EtcdOp::Status)),
                 // A learner rejects linearizable reads.
                 async {
@@ -130,10 +150,16 @@ impl Sampler<'_> {
             let (after, peer_port) = tokio::join!(self.scrape(state), peer_port);
             (pings, statuses, reads, after, peer_port)
         };
-        let ((pings, statuses, reads, after, peer_port_responds), (on_host, events)) =
+        let ((mut pings, mut statuses, mut reads, after, peer_port_responds), (on_host, events)) =
             tokio::join!(window, self.host(state));
+        let other = state.id().and_then(|own| Some((own, *statuses.responders.iter().find(|id| **id != own)?)));
+        let wrong_member = other.map(|(own, other)| DialError::wrong_member(own, other).message);
+        if wrong_member.is_some() {
+            (pings, statuses, reads) = Default::default();
+        }
         let denied = reads.error.filter(|error| error.fault == Fault::Auth && !has_responded(&reads.probes));
-        let no_access = statuses.error.filter(|error| matches!(error.fault, Fault::Tls | Fault::Dns));
+        let no_access =
+            statuses.error.filter(|error| state.is_out_of_reach || matches!(error.fault, Fault::Tls | Fault::Dns));
         let no_ss = on_host.as_ref().is_ok_and(|host| !host.lists_connections);
         let gaps = [
             (Source::Metrics, after.as_ref().err().cloned()),
@@ -160,14 +186,14 @@ impl Sampler<'_> {
             peer_port_responds,
             on_host: on_host.ok(),
             events: events.ok(),
-            no_access: no_access.map(|error| error.message),
+            no_access: no_access.map(|error| error.message).or(wrong_member),
             gaps: gaps.into_iter().filter_map(|(source, reason)| Some((source, reason?))).collect(),
         };
         (samples, status)
     }
 
     async fn scrape(&self, state: &MemberState) -> Result<Scrape, String> {
-        match self.perform(CallTarget::Http(HttpRequest::get(&state.endpoint, "/metrics")), METRICS_TIMEOUT).await {
+        match self.perform(CallTarget::Http(HttpRequest::metrics(&state.endpoint, state.id())), METRICS_TIMEOUT).await {
             Ok(Reply::Http(response)) if response.status == 200 => {
                 Ok(Scrape { at: self.elapsed(self.began).as_secs_f64(), metrics: Metrics::parse(&response.body) })
             }
@@ -193,6 +219,9 @@ impl Sampler<'_> {
                 Err(_) => Outcome::Failed,
             };
             series.probes.push(Probe { ms, outcome });
+            if let Ok(Reply::Etcd(EtcdResponse::Status(status))) = &reply {
+                series.responders.insert(Id(status.member_id));
+            }
             match reply {
                 Ok(reply) => series.reply = Some(reply),
                 Err(error) => series.error = Some(error),

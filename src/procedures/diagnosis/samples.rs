@@ -46,7 +46,7 @@ pub struct MemberSamples {
     pub peer_port_responds: bool,
     pub on_host: Option<HostSample>,
     pub events: Option<Vec<Event>>,
-    /// Why this machine cannot connect to the member, if TLS or DNS is the reason.
+    /// Why this machine cannot connect to the member, if the member is not at fault.
     #[serde(skip)]
     pub no_access: Option<String>,
     /// What could not be sampled, and why.

@@ -131,7 +131,9 @@ impl Borrowed {
         let chain = encode_pem(&certificate.certificates).into_bytes();
         let certificate = CopiedFile::new(CERTIFICATE, vec![format!("{host}:{}", certificate.path)], chain);
         let key = CopiedFile::new(KEY, vec![format!("{host}:{key_path}")], key);
-        if Tls::load(&TlsFiles { ca: None, cert: Some(certificate.path()), key: Some(key.path()) }).is_err() {
+        if Tls::load(&TlsFiles { ca: None, cert: Some(certificate.path()), key: Some(key.path()), server_name: None })
+            .is_err()
+        {
             return false;
         }
         draft.tls.cert = Some(self.keep(host, certificate));
@@ -146,7 +148,7 @@ impl Borrowed {
             let comment = "No CA was found, so tls.ca lists the server certificates. Update it when they change.";
             draft.comments.push(comment.to_owned());
         }
-        let TlsFiles { ca, cert, key } = &mut draft.tls;
+        let TlsFiles { ca, cert, key, .. } = &mut draft.tls;
         let paths: Vec<&mut PathBuf> = [ca, cert, key].into_iter().flatten().collect();
         // The operator may have entered other files.
         self.files.retain(|file| paths.iter().any(|path| **path == file.path()));

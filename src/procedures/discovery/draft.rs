@@ -81,11 +81,11 @@ impl ClusterDraft {
             line("api", "ssh".to_owned());
         }
         let path = |path: &Path| path.display().to_string();
-        let TlsFiles { ca, cert, key } = &self.tls;
+        let TlsFiles { ca, cert, key, server_name } = &self.tls;
         let files = [("ca", ca), ("cert", cert), ("key", key)];
         let files = files.map(|(name, file)| Some((name, path(file.as_ref()?))));
-        if files.iter().any(Option::is_some) {
-            line("tls", map(files));
+        if self.tls != TlsFiles::default() {
+            line("tls", map(files.into_iter().chain([server_name.clone().map(|name| ("server_name", name))])));
         }
         if let Some(user) = &self.auth.user {
             let file = self.auth.password_file.as_ref();

@@ -1,5 +1,7 @@
 //! Gives each member a URL and a route that work from this machine.
 
+use std::collections::BTreeSet;
+
 use futures_util::future::join_all;
 
 use super::Seed;
@@ -11,7 +13,7 @@ use super::tls_search::Search;
 use super::{Connect, DiscoveryError};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
-use crate::cluster::observed::{CauseKind, MemberState, Observed, Symptom};
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -97,6 +99,10 @@ pub(super) async fn resolve_on_seed(
 pub(crate) struct Routes {
     /// By the host's name in the inventory.
     changed: Vec<(String, Access)>,
+    /// URLs that are the only route to some member, and that may be load balancers.
+    shared: BTreeSet<String>,
+    /// The hosts of members that have no route of their own.
+    unrouted: Vec<String>,
     /// Members whose port is closed, and whose host does not allow a tunnel.
     pub(crate) blocked: Vec<String>,
 }
@@ -113,6 +119,8 @@ enum Outcome {
     Unchanged,
     Changed(Access),
     Blocked,
+    /// The member responds only at a URL that may be a load balancer.
+    Shared(String),
 }
 
 impl Survey<'_> {
@@ -142,7 +150,12 @@ impl Survey<'_> {
         let outcomes = join_all(lost.iter().map(|(one, state)| self.outcome(draft, one, state, &policy))).await;
         let mut routes = Routes::default();
         for ((one, _), outcome) in lost.iter().zip(outcomes) {
-            match outcome? {
+            let outcome = outcome?;
+            if !matches!(outcome, Outcome::Changed(_)) {
+                routes.unrouted.push(one.name.clone());
+            }
+            match outcome {
+                Outcome::Shared(url) => drop(routes.shared.insert(url)),
                 Outcome::Unchanged => {}
                 Outcome::Changed(access) => routes.changed.push((one.name.clone(), access)),
                 Outcome::Blocked => routes.blocked.push(one.name.clone()),
@@ -186,6 +199,11 @@ impl Survey<'_> {
                 }
             }
         }
+        // With a URL for each member, as with port forwards, none of them is a load balancer.
+        let has_url_for_each = self.observed.members.iter().all(|other| other.standing != MemberHealth::Unreachable);
+        if access.is_none() && responded.is_some() && !has_url_for_each && !draft.through_ssh {
+            return Ok(Outcome::Shared(state.endpoint.clone()));
+        }
         // Several hosts cannot share a loopback URL, and on this machine it would lead to another etcd.
         let fallback = || Access { url: known.on_loopback(&picked).url(), through_ssh: true };
         let access =
@@ -210,31 +228,42 @@ impl Survey<'_> {
 impl Routes {
     /// Writes the routes into the draft's hosts and endpoints.
     pub(crate) fn apply(&self, draft: &mut ClusterDraft, found: &[FoundHost], policy: &UrlPolicy) {
-        if self.changed.is_empty() {
+        if self.changed.is_empty() && self.shared.is_empty() {
             return;
         }
-        let mut endpoints = Vec::new();
+        let mut endpoints: Vec<String> = self.shared.iter().cloned().collect();
         for (one, member) in found.iter().filter_map(|one| Some((one, one.member.as_ref()?))) {
+            if !self.shared.is_empty() && self.unrouted.contains(&one.name) {
+                let keys = &mut find_or_add_host(draft, &one.name).keys;
+                keys.retain(|(key, _)| !matches!(*key, "client_url" | "peer_url"));
+                keys.extend(member.peer_urls.first().map(|url| ("peer_url", url.clone())));
+                continue;
+            }
             let Some((_, access)) = self.changed.iter().find(|(name, _)| *name == one.name) else {
                 endpoints.extend(policy.pick(&member.client_urls).map(|url| url.trim_end_matches('/').to_owned()));
                 continue;
             };
             endpoints.push(access.url.clone());
-            let place = draft.hosts.iter().position(|line| line.name == one.name).unwrap_or_else(|| {
-                draft.hosts.push(HostLine { name: one.name.clone(), ..HostLine::default() });
-                draft.hosts.len() - 1
-            });
-            let keys = &mut draft.hosts[place].keys;
+            let needs_tunnel = access.through_ssh != draft.through_ssh;
+            let keys = &mut find_or_add_host(draft, &one.name).keys;
             keys.retain(|(key, _)| *key != "client_url");
             keys.push(("client_url", access.url.clone()));
             if one.name != member.name {
                 // The client URL no longer links the host to its member.
                 keys.extend(member.peer_urls.first().map(|url| ("peer_url", url.clone())));
             }
-            if access.through_ssh != draft.through_ssh {
+            if needs_tunnel {
                 keys.push(("api", "ssh".to_owned()));
             }
         }
         draft.endpoints = endpoints;
     }
+}
+
+fn find_or_add_host<'d>(draft: &'d mut ClusterDraft, name: &str) -> &'d mut HostLine {
+    let index = draft.hosts.iter().position(|line| line.name == name).unwrap_or_else(|| {
+        draft.hosts.push(HostLine { name: name.to_owned(), ..HostLine::default() });
+        draft.hosts.len() - 1
+    });
+    &mut draft.hosts[index]
 }

@@ -18,6 +18,7 @@ mod moved;
 mod names;
 mod no_quorum;
 mod proxy;
+mod reach;
 pub(super) mod separate;
 mod sides;
 pub(crate) mod space;

@@ -11,7 +11,7 @@ use crate::op::comparison::{host_or_endpoint, is_started_voter};
 fn healthy_voters(observed: &Observed) -> Vec<String> {
     let members = observed.members.iter();
     members
-        .filter(|state| is_started_voter(state) && state.standing == MemberHealth::Healthy)
+        .filter(|state| is_started_voter(state) && (state.standing == MemberHealth::Healthy || state.is_up_for_peers()))
         .map(host_or_endpoint)
         .collect()
 }

@@ -3,7 +3,7 @@
 use super::verdict::{ClusterVerdict, Health, Quorum};
 use super::{risk, unchecked};
 use crate::cluster::model::quorum_size;
-use crate::cluster::observed::{CauseKind, MemberHealth, Observed};
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Observed};
 use crate::findings::problem::Code;
 
 const DENIED: &str = "etcd denied access";
@@ -14,21 +14,27 @@ pub fn sentence(cluster: &str, observed: &Observed) -> String {
         return format!("The state of {cluster} is unknown: no member responds.");
     }
     let model = observed.model();
-    let (voters, healthy) = (model.voter_count(), model.healthy_voters());
+    let (voters, healthy) = (model.voter_count(), count_up(observed));
+    let has_quorum = model.has_quorum() || observed.quorum_verified;
     let quorum =
         Quorum { voters, healthy, needed: quorum_size(voters), tolerates: healthy.saturating_sub(quorum_size(voters)) };
     if is_healthy(observed) {
         return format!("{cluster} is healthy: {}.", members_up(observed, quorum));
     }
-    if let Some(alarm) = alarm(observed).filter(|_| model.has_quorum()) {
+    if let Some(alarm) = alarm(observed).filter(|_| has_quorum) {
         return format!("{cluster} refuses all writes (alarm {alarm}): {}.", members_up(observed, quorum));
     }
-    let verdict = match (is_unverified(observed), model.has_quorum()) {
+    let verdict = match (is_unverified(observed), has_quorum) {
         (true, _) => ClusterVerdict::Unknown,
         (false, true) => ClusterVerdict::Degraded,
         (false, false) => ClusterVerdict::NoQuorum,
     };
     format!("{cluster} {}: {}.", predicate(verdict), counts(observed, verdict, quorum))
+}
+
+fn count_up(observed: &Observed) -> usize {
+    let voters = observed.members.iter().filter(|state| state.is_voter());
+    voters.filter(|state| state.standing == MemberHealth::Healthy || state.is_up_for_peers()).count()
 }
 
 fn alarm(observed: &Observed) -> Option<&String> {
@@ -68,6 +74,7 @@ pub fn headline(health: &Health, observed: &Observed) -> (String, String) {
     let counts = counts(observed, health.verdict, health.quorum);
     let counts = match health.verdict {
         ClusterVerdict::Unknown if health.has(Code::AuthenticationFailed) => DENIED.to_owned(),
+        _ if observed.out_of_reach().any(MemberState::is_voter) => counts,
         ClusterVerdict::Healthy | ClusterVerdict::Degraded if !risk::is_tolerance_verified(health, observed) => {
             format!("{counts} (unverified)")
         }
@@ -80,7 +87,7 @@ pub fn headline(health: &Health, observed: &Observed) -> (String, String) {
 pub fn is_healthy(observed: &Observed) -> bool {
     let model = observed.model();
     observed.member_list_known
-        && model.healthy_voters() == model.voter_count()
+        && count_up(observed) == model.voter_count()
         && !is_unverified(observed)
         && alarm(observed).is_none()
 }
@@ -99,6 +106,7 @@ pub const fn predicate(verdict: ClusterVerdict) -> &'static str {
 pub fn counts(observed: &Observed, verdict: ClusterVerdict, quorum: Quorum) -> String {
     let up = members_up(observed, quorum);
     match verdict {
+        ClusterVerdict::Healthy | ClusterVerdict::Degraded if observed.out_of_reach().any(MemberState::is_voter) => up,
         ClusterVerdict::Healthy | ClusterVerdict::Degraded => format!("{up}, can lose {}", quorum.tolerates),
         ClusterVerdict::NoQuorum => {
             // Without a leader no member is healthy, but those that run still count towards a new quorum.
@@ -123,7 +131,11 @@ pub fn members_up(observed: &Observed, quorum: Quorum) -> String {
     let has_learners = observed.members.iter().filter_map(|state| state.member.as_ref()).any(|member| member.learner);
     let noun = if has_learners { "voter" } else { "member" };
     let plural = if quorum.voters == 1 { "" } else { "s" };
-    format!("{} of {} {noun}{plural} up", quorum.healthy, quorum.voters)
+    let out_of_reach = match observed.out_of_reach().filter(|state| state.is_voter()).count() {
+        0 => String::new(),
+        count => format!(" ({count} unreachable from here)"),
+    };
+    format!("{} of {} {noun}{plural} up{out_of_reach}", quorum.healthy, quorum.voters)
 }
 
 #[cfg(test)]

@@ -159,7 +159,7 @@ pub struct Circumstances {
 /// Judges what etcd reports. The report has only problems, and `examine` completes it.
 pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstances) -> Health {
     let quorum = count(evidence, cluster, around);
-    let verdict = decide(evidence, quorum);
+    let verdict = decide(evidence, cluster, quorum);
     let mut report = Report::default();
     report.add(problems::all(evidence, cluster, (verdict, quorum), around));
     if let Some(reason) = &evidence.login_failure {
@@ -219,16 +219,17 @@ fn count(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstances) ->
     let guess = || cluster.hosts.iter().filter(|host| host.client_url.is_some()).count();
     let voters_count =
         if evidence.observed.member_list_known { rows } else { around.voters.unwrap_or_else(|| rows.max(guess())) };
-    let healthy = voters(evidence).filter(|state| state.standing == MemberHealth::Healthy).count();
+    let healthy =
+        voters(evidence).filter(|state| state.standing == MemberHealth::Healthy || state.is_up_for_peers()).count();
     let needed = if voters_count == 0 { 0 } else { quorum_size(voters_count) };
     Quorum { voters: voters_count, healthy, needed, tolerates: healthy.saturating_sub(needed) }
 }
 
-fn decide(evidence: &Evidence, quorum: Quorum) -> ClusterVerdict {
+fn decide(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quorum) -> ClusterVerdict {
     let observed = &evidence.observed;
     let enough_claim = quorum.voters > 0 && quorum.healthy >= quorum.needed;
     if observed.quorum_verified || enough_claim && reads_were_denied(evidence) {
-        return if impaired(evidence, quorum) { ClusterVerdict::Degraded } else { ClusterVerdict::Healthy };
+        return if impaired(evidence, cluster, quorum) { ClusterVerdict::Degraded } else { ClusterVerdict::Healthy };
     }
     let stopped = voters(evidence).filter(|state| cannot_vote(evidence, state)).count();
     // Too many members are known to be down for the others to form a majority, even if they still report a leader.
@@ -283,13 +284,19 @@ pub(super) fn count_stopped_voters(evidence: &Evidence) -> usize {
     voters(evidence).filter(is_stopped).count()
 }
 
-fn impaired(evidence: &Evidence, quorum: Quorum) -> bool {
+/// Whether the member runs and is not expected to be reachable, as behind a load balancer.
+pub fn is_unlisted_and_up(cluster: &ClusterConfig, state: &MemberState) -> bool {
+    state.is_up_for_peers() && !cluster.lists_url(&state.endpoint)
+}
+
+fn impaired(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quorum) -> bool {
     let observed = &evidence.observed;
     let refuses = !evidence.alarms.is_empty() || problems::space::is_full(evidence) || writes::has_failed(evidence);
     let behind = voters(evidence).any(|state| problems::lag(evidence, state).is_some());
     // Without a member list, endpoints that only demand a login do not count as unhealthy members.
     let unhealthy = voters(evidence).any(|state| {
         state.standing != MemberHealth::Healthy
+            && !is_unlisted_and_up(cluster, state)
             && (observed.member_list_known || state.cause.as_ref().is_none_or(|cause| cause.kind != CauseKind::Auth))
     });
     let unstarted = voters(evidence).any(|state| state.role == Some(Role::Unstarted));

@@ -164,8 +164,14 @@ pub(super) fn apply_tls_files(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> 
     let ca = given(&inputs.flags.cacert, "--cacert", ["ETCDOPS_CACERT", "ETCDCTL_CACERT"]);
     let cert = given(&inputs.flags.cert, "--cert", ["ETCDOPS_CERT", "ETCDCTL_CERT"]);
     let key = given(&inputs.flags.key, "--key", ["ETCDOPS_KEY", "ETCDCTL_KEY"]);
+    if let Some(name) = &inputs.flags.tls_server_name {
+        let origin = Origin::Flag("--tls-server-name");
+        address::server_name(name).map_err(|error| invalid_address_error(&origin, error))?;
+        entry.origins.set("tls.server_name", origin);
+    }
     let own = entry.config.hosts.iter_mut().filter_map(|host| host.tls.as_mut());
     for files in own.chain([&mut entry.config.tls]) {
+        files.server_name = inputs.flags.tls_server_name.clone().or(files.server_name.take());
         for (slot, given) in [(&mut files.ca, &ca), (&mut files.cert, &cert), (&mut files.key, &key)] {
             if let Some((path, _)) = given {
                 *slot = Some(path.clone());

@@ -74,7 +74,7 @@ impl Condition for ClusterIs {
     }
 
     fn evaluate_on_model(&self, _context: &StepContext<'_>, model: &Model) -> Option<Verdict> {
-        if model.has_quorum() {
+        if model.has_quorum() || model.has_unobserved_quorum && !model.out_of_reach.is_empty() {
             return None;
         }
         Some(refuse(model.quorum_summary(), RECOVER))

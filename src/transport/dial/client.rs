@@ -1,6 +1,7 @@
 //! HTTP clients. reqwest makes its connections itself: to the same addresses, through the same ssh and with the same certificates as
 //! gRPC.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use reqwest::Client;
@@ -19,6 +20,23 @@ impl Dialer {
         self.route_to(target) == Route::Auto
     }
 
+    /// reqwest takes SNI from the URL. An IP address is never sent as SNI, and would change the destination.
+    fn request_host<'a>(&'a self, target: &'a Address) -> &'a str {
+        let name = self.tls_for(target).server_name(&target.host);
+        if target.is_https && name.parse::<IpAddr>().is_err() { name } else { &target.host }
+    }
+
+    /// The form of `url` that [`Self::client`] needs.
+    pub fn request_url(&self, url: &str, target: &Address) -> String {
+        let host = self.request_host(target);
+        let rewrite = || {
+            let mut url = url::Url::parse(url).ok().filter(|_| host != target.host)?;
+            url.set_host(Some(host)).ok()?;
+            Some(url.into())
+        };
+        rewrite().unwrap_or_else(|| url.to_owned())
+    }
+
     /// An HTTP client for this port only. `first`: for the direct connection, if ssh is tried after it.
     pub async fn client(&self, target: &Address, first: bool, notes: &SharedNotes) -> Result<Client, DialError> {
         let builder = Client::builder()
@@ -32,7 +50,7 @@ impl Dialer {
             Some(hosts) if !first && self.route_to(target) != Route::Direct => {
                 builder.unix_socket(forward_through_ssh(hosts, target, notes).await?.socket)
             }
-            _ => builder.resolve_to_addrs(&target.host, &resolve(target, notes).await?),
+            _ => builder.resolve_to_addrs(self.request_host(target), &resolve(target, notes).await?),
         };
         let unusable = |error: &dyn std::fmt::Display| DialError::new(Fault::Tls, error.to_string());
         let config = if target.is_https {

@@ -1,5 +1,6 @@
 //! Hosts whose certificates or route differ from their cluster's.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Dialer;
@@ -19,19 +20,25 @@ impl Dialer {
     /// A dialer for a cluster and the hosts in its inventory. Reads the certificate files.
     pub fn of_cluster(cluster: &ClusterConfig, hosts: Option<Arc<Hosts>>) -> Result<Self, TlsError> {
         let mut dialer = Self::new(Tls::load(&cluster.tls)?, cluster.route, hosts);
-        for host in &cluster.hosts {
-            let tls = host.tls.as_ref().map(Tls::load).transpose()?.map(Arc::new);
-            let urls = [&host.client_url, &host.peer_url].into_iter().flatten();
-            for target in urls.filter_map(|url| target_of(url).ok()) {
-                let tls = if target.is_host_loopback() && cluster.route_to(host) == Route::Ssh {
-                    Some(Arc::new(Tls::load(cluster.tls_for(host))?.on_loopback()))
-                } else {
-                    tls.clone()
-                };
-                if tls.is_some() || host.route.is_some() {
-                    dialer.host_settings.insert(target.host_and_port(), HostSettings { tls, route: host.route });
-                }
-            }
+        let of_hosts = cluster.hosts.iter().flat_map(|host| [&host.client_url, &host.peer_url]).flatten();
+        for url in cluster.endpoints.iter().chain(of_hosts).collect::<BTreeSet<_>>() {
+            let Ok(target) = target_of(url) else { continue };
+            let host = cluster.host_of_url(url);
+            let files = host.map_or(&cluster.tls, |host| cluster.tls_for(host));
+            // The URLs that members advertise have their own names.
+            let has_own_name = files.server_name != cluster.tls.server_name
+                && host.is_some_and(|host| host.client_url.as_ref() == Some(url));
+            let server_name = files.server_name.clone().filter(|_| has_own_name || cluster.endpoints.contains(url));
+            let on_loopback =
+                host.is_some_and(|host| target.is_host_loopback() && cluster.route_to(host) == Route::Ssh);
+            let tls = if on_loopback || server_name.is_some() || *files != cluster.tls {
+                let tls = Tls::load(files)?.with_server_name(server_name);
+                Some(Arc::new(if on_loopback { tls.on_loopback() } else { tls }))
+            } else {
+                None
+            };
+            let route = host.and_then(|host| host.route);
+            dialer.host_settings.insert(target.host_and_port(), HostSettings { tls, route });
         }
         Ok(dialer)
     }

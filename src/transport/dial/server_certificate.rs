@@ -34,7 +34,7 @@ impl Dialer {
     /// Why a client with the cluster's certificates would reject the port now, if TLS is the reason.
     pub async fn rejection_reason(&self, url: &str, host: &str) -> Option<String> {
         let target = target_of(url).ok()?;
-        let name = ServerName::try_from(target.host.clone()).ok()?;
+        let name = ServerName::try_from(self.tls_for(&target).server_name(&target.host).to_owned()).ok()?;
         let tls = self.tls_for(&target);
         let config = Arc::new(tls.forgetful().ok()?);
         let attempt = async {
@@ -64,7 +64,8 @@ impl Dialer {
     async fn handshake(&self, target: &Address, host: &str) -> Result<CertificateDer<'static>, DialError> {
         let socket = self.open_socket(target, host).await?;
         let wrong = |error: &dyn std::fmt::Display| DialError::new(Fault::Tls, error.to_string());
-        let name = ServerName::try_from(target.host.clone()).map_err(|error| wrong(&error))?;
+        let name = ServerName::try_from(self.tls_for(target).server_name(&target.host).to_owned())
+            .map_err(|error| wrong(&error))?;
         let provider = Arc::new(crate::cluster::certificate::algorithms::provider());
         let observed = Arc::new(RecordingVerifier { provider, certificate: Mutex::default() });
         let config = ClientConfig::builder()

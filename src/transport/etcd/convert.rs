@@ -79,6 +79,7 @@ pub(super) fn count(response: &GetResponse) -> EtcdResponse {
 
 pub(super) fn hash(response: &HashKvResponse) -> EtcdResponse {
     EtcdResponse::Hash {
+        member: Some(header(response.header()).1).filter(|id| *id != 0).map(Id),
         hash: response.hash(),
         revision: header(response.header()).2,
         compacted: unsigned(response.compact_version()),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use etcd_client::{
     AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, Compare, CompareOp, DowngradeOptions, Error,
-    GetOptions, Member, MemberAddOptions, Txn, TxnOp,
+    GetOptions, Member, MemberAddOptions, StatusResponse, Txn, TxnOp,
 };
 
 use super::convert::{self, signed, unsigned};
@@ -13,6 +13,7 @@ use super::{errors, keys, snapshot};
 use crate::cluster::member::Id;
 use crate::op::etcd::TEST_WRITE_BYTES;
 use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
+use crate::transport::target::DialError;
 
 /// The key of the linearizable read: etcdctl reads the same one, so the permissions that it needs are known.
 const PROBE_KEY: &str = "health";
@@ -79,7 +80,7 @@ async fn send(link: &Link, op: &EtcdOp, watch: &dyn ProgressSink) -> Result<Etcd
             })?;
             Box::pin(disarm(client, alarm, *member)).await?
         }
-        EtcdOp::Defragment => Box::pin(defragment(client)).await?,
+        EtcdOp::Defragment { member } => Box::pin(defragment(link, *member, op.description())).await?,
         EtcdOp::Compact { revision } => {
             done(client.compact(signed(*revision), Some(CompactionOptions::new().with_physical())).await?)
         }
@@ -125,11 +126,21 @@ async fn disarm(client: &mut Client, alarm: AlarmType, member: Option<Id>) -> Re
     Ok(EtcdResponse::Done)
 }
 
-async fn defragment(client: &mut Client) -> Result<EtcdResponse, Error> {
-    let before = client.status().await?.db_size();
+/// etcd's response has no header, so the status before and after it identifies the member.
+async fn defragment(link: &Link, member: Option<Id>, what: &str) -> Result<EtcdResponse, RpcError> {
+    let read_size = |status: StatusResponse| {
+        let found = Id(convert::header(status.header()).1);
+        match member.filter(|expected| *expected != found) {
+            Some(expected) => {
+                Err(RpcError::Call(DialError::wrong_member(expected, found).in_call(what, &link.endpoint)))
+            }
+            None => Ok(unsigned(status.db_size())),
+        }
+    };
+    let mut client = link.client.clone();
+    let before = read_size(client.status().await?)?;
     client.defragment().await?;
-    let after = client.status().await?.db_size();
-    Ok(EtcdResponse::Defragmented { before: unsigned(before), after: unsigned(after) })
+    Ok(EtcdResponse::Defragmented { before, after: read_size(client.status().await?)? })
 }
 
 async fn downgrade(client: &Client, options: DowngradeOptions) -> Result<EtcdResponse, Error> {

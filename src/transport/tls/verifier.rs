@@ -21,6 +21,8 @@ pub(super) struct Verifier {
     pub(super) roots: Vec<CertificateDer<'static>>,
     /// The connection is tunneled to the loopback interface of a host.
     pub(super) on_loopback: bool,
+    /// Replaces the name of the connection.
+    pub(super) server_name: Option<ServerName<'static>>,
 }
 
 impl Verifier {
@@ -29,10 +31,11 @@ impl Verifier {
         let mut store = RootCertStore::empty();
         store.add_parsable_certificates(roots.iter().cloned());
         let web = WebPkiServerVerifier::builder(Arc::new(store)).build().ok()?;
-        Some(Self { web, roots, on_loopback: false })
+        Some(Self { web, roots, on_loopback: false, server_name: None })
     }
 
     fn check_name(&self, certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> Result<(), Error> {
+        let name = self.server_name.as_ref().unwrap_or(name);
         let is_local = || self.on_loopback && LOOPBACK_NAMES.iter().any(|own| path::is_valid_for(certificate, own));
         if path::is_valid_for(certificate, &name.to_str()) || is_local() {
             return Ok(());

@@ -34,6 +34,7 @@ fn member(state: &MemberState) -> Value {
         "revision": state.revision,
         "alarms": state.alarms,
         "cause": state.cause.as_ref().map(cause),
+        "connected_peers": state.connected_peers,
     })
 }
 
@@ -50,6 +51,7 @@ fn listed_member(state: &MemberState) -> Value {
         "endpoint": state.endpoint,
         "version": state.version,
         "cause": state.cause.as_ref().map(cause),
+        "connected_peers": state.connected_peers,
     })
 }
 

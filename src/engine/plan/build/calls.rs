@@ -79,6 +79,7 @@ impl Builder<'_> {
             let call = self.plan_call(step, path, host.as_deref(), named, (action.as_ref(), scope))?;
             self.check_guards(path, host.as_deref(), &call.guard)?;
             self.check_majority(action.as_ref(), host.as_deref(), path);
+            self.note_required_members(action.as_ref());
             planned.calls.push(call);
             actions.push((action, host));
         }

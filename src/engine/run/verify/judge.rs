@@ -237,6 +237,10 @@ impl<'p> ExpectedState<'p> {
             return Some(broken(SETTLE_GRACE, format!("{name} is not a member.")));
         };
         let is_started = self.started.contains(&name);
+        // A load balancer may lead to another member than it did during planning.
+        if state.is_up_for_peers() && !is_started && !self.model.out_of_reach.is_empty() {
+            return None;
+        }
         if state.standing != MemberHealth::Healthy {
             let may_be_loading = is_started && state.symptom() != Some(Symptom::ConnectionRefused);
             let cause = state.cause.as_ref().map(|cause| format!(" ({})", cause.message)).unwrap_or_default();

@@ -139,6 +139,7 @@ pub static MEMBER: &[Field] = &[
     field("client_urls", TEXTS, "The client URLs in the member list."),
     field("learner", Type::Bool, "Whether the member is a learner."),
     field("up", Type::Bool, "Whether the member is running and part of the cluster."),
+    field("down", Type::Bool, "The opposite of `up`, but false if only this machine cannot reach the member."),
     field("leads", Type::Bool, "Whether the member was the leader during planning."),
     field("version", Type::Text, "The member's etcd version, or none."),
     field("endpoint", Type::Text, "The client URL that etcdops queried, or none."),

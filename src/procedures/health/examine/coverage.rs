@@ -100,6 +100,9 @@ fn on_members(check: Check, evidence: &Evidence, outcome: &dyn Fn(&MemberState) 
             // An unhealthy member has a problem, which may be reported for the cluster as a whole.
             _ if check == Check::Members && state.standing != MemberHealth::Healthy => return None,
             (true, _) => outcome(state),
+            (false, _) if state.is_out_of_reach => {
+                Outcome::NotChecked(Gap::Unavailable("unreachable from here".to_owned()))
+            }
             (false, true) => Outcome::NotChecked(denied()),
             (false, false) => Outcome::NotChecked(silent()),
         };

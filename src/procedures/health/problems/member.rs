@@ -5,7 +5,7 @@ use super::cluster_wide::has_no_names;
 use super::groups::{Fault, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
-use super::{is_ssh_down, lag, losses, lost_host, moved, no_quorum, separate};
+use super::{is_ssh_down, lag, losses, lost_host, moved, no_quorum, reach, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role, Symptom};
@@ -113,7 +113,8 @@ pub(super) fn member(
     let code = code(member_state, reason);
     let hint = remedy(evidence, member_state, explanation, (verdict, quorum));
     let hint = if verdict == ClusterVerdict::NoQuorum { no_quorum::without_quorum(&hint) } else { hint };
-    Some(Fault { severity, code, reason, state: state(code, member_state), text, detail, hint })
+    let fault = Fault { severity, code, reason, state: state(code, member_state), text, detail, hint };
+    Some(reach::add_peer_report(cluster, member_state, fault))
 }
 
 /// The state of a member with this problem, in a word or two.
@@ -239,8 +240,15 @@ fn remedy(
         return Hint::text("Check the power and network of {host}.").line(last);
     }
     match cause {
+        Some(CauseKind::Dns) if state.host.is_none() && state.connected_peers.as_ref().is_some_and(Vec::is_empty) => {
+            check_log_hint(state)
+        }
         Some(CauseKind::Dns) => {
             Hint::when("Check the host name in {endpoint} and DNS on this machine, then run", etcdops("config check"))
+        }
+        Some(CauseKind::Tls) if state.symptom() == Some(Symptom::NameMismatch) => {
+            Hint::text("Use a name from the certificate in the URL, in --tls-server-name or in `tls.server_name`.")
+                .line(where_configured())
         }
         Some(CauseKind::Tls) => {
             Hint::when("Check --cacert, --cert and --key. To see where they are set", etcdops("config show"))
@@ -298,7 +306,11 @@ fn hint_if_running(evidence: &Evidence, state: &MemberState) -> Option<Hint> {
     }
     let runs = match evidence.service_of(state) {
         Some(service) => service.active == "active",
-        None => state.version.is_some(),
+        None => {
+            state.version.is_some()
+                || state.is_out_of_reach
+                || state.has_connected_peers() && !is_ssh_down(evidence, state)
+        }
     };
     if !runs {
         return None;

@@ -85,6 +85,11 @@ impl Action for AlarmDisarm {
             .then(|| "etcd accepts requests again, even if members hold different data".to_owned())
     }
 
+    /// Only a member itself can show that the cause of its alarm is gone.
+    fn required_members<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberState> {
+        self.members(observed).into_iter().flatten().filter(|state| state.is_out_of_reach).collect()
+    }
+
     fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let members = self.members(observations.cluster()?)?;
         let has = |alarms: &Vec<String>| alarms.iter().any(|alarm| alarm == self.alarm.name());

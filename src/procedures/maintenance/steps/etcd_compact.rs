@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::etcd_defragment::{largest, rewrite_timeout};
-use crate::cluster::observed::Observed;
+use crate::cluster::observed::{MemberState, Observed};
 use crate::findings::Change;
 use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Observations, Reply};
 use crate::step::{Action, ActionKind, Probe, StepContext, membership, not_yet, observation};
@@ -34,6 +34,10 @@ impl Action for EtcdCompact {
 
     fn needs_root_role(&self, observed: &Observed) -> bool {
         observed.restricts_maintenance()
+    }
+
+    fn required_members<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberState> {
+        self.member.iter().filter_map(|name| observation::find_member(observed, name).ok()?).collect()
     }
 
     fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {

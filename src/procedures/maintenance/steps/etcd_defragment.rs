@@ -45,6 +45,10 @@ impl Action for EtcdDefragment {
         true
     }
 
+    fn required_members<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberState> {
+        observation::find_member(observed, &self.member).into_iter().flatten().collect()
+    }
+
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // `describe_leftovers` reads the service if the call has failed.
         let (member, _asked) = (self.find_member(observations), self.service(context, observations));
@@ -59,7 +63,7 @@ impl Action for EtcdDefragment {
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let member = self.find_member(observations).ok()?;
         Some(Call {
-            to: CallTarget::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::Defragment },
+            to: CallTarget::Etcd { endpoint: member.endpoint.clone(), op: EtcdOp::Defragment { member: member.id() } },
             timeout: rewrite_timeout(context, member.db_size.unwrap_or_default()),
         })
     }
@@ -69,7 +73,7 @@ impl Action for EtcdDefragment {
         let endpoint = self.endpoint.clone().or_else(of_host);
         vec![context.call(CallTarget::Etcd {
             endpoint: endpoint.unwrap_or_else(|| format!("CLIENT_URL_OF_{}", self.member)),
-            op: EtcdOp::Defragment,
+            op: EtcdOp::Defragment { member: None },
         })]
     }
 

@@ -61,6 +61,13 @@ impl Action for LeaderMove {
         }
     }
 
+    fn required_members<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberState> {
+        let find = |name: &str| observation::find_member(observed, name).ok()?;
+        let leader = observed.leader.and_then(|leader| observed.by_id(leader));
+        let source = leader.filter(|_| self.to.is_some() || find(&self.away_from) == leader);
+        source.into_iter().chain(self.to.as_deref().and_then(find)).filter(|state| state.is_out_of_reach).collect()
+    }
+
     fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let observed = observations.cluster()?;
         let Some(leader) = observed.leader else {
@@ -120,7 +127,7 @@ fn new_leader(observed: &Observed, word: &str) -> Result<Id, String> {
     Ok(able.id)
 }
 
-/// The healthy voter, other than the leader, that is furthest in the log. During a CORRUPT alarm, members of the majority come first.
+/// The running voter, other than the leader, that is furthest in the log. During a CORRUPT alarm, members of the majority come first.
 fn successor<'o>(observed: &'o Observed, majority: Option<&Majority>) -> Option<&'o MemberState> {
     let is_excluded = |state: &MemberState| {
         state.member.as_ref().zip(majority).is_some_and(|(member, majority)| majority.excludes(member.id))
@@ -128,7 +135,8 @@ fn successor<'o>(observed: &'o Observed, majority: Option<&Majority>) -> Option<
     observed
         .members
         .iter()
-        .filter(|state| state.standing == MemberHealth::Healthy && state.role == Some(Role::Follower))
+        .filter(|state| state.standing == MemberHealth::Healthy || state.is_up_for_peers())
+        .filter(|state| state.is_voter() && state.role != Some(Role::Leader))
         .max_by_key(|state| (!is_excluded(state), state.raft_applied_index.or(state.raft_index)))
 }
 

@@ -1,0 +1,40 @@
+//! Refuses a plan with a step that this machine cannot carry out, because it cannot reach what the step needs.
+
+use super::Builder;
+use crate::base::humanize::and_list;
+use crate::cluster::observed::{MemberHealth, MemberState};
+use crate::engine::plan::request::Refusal;
+use crate::step::Action;
+
+const OUT_OF_REACH_HINT: &str = "list a reachable client URL for each member in --endpoints or `endpoints:`\n\
+    or connect through the hosts: set `api: ssh` in the inventory";
+
+impl Builder<'_> {
+    /// Records the unreachable members that the action needs, unless an earlier step starts or replaces them.
+    pub(super) fn note_required_members(&mut self, action: &dyn Action) {
+        for state in action.required_members(self.observed) {
+            let stays_down = self.model.members.iter().any(|member| member.id == state.id() && !member.up);
+            if state.standing == MemberHealth::Unreachable && stays_down {
+                self.unreachable_members.extend(state.id());
+            }
+        }
+    }
+
+    /// The other refusals of a plan follow from these.
+    pub(super) fn check_reach(&self) -> Vec<Refusal> {
+        let is_needed = |state: &&MemberState| state.id().is_some_and(|id| self.unreachable_members.contains(&id));
+        let refuse = |is_out_of_reach: bool, state: &str, hint: &str| {
+            let members = self.observed.members.iter().filter(is_needed);
+            let members = members.filter(|state| state.is_out_of_reach == is_out_of_reach);
+            let names: Vec<&String> = members.filter_map(|state| Some(&state.member.as_ref()?.name)).collect();
+            let verb = if names.len() == 1 { "is" } else { "are" };
+            let reason = format!("{} {verb} {state}", and_list(&names));
+            (!names.is_empty()).then(|| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) })
+        };
+        let refusals = [
+            refuse(true, "unreachable from this machine", OUT_OF_REACH_HINT),
+            refuse(false, "not responding", "etcdops health"),
+        ];
+        refusals.into_iter().flatten().collect()
+    }
+}
