@@ -19,7 +19,7 @@ facts:
   plane:
     do:
       control_plane.inspect:
-        among: "${{ cluster.hosts | selectattr('up') | list if tell and member.is_member and not member.up else [] }}"
+        among: "${{ cluster.hosts | selectattr('up') | list if tell and member.is_member and not member.up and not inventory.is_statefulset else [] }}"
         departed: "${{ [member.host] if member.host is not none else [] }}"
 let:
   # A newly installed host may not have etcd yet; or the unit was masked on purpose.
@@ -30,7 +30,8 @@ let:
   leftovers: ${{ active or with_data }}
   reachable: ${{ facts.left.all | length > 0 }}
   fences: ${{ reachable and not bare and (member.is_member or leftovers) }}
-  unfenced: ${{ member.host is not none and not reachable and member.host not in run.dead }}
+  unfenced: ${{ member.host is not none and not reachable and member.host not in run.dead and not pods }}
+  pods: ${{ inventory.is_statefulset }}
   called: ${{ member.name or member.host or member.id }}
   address: ${{ member.client_urls | join(', ') | replace('https://', '') | replace('http://', '') }}
 requires:
@@ -94,14 +95,14 @@ steps:
     when: unfenced
     do: {plan.warn: {text: "${{ member.host }} is unreachable and cannot be fenced yet."}}
   - id: no_host
-    when: member.is_member and member.host is none
+    when: member.is_member and member.host is none and not pods
     do:
       plan.warn:
         text: >-
           ${{ called }} cannot be fenced, because the inventory has no host for
           ${{ member.peer_urls | join(', ') }}.
   - id: clients
-    when: member.is_member and tell and not member.learner and address != ''
+    when: member.is_member and tell and not member.learner and address != '' and not pods
     do: {plan.next_step: {text: "Remove ${{ address }} from clients, load balancers and configuration management."}}
   - id: nodes
     for_each: facts.plane.next_steps
@@ -113,13 +114,16 @@ steps:
         text: "If ${{ member.host }} comes back, fence it"
         command: "etcdops remove-member ${{ member.host | quote }}"
   - id: unknown_host
-    when: member.is_member and member.host is none
+    when: member.is_member and member.host is none and not pods
     do:
       plan.next_step:
         text: "Move away the data directory of ${{ called }} (${{ member.peer_urls | join(', ') }}) after you disable etcd there"
         command: "systemctl disable --now etcd"
+  - id: pod
+    when: member.is_member and pods
+    do: {plan.next_step: {text: "Replace ${{ called }} or scale it away, as docs/platforms/statefulsets.md describes."}}
   - id: told
-    when: member.is_member and tell
+    when: member.is_member and tell and not pods
     do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}
   - id: result
     when: member.is_member or fences

@@ -4,11 +4,13 @@ use std::future::Future;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::base::clock;
+use crate::base::duration::Span;
 use crate::base::secret::{Secret, find_in_command, register};
 use crate::cluster::host::{ClusterConfig, Route, TlsFiles};
+use crate::cluster::inventory::address::Address;
 use crate::cluster::url_policy::{Guarded, UrlPolicy};
 use crate::observe::services;
 use crate::op::host::RunOutput;
@@ -23,6 +25,8 @@ use crate::transport::etcd::{Credentials, Etcd};
 use crate::transport::host::Hosts;
 use crate::transport::host_access::HostAccess;
 use crate::transport::http::Http;
+use crate::transport::kubernetes::{Forwards, Pods};
+use crate::transport::target::target_of;
 use crate::transport::tls::{Tls, TlsError};
 use crate::transport::trace::TracedRequest;
 use crate::transport::{FutureLogin, FutureReply, Transport, process, scrub};
@@ -33,12 +37,16 @@ const BACKSTOP: Duration = Duration::from_secs(2);
 /// The most connections that are made before they are needed.
 const MAX_EXPECTED: usize = 16;
 
+/// The old forward may be stale, and a new one may end at once because etcd does not listen.
+const MAX_FORWARD_ATTEMPTS: u32 = 3;
+
 /// The transport of every command outside tests.
 pub struct RealTransport {
     dialer: Arc<Dialer>,
     etcd: Etcd,
     http: Http,
     hosts: Option<Arc<Hosts>>,
+    pods: Option<Pods>,
     backup_store: Option<BackupStore>,
     cluster: Box<ClusterConfig>,
     records: Option<PathBuf>,
@@ -69,6 +77,7 @@ impl RealTransport {
         credentials: Option<Credentials>,
         hosts: Option<Arc<Hosts>>,
     ) -> Result<Self, TlsError> {
+        let hosts = hosts.filter(|_| cluster.statefulset.is_none());
         let dialer = Arc::new(Dialer::of_cluster(cluster, hosts.clone())?);
         // Requests without the cluster's certificates may go to any machine, and ssh leads only to the cluster's hosts.
         let route = if cluster.route == Route::Ssh { Route::Auto } else { cluster.route };
@@ -82,6 +91,7 @@ impl RealTransport {
             http: Http::new(dialer.clone(), world, credentials),
             dialer,
             hosts,
+            pods: cluster.statefulset.as_ref().map(Pods::new),
             backup_store: BackupStore::for_cluster(cluster),
             cluster: Box::new(cluster.clone()),
             records: None,
@@ -122,6 +132,45 @@ impl RealTransport {
                 Ok(Some((restore.into(), None)))
             }
             _ => Ok(None),
+        }
+    }
+
+    /// The port forwards, if the cluster is a StatefulSet.
+    pub fn forwards(&self) -> Option<&Forwards> {
+        self.dialer.forwards.as_ref()
+    }
+
+    fn find_forwarded_target(&self, to: &CallTarget) -> Option<(&Forwards, Address)> {
+        let url = match to {
+            CallTarget::Etcd { endpoint, .. } => endpoint,
+            CallTarget::Http(request) if request.cluster_tls => &request.url,
+            _ => return None,
+        };
+        Some((self.forwards()?, target_of(url).ok()?))
+    }
+
+    /// Repeats a query whose forward has ended, as after the pod was replaced. The next attempt opens a new forward, or
+    /// reports why there is none.
+    async fn query_through_forward(
+        &self,
+        (forwards, target): (&Forwards, Address),
+        call: &Call,
+        watch: &dyn ProgressSink,
+    ) -> Result<Reply, CallError> {
+        let (deadline, mut call, mut attempts) = (Instant::now() + call.timeout.0, call.clone(), 0);
+        loop {
+            let exit = forwards.watch_for_exit(&target);
+            let response = self.carry_out(&call, watch).await;
+            attempts += 1;
+            let is_cut_off = response.as_ref().is_err_and(|error| {
+                error.is_connection_fault() || error.fault == Fault::Tls && error.symptom.is_none()
+            });
+            let may_retry = is_cut_off && attempts < MAX_FORWARD_ATTEMPTS && Instant::now() < deadline;
+            let Some(exit) = exit.filter(|_| may_retry) else { return response };
+            if !exit.await {
+                return response;
+            }
+            call.timeout = Span(deadline.saturating_duration_since(Instant::now()));
         }
     }
 
@@ -172,6 +221,9 @@ impl RealTransport {
         watch: &dyn ProgressSink,
     ) -> Result<HostResponse, CallError> {
         let failed = |fault, reason: &str| CallError::new(fault, "use the shell", host, reason);
+        if let Some((pods, pod)) = self.pods.as_ref().zip(self.cluster.host(host)) {
+            return Box::pin(pods.perform(pod, op, &self.dialer, timeout)).await;
+        }
         let Some(hosts) = &self.hosts else {
             return Err(failed(Fault::Unsupported, "hosts cannot be reached from here"));
         };
@@ -213,7 +265,10 @@ impl Transport for RealTransport {
         Box::pin(async move {
             let _traced = TracedRequest::for_call(&call.to);
             let watch = scrub::Watched(watch);
-            let mut response = self.carry_out(call, &watch).await;
+            let mut response = match self.find_forwarded_target(&call.to).filter(|_| !call.to.is_change()) {
+                Some(forwarded) => Box::pin(self.query_through_forward(forwarded, call, &watch)).await,
+                None => self.carry_out(call, &watch).await,
+            };
             let is_data = matches!(&call.to, CallTarget::Http(request) if request.kind == RequestKind::V2Data);
             if !is_data || response.is_err() {
                 scrub::redact_response(&mut response);
@@ -235,6 +290,11 @@ impl Transport for RealTransport {
     }
 
     fn await_login<'a>(&'a self, to: &CallTarget, timeout: Duration) -> Option<FutureLogin<'a>> {
+        if let Some((forwards, target)) = self.find_forwarded_target(to) {
+            return Some(Box::pin(async move {
+                tokio::time::timeout(timeout, forwards.resolve(&target)).await.is_ok_and(|opened| opened.is_ok())
+            }));
+        }
         let hosts = self.hosts.as_ref().filter(|_| self.simulation.is_none())?;
         let host = match to {
             CallTarget::Host { host, .. } => host,
@@ -248,7 +308,7 @@ impl Transport for RealTransport {
     }
 
     fn can_reach_hosts(&self) -> bool {
-        self.hosts.is_some()
+        self.hosts.is_some() || self.pods.is_some()
     }
 
     fn silent_for(&self, url: &str) -> Duration {

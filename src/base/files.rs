@@ -228,6 +228,9 @@ pub fn read_private_secret(path: &Path) -> Result<Secret<String>, FileError> {
 
 /// The content of a file that only its owner can read.
 pub fn read_private_bytes(path: &Path) -> Result<Secret<Vec<u8>>, FileError> {
+    if let Some(content) = super::memory_file::read(path) {
+        return Ok(Secret::new(content));
+    }
     let file = File::open(path).map_err(wrap_io_error("read", path))?;
     let mode = file.metadata().map_err(wrap_io_error("read", path))?.permissions().mode() & 0o777;
     if mode & 0o077 != 0 {

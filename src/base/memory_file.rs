@@ -40,6 +40,11 @@ impl Drop for MemoryFile {
     }
 }
 
+/// Provides the content at this path until the process exits.
+pub fn keep(path: PathBuf, content: &[u8]) {
+    lock_files().insert(path, content.into());
+}
+
 pub(super) fn read(path: &Path) -> Option<Vec<u8>> {
     lock_files().get(path).map(|content| content.to_vec())
 }

@@ -94,7 +94,13 @@ enum Rejected {
 
 /// Parses a command line, translating any etcdctl spellings in `argv` in place.
 fn parse(argv: &mut Vec<OsString>) -> Result<Cli, Rejected> {
-    let parse_strictly = |argv: &[OsString]| Cli::from_arg_matches(&command().try_get_matches_from(argv)?);
+    let parse_strictly = |argv: &[OsString]| {
+        let matches = command().try_get_matches_from(argv)?;
+        let mut cli = Cli::from_arg_matches(&matches)?;
+        let names = std::iter::successors(matches.subcommand(), |(_, inner)| inner.subcommand());
+        cli.global.command = names.map(|(name, _)| name).collect::<Vec<_>>().join(" ");
+        Ok(cli)
+    };
     if let Ok(cli) = parse_strictly(argv) {
         return Ok(cli);
     }

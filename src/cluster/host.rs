@@ -26,6 +26,8 @@ pub enum Shell {
     Ssh { destination: String, user: Option<String>, port: Option<u16>, config: Option<PathBuf> },
     /// This machine (playground).
     Local,
+    /// A pod of the cluster's StatefulSet, which has no shell.
+    Pod,
 }
 
 /// How commands get root privileges on the host.
@@ -209,6 +211,11 @@ impl Host {
             (ServiceKind::Process, Some(dir)) => format!("{}/state", dir.display()),
             _ => "/var/lib/etcdops".to_owned(),
         }
+    }
+
+    /// Whether this is the pod with this DNS name, such as `db-0.db.store.svc`.
+    pub fn is_pod_at(&self, dns_name: &str) -> bool {
+        self.shell == Shell::Pod && dns_name.split('.').next() == Some(&self.name)
     }
 
     /// A host of which only the name is known: reached by ssh under that name, with the unit `etcd`.

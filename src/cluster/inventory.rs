@@ -21,6 +21,7 @@ mod example;
 mod host_keys;
 mod keep;
 mod keys;
+mod kubernetes;
 mod origin;
 mod reader;
 mod resolve;

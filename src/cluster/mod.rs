@@ -14,6 +14,7 @@ pub mod problem_code;
 pub mod proxy;
 pub mod runs;
 pub mod side;
+pub mod statefulset;
 pub mod tls;
 pub mod upgrade;
 pub mod url_policy;

@@ -66,6 +66,12 @@ pub enum Symptom {
     SshRestricted,
     /// sshd responds, but does not forward connections to etcd's port.
     ForwardingDisabled,
+    /// kubectl is not installed.
+    KubectlMissing,
+    /// kubectl cannot log in to the Kubernetes API.
+    KubectlLoginFailed,
+    /// The Kubernetes API denies a verb.
+    KubectlDenied,
     /// A client changed the v2 store during a migration.
     V2StoreChanged,
     /// A migration could not copy every key.

@@ -172,7 +172,7 @@ struct BackupCommands<'a> {
 }
 
 pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failure> {
-    let store = async || BackupCommands::new(context, context.settings().await?);
+    let store = async || BackupCommands::new(context, context.local_settings().await?);
     match what {
         BackupsCommand::List => store().await?.list().await,
         BackupsCommand::Show { backup } => show(context, backup.as_deref()).await,

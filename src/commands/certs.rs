@@ -149,7 +149,9 @@ async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     let due = overview.due(now, within);
     for due in &due {
         ui.warn(&due.text);
-        ui.hint(&due.hint);
+        if settings.cluster.statefulset.is_none() {
+            ui.hint(&due.hint);
+        }
     }
     if silent {
         return Err(

@@ -24,7 +24,7 @@ pub enum ConfigCommand {
 pub async fn run(context: &Context, what: &ConfigCommand) -> Result<Exit, Failure> {
     match what {
         ConfigCommand::Show => {
-            let settings = context.settings().await?;
+            let settings = context.local_settings().await?;
             show::print(&context.ui, &settings);
             Ok(Exit::Done)
         }

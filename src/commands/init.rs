@@ -4,6 +4,7 @@ mod ask;
 mod control_plane;
 mod reach;
 mod start;
+mod statefulset;
 mod write;
 
 use self::ask::Questions;
@@ -11,6 +12,7 @@ use self::reach::Reach;
 use crate::cluster::host::{ClusterConfig, ServiceKind};
 use crate::cluster::inventory::address::{self, host_name};
 use crate::cluster::observed::{Observed, Symptom};
+use crate::cluster::statefulset::StatefulSet;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::connect::RealTransport;
 use crate::op::ALLOW_FORWARDING_HINT;
@@ -44,6 +46,13 @@ pub struct InitArgs {
     /// Use this SSH config file instead of your own
     #[arg(long, value_name = "FILE")]
     pub ssh_config: Option<String>,
+    /// Reach etcd in this StatefulSet through kubectl
+    #[arg(long, value_name = "NAMESPACE/NAME", value_parser = statefulset::parse_name)]
+    #[arg(conflicts_with_all = ["from", "spare", "ssh_user", "ssh_config"])]
+    pub statefulset: Option<StatefulSet>,
+    /// Pin this kubectl context (default: the current one)
+    #[arg(long, value_name = "NAME", requires = "statefulset")]
+    pub context: Option<String>,
     /// Skip confirmation (never overwrites a file)
     #[arg(long, short = 'y')]
     pub yes: bool,
@@ -74,6 +83,12 @@ fn refused(reason: String) -> Failure {
 /// Writes the inventory, and returns a context that selects the new cluster.
 pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure> {
     let place = write::InventoryFile::of(context, args.yes)?;
+    if let Some(set) = &args.statefulset {
+        let name = context.global.cluster.clone().unwrap_or_else(|| place.free_name(set.name.clone()));
+        let draft = Box::pin(statefulset::create_draft(context, args, set, name)).await?;
+        place.refuse_known(&draft)?;
+        return confirm_and_write(context, args, &place, &draft, &Borrowed::default()).await;
+    }
     let questions = Questions::new(context, args);
     let (mut borrowed, mut seed) = (Borrowed::default(), None);
     let (mut draft, secrets, observed) = if let Some(node) = Box::pin(control_plane::begin(context, args)).await? {
@@ -132,16 +147,26 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
             .warn(&format!("cannot reach etcd on {hosts}: the port is closed and sshd does not allow forwarding"));
         context.ui.hint(ALLOW_FORWARDING_HINT);
     }
-    let text = place.text(&draft)?;
+    confirm_and_write(context, args, &place, &draft, &borrowed).await
+}
+
+async fn confirm_and_write(
+    context: &Context,
+    args: &InitArgs,
+    place: &write::InventoryFile,
+    draft: &ClusterDraft,
+    borrowed: &Borrowed,
+) -> Result<Context, Failure> {
+    let text = place.text(draft)?;
     context.ui.data(&format!("\n{text}"));
     if let Some(files) = borrowed.summary() {
         context.ui.info(&files);
     }
-    confirm_yes_no(context, place.question(&draft), Vec::new(), args.yes, "nothing was written").await?;
+    confirm_yes_no(context, place.question(draft), Vec::new(), args.yes, "nothing was written").await?;
     borrowed.write()?;
-    place.write(&draft)?;
+    place.write(draft)?;
     context.ui.info(&format!("Wrote {}\n", place.file.display()));
-    Ok(select_new_cluster(context, &place, &draft))
+    Ok(select_new_cluster(context, place, draft))
 }
 
 /// Names the cluster after its members, unless `--cluster` is given.

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::base::clock::rfc3339;
 use crate::base::duration::Span;
-use crate::cluster::host::{ClusterConfig, Host};
+use crate::cluster::host::{ClusterConfig, Host, Shell};
 use crate::host::service;
 use crate::observe::{self, Depth};
 use crate::op::host::LogState;
@@ -182,6 +182,9 @@ impl LogStream {
         let read = self.read.get(&host.name).unwrap_or(&self.oldest);
         let from = log.from.filter(|from| log.truncated && from > read)?;
         let left_out = format!("the log of {} is too long, so lines before {} are omitted", host.name, rfc3339(from));
+        if host.shell == Shell::Pod {
+            return Some((left_out, format!("to read them, use kubectl logs with --since-time={}", rfc3339(*read))));
+        }
         let journal = |at: Timestamp| at.strftime("%F %T UTC").to_string();
         let rest = log.detected_kind.map_or_else(|| service::manager(host), service::manager_for_kind).log_command(
             host,

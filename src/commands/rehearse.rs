@@ -63,7 +63,7 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
         return timer::remove(context, TimerTask::Rehearse, &options).await;
     }
     let is_file = args.backup.as_ref().is_some_and(|name| resolve_file_path(&BackupList::default(), name).is_some());
-    let settings = if is_file { context.settings_or_standalone().await? } else { context.settings().await? };
+    let settings = if is_file { context.settings_or_standalone().await? } else { context.local_settings().await? };
     let chosen = choice::chosen(context, &settings, args).await?;
     if let Some(every) = args.install_timer {
         return timer::install(context, TimerTask::Rehearse, (every, build_argv(args)?), &options).await;

@@ -12,6 +12,7 @@ use crate::procedures::keys::lookup::Among;
 use crate::session::backups::reader::{BackupReader, unreadable_backup_error};
 use crate::session::backups::selection::SelectionArgs;
 use crate::session::settings::Settings;
+use crate::session::statefulset::load_pods_and_secrets;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::ui::table::{Column, Table};
@@ -71,8 +72,9 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
             select_and_weigh(&name, &source).map_err(|damage| unreadable_backup_error(&name, &damage))?
         }
         None => {
-            let settings = reader.settings()?;
-            let dir = snapshot(context, settings).await?;
+            let mut settings = reader.settings()?.clone();
+            load_pods_and_secrets(&mut settings).await?;
+            let dir = snapshot(context, &settings).await?;
             let source = DatabasePart::open(&dir.dir().join(FILE));
             source.and_then(|source| select_and_weigh("the cluster", &source)).map_err(|damage| {
                 Failure::refused(format!("cannot read the snapshot of {}: {damage}", settings.cluster.name))

@@ -291,7 +291,7 @@ mod tests {
         let services: BTreeMap<&str, &ServiceState> = machines.iter().map(|(at, service)| (*at, service)).collect();
         let units = |name: &str| match &cluster.host(name)?.shell {
             Shell::Ssh { destination, .. } => services.get(destination.as_str()).copied(),
-            Shell::Local => None,
+            Shell::Local | Shell::Pod => None,
         };
         let found = cluster.hosts.iter().filter_map(|host| homes.misplaced(host, &units));
         found.map(|misplaced| misplaced.line).collect()

@@ -40,7 +40,7 @@ use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::Links;
 use crate::host::service::ServiceState;
-use crate::op::host::{HostOp, RecentLog};
+use crate::op::host::{HostOp, PodState, RecentLog};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::v2::V2Content;
 use crate::op::{Call, CallError, CallTarget, EtcdOp, Fault, HostQuery, NoProgress, Observation, Query};
@@ -72,6 +72,8 @@ pub struct Evidence {
     pub observed: Observed,
     /// The service state by host, for unhealthy members. Empty without shell access.
     pub services: BTreeMap<String, Result<ServiceState, CallError>>,
+    /// The same for the pods of a StatefulSet.
+    pub pods: BTreeMap<String, PodState>,
     /// The recent logs by host. They are searched only if a member runs and is not healthy.
     pub logs: BTreeMap<String, RecentLog>,
     /// The results of connection tests between members. Only the health checks fill this in.
@@ -137,6 +139,10 @@ impl Evidence {
     /// The unit on the host of a member, if it could be read.
     pub fn service_of(&self, state: &MemberState) -> Option<&ServiceState> {
         self.services.get(state.host.as_ref()?)?.as_ref().ok()
+    }
+
+    pub fn pod_of(&self, state: &MemberState) -> Option<&PodState> {
+        self.pods.get(state.host.as_ref()?)
     }
 
     /// The unexplained losses since an earlier look.

@@ -28,7 +28,11 @@ pub(super) async fn consult_peers(evidence: &mut Evidence, cluster: &ClusterConf
         return;
     }
     let is_quorum_unreachable = evidence.observed.model().is_quorum_unreachable();
-    let is_candidate = |state: &MemberState| is_quorum_unreachable || !cluster.lists_url(&state.endpoint);
+    let is_candidate = |state: &MemberState| {
+        // A forward also fails if only the kubelet of the pod's node is down.
+        let has_no_forward = cluster.statefulset.is_some() && state.symptom() != Some(Symptom::ConnectionRefused);
+        is_quorum_unreachable || has_no_forward || !cluster.lists_url(&state.endpoint)
+    };
     if evidence.observed.members.iter().any(|state| has_no_connection(state) && is_candidate(state)) {
         refresh_metrics(evidence, transport).await;
     }

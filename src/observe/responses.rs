@@ -7,7 +7,7 @@ use crate::cluster::metrics::Metrics;
 use crate::cluster::proxy::is_proxy_list;
 use crate::host::service::ServiceState;
 use crate::op::etcd::{EndpointStatus, LeasedCount, MemberList};
-use crate::op::host::RecentLog;
+use crate::op::host::{PodState, RecentLog};
 use crate::op::{CallError, EtcdResponse, HttpResponse};
 
 /// A query to an endpoint or to its host.
@@ -39,7 +39,7 @@ pub enum EndpointQuery {
     Keys,
     /// The number of keys that have a lease.
     Leases,
-    /// Inspects the etcd service on the host.
+    /// Inspects the etcd service on the host, or the pod.
     Service,
     /// Searches the host's recent log for known messages.
     Log,
@@ -120,5 +120,6 @@ impl EndpointResponses {
 pub struct Responses {
     pub endpoints: Vec<EndpointResponses>,
     pub services: BTreeMap<String, Result<ServiceState, CallError>>,
+    pub pods: BTreeMap<String, PodState>,
     pub logs: BTreeMap<String, RecentLog>,
 }

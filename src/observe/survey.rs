@@ -23,7 +23,7 @@ use crate::base::duration::{Span, format_elapsed};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::{Metrics, parse_member_id};
-use crate::op::{Call, CallError, EtcdResponse, Fault, NoProgress, Reply, extract_response};
+use crate::op::{Call, CallError, EtcdResponse, Fault, HostResponse, NoProgress, Reply, extract_response};
 use crate::transport::{SILENCE_THRESHOLD, Transport};
 
 /// The minimum time that a brief survey gives unresponsive members if the others have confirmed quorum. It includes
@@ -372,6 +372,10 @@ impl<'a> Survey<'a> {
         let Some(host) = self.host(endpoint).map(|host| host.name.clone()) else {
             return;
         };
+        if let Ok(Reply::Host(HostResponse::Pod(pod))) = reply {
+            self.responses.pods.insert(host, pod);
+            return;
+        }
         self.responses.services.insert(host, extract_response(reply));
         self.search_logs();
         let error = self.responses.endpoints[endpoint].status_error();

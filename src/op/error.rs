@@ -4,6 +4,7 @@ use serde::Deserialize;
 
 use crate::base::files::is_disk_full;
 use crate::cluster::observed::{Cause, CauseKind, Symptom};
+use crate::cluster::statefulset::MANUAL;
 
 /// The kind of failure; it decides the hint, and whether a change may have happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -115,6 +116,11 @@ impl CallError {
         matches!(self.symptom, Some(Symptom::SshRestricted | Symptom::ForwardingDisabled))
     }
 
+    /// Whether this account cannot use kubectl, whatever the state of the pods.
+    pub fn is_kubectl_access(&self) -> bool {
+        matches!(self.symptom, Some(Symptom::KubectlMissing | Symptom::KubectlLoginFailed | Symptom::KubectlDenied))
+    }
+
     /// Whether the failure is on the machine that runs etcdops, so that another host would not help.
     pub fn is_local(&self) -> bool {
         self.target == THIS_MACHINE
@@ -127,7 +133,9 @@ impl CallError {
 
     /// Whether the other side could not be reached at all.
     pub fn is_unreachable(&self) -> bool {
-        !self.is_ssh_limit() && (self.is_connection_fault() || matches!(self.fault, Fault::Dns | Fault::NoResponse))
+        !self.is_ssh_limit()
+            && !self.is_kubectl_access()
+            && (self.is_connection_fault() || matches!(self.fault, Fault::Dns | Fault::NoResponse))
     }
 
     /// What the operator can do about it.
@@ -140,6 +148,11 @@ impl CallError {
         let target = &self.target;
         Some(match self.fault {
             _ if self.symptom == Some(Symptom::ForwardingDisabled) => ALLOW_FORWARDING_HINT.to_owned(),
+            _ if self.symptom == Some(Symptom::KubectlMissing) => "install kubectl, or add it to $PATH".to_owned(),
+            _ if self.symptom == Some(Symptom::KubectlLoginFailed) => {
+                "log in to Kubernetes again, or run kubectl once if its login needs a terminal".to_owned()
+            }
+            _ if self.symptom == Some(Symptom::KubectlDenied) => format!("ask for the Role in {MANUAL}"),
             Fault::Tls => "check --cacert, --cert and --key, or `tls:` in the inventory".to_owned(),
             Fault::Auth if self.symptom != Some(Symptom::SshDenied) => "check --user and --password-file".to_owned(),
             Fault::Sudo => "grant the SSH user sudo, or use -K to enter the password\n\

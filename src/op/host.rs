@@ -22,6 +22,7 @@ pub mod freeze;
 pub mod freeze_check;
 pub mod inspect_control_plane;
 pub mod inspect_for_upgrade;
+pub mod inspect_pod;
 pub mod inspect_service;
 pub mod inspect_with_links;
 pub mod issue_certificate;
@@ -95,6 +96,7 @@ pub use clock::ClockState;
 pub use command::{Command, RunOutput};
 pub use detached::DetachedState;
 pub use find_ca::{CaKey, CaState};
+pub use inspect_pod::{PodExit, PodState};
 pub use log::LogState;
 pub use old_data::OldDataState;
 pub use old_data_dirs::{OldDataDir, OldDataDirList};
@@ -247,6 +249,7 @@ operations! {
         freeze_check::FreezeCheck,
         inspect_control_plane::InspectControlPlane,
         inspect_for_upgrade::InspectForUpgrade,
+        inspect_pod::InspectPod,
         inspect_service::InspectService,
         inspect_with_links::InspectWithLinks,
         issue_certificate::IssueCertificate,

@@ -145,6 +145,7 @@ host_responses! {
     OldData(OldDataState),
     Part(FilePart),
     Peer(PeerState),
+    Pod(super::host::PodState),
     RecentLog(RecentLog),
     Sample(super::host::sample::HostSample, in Box<super::host::sample::HostSample>),
     Service(ServiceState, in Box<ServiceState>),

@@ -66,7 +66,9 @@ impl Context {
             let Secrets { credentials, sudo_password } = self.secrets(settings).await?;
             RealTransport::of_cluster(&settings.cluster, credentials, sudo_password)
         };
-        Ok(with_records(transport)?.or_simulated(self.simulation.clone()))
+        let transport = with_records(transport)?.or_simulated(self.simulation.clone());
+        super::statefulset::check_forwards(settings, &transport).await?;
+        Ok(transport)
     }
 
     pub(crate) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {

@@ -89,6 +89,10 @@ pub(crate) async fn update_after_run(
 ) -> Result<Option<NextStep>, Failure> {
     let (ui, cluster, write) =
         (&context.ui, &plan.cluster, matches!(update, UpdateMode::Write | UpdateMode::WriteOnly));
+    if cluster.statefulset.is_some() {
+        // The inventory does not list the pods.
+        return Ok(None);
+    }
     if !changes_members(plan) {
         if write {
             ui.eprint("The run changed no members, so the inventory is unchanged.");

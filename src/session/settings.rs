@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::failure::NoCluster;
-use super::{Context, Failure};
+use super::{Context, Failure, statefulset};
 use crate::base::duration::Span;
 use crate::cluster::discover;
 use crate::cluster::host::ClusterConfig;
@@ -102,6 +102,10 @@ pub struct GlobalOptions {
     /// The names of all subcommands, which `cli` fills in after parsing.
     #[arg(skip)]
     pub subcommands: Vec<String>,
+
+    /// The name of this command, such as `certs renew`, which `cli` fills in after parsing.
+    #[arg(skip)]
+    pub command: String,
 }
 
 impl GlobalOptions {
@@ -294,6 +298,14 @@ async fn discover_endpoints(
 impl Context {
     /// The settings of this command. Prints their notes.
     pub async fn settings(&self) -> Result<Settings, Failure> {
+        let mut settings = self.local_settings().await?;
+        statefulset::refuse_host_command(&self.global.command, &settings.cluster)?;
+        Box::pin(statefulset::load_pods_and_secrets(&mut settings)).await?;
+        Ok(settings)
+    }
+
+    /// Like [`Self::settings`], without the pods of a StatefulSet. Backups stay usable while Kubernetes is down.
+    pub async fn local_settings(&self) -> Result<Settings, Failure> {
         let settings = resolve(&self.global, &self.process_env()).await?;
         for note in &settings.notes {
             self.ui.info(note);
@@ -305,7 +317,7 @@ impl Context {
     /// Like [`Self::settings`], for a command that works on a file. If no cluster is configured, the result has only a
     /// backup store.
     pub async fn settings_or_standalone(&self) -> Result<Settings, Failure> {
-        match self.settings().await {
+        match self.local_settings().await {
             Err(failure) if failure.no_cluster == Some(NoCluster::NoneConfigured) => {
                 let mut cluster = ClusterConfig { name: STANDALONE.to_owned(), ..ClusterConfig::default() };
                 cluster.backups.store = Some(self.process_env().backups);
@@ -335,6 +347,14 @@ impl Context {
             }
         }
         let mut settings = resolve_with_inventory(&global, &process_env, &loaded).await?;
+        let describe = |cluster: &ClusterConfig| cluster.statefulset.as_ref().map(ToString::to_string);
+        if describe(cluster) != describe(&settings.cluster) {
+            let planned = describe(cluster).map_or_else(|| "hosts".to_owned(), |set| format!("the StatefulSet {set}"));
+            return Err(Failure::refused(format!("cannot find the cluster of this plan: it was made for {planned}"))
+                .cause("nothing was changed")
+                .hint(format!("use an inventory with the same `kubernetes:` for {}", cluster.name)));
+        }
+        Box::pin(statefulset::load_pods_and_secrets(&mut settings)).await?;
         settings.cluster = with_local_access(cluster, &settings.cluster);
         Ok(settings)
     }
@@ -353,7 +373,8 @@ impl Context {
 /// Applies the local inventory's connection settings to a plan's cluster. The inventory may have been corrected since,
 /// or the plan may come from another machine.
 fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterConfig {
-    let mut cluster = planned.clone();
+    // A kubeconfig can run commands, so a plan never chooses it.
+    let mut cluster = ClusterConfig { statefulset: own.statefulset.clone(), ..planned.clone() };
     if planned.name != own.name {
         let policy = UrlPolicy::of(&ClusterConfig { hosts: Vec::new(), ..planned.clone() });
         drop_unaccepted_host_urls(&mut cluster, &policy);

@@ -17,6 +17,7 @@ use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::base::machine;
 use crate::base::quote::quote;
+use crate::cluster::statefulset::SecretKey;
 use changes::{TimerChanges, UnitFile};
 use units::Job;
 
@@ -120,7 +121,7 @@ pub async fn install(
 }
 
 pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) -> Result<Exit, Failure> {
-    let settings = context.settings().await?;
+    let settings = context.local_settings().await?;
     let cluster = &settings.cluster.name;
     let is_user_unit = !rustix::process::geteuid().is_root();
     let name = units::name(task, cluster);
@@ -184,7 +185,10 @@ fn build_job(
     let binary = std::env::current_exe()
         .map_err(|error| Failure::refused("cannot find the etcdops binary").cause(error.to_string()))?;
     let global = &context.global;
-    let path = |given: Option<&Path>| given.map(absolute_utf8_path).transpose().map(|path| path.map(PathBuf::from));
+    let path = |given: Option<&Path>| match given {
+        Some(path) if SecretKey::from_path(path).is_none() => absolute_utf8_path(path).map(|path| Some(path.into())),
+        other => Ok(other.map(Path::to_owned)),
+    };
     let flags = GlobalOptions {
         config: path(settings.file.as_deref().map(Path::new))?,
         // The backup store and the records are keyed by this name.
@@ -204,8 +208,10 @@ fn build_job(
     argv.extend(subcommand);
     let variables = context.process_env().environment;
     let mut kept = DIR_VARIABLES.to_vec();
-    // These tasks search `PATH` for etcd binaries.
-    if task == TimerTask::Rehearse || argv.iter().any(|word| word == "--boot") {
+    if settings.cluster.statefulset.is_some() {
+        kept.extend(["PATH", "KUBECONFIG"]);
+    } else if task == TimerTask::Rehearse || argv.iter().any(|word| word == "--boot") {
+        // These tasks search `PATH` for etcd binaries.
         kept.push("PATH");
     }
     if task == TimerTask::Backup && !settings.cluster.backups.copies.is_empty() {

@@ -4,6 +4,7 @@
 mod investigation;
 mod line;
 mod peers;
+pub mod pod;
 mod schemes;
 
 use crate::base::hint::{Hint, etcdops};

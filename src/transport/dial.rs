@@ -22,6 +22,7 @@ use self::host_settings::HostSettings;
 pub use self::notes::{Notes, Reception, SharedNotes, Stage, timeout_error, with_notes};
 use self::silent::Silent;
 use super::host::{Forward, Hosts};
+use super::kubernetes::Forwards;
 use super::stream::{Sniffed, Socket, Stream, inner_tls};
 use super::target::{DialError, target_of};
 use super::tls::{self, Protocol, Tls};
@@ -52,6 +53,8 @@ pub struct Dialer {
     tls: Tls,
     route: Route,
     hosts: Option<Arc<Hosts>>,
+    /// If set, names are resolved to port forwards instead of through DNS.
+    pub forwards: Option<Forwards>,
     /// By `name:port`: settings of single hosts that differ from their cluster's.
     host_settings: HashMap<String, HostSettings>,
     silent: Arc<Silent>,
@@ -60,7 +63,7 @@ pub struct Dialer {
 impl Dialer {
     pub fn new(tls: Tls, route: Route, hosts: Option<Arc<Hosts>>) -> Self {
         let silent = hosts.as_ref().map(|hosts| hosts.silent_ports.clone()).unwrap_or_default();
-        Self { tls, route, hosts, host_settings: HashMap::new(), silent }
+        Self { tls, route, hosts, forwards: None, host_settings: HashMap::new(), silent }
     }
 
     /// How long this URL's port has not responded. Zero if ssh could be used instead: then a firewall may be the reason.
@@ -154,8 +157,20 @@ impl Dialer {
         }
     }
 
+    async fn resolve(&self, target: &Address, notes: &SharedNotes) -> Result<Vec<SocketAddr>, DialError> {
+        if let Some(forwards) = &self.forwards {
+            with_notes(notes, |notes| notes.stage = Stage::Forwarding);
+            return Ok(vec![forwards.resolve(target).await?]);
+        }
+        with_notes(notes, |notes| notes.stage = Stage::Resolving);
+        let found = tokio::net::lookup_host((target.host.as_str(), target.port)).await;
+        let found = found.map_err(|error| DialError::new(Fault::Dns, name_problem(&target.host, &error)))?;
+        with_notes(notes, |notes| notes.stage = Stage::Connecting);
+        Ok(found.collect())
+    }
+
     async fn direct(&self, target: &Address, notes: &SharedNotes) -> Result<Box<dyn Socket>, DialError> {
-        let addresses = resolve(target, notes).await?;
+        let addresses = self.resolve(target, notes).await?;
         let authority = target.host_and_port();
         let timeout = self.silent.timeout(&authority, ATTEMPT_TIMEOUT);
         let attempt = tokio::time::timeout(timeout, connect(&addresses)).await;
@@ -188,14 +203,6 @@ async fn connect_through_ssh(hosts: &Hosts, target: &Address, notes: &SharedNote
     let socket = UnixStream::connect(&forward.socket).await;
     let socket = socket.map_err(|error| DialError::new(Fault::Connect, format!("through ssh: {error}")))?;
     Ok((Box::new(socket), Some(forward)))
-}
-
-async fn resolve(target: &Address, notes: &SharedNotes) -> Result<Vec<SocketAddr>, DialError> {
-    with_notes(notes, |notes| notes.stage = Stage::Resolving);
-    let found = tokio::net::lookup_host((target.host.as_str(), target.port)).await;
-    let found = found.map_err(|error| DialError::new(Fault::Dns, name_problem(&target.host, &error)))?;
-    with_notes(notes, |notes| notes.stage = Stage::Connecting);
-    Ok(found.collect())
 }
 
 fn name_problem(name: &str, error: &io::Error) -> String {

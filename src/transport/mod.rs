@@ -6,6 +6,7 @@ pub mod etcd;
 pub mod host;
 pub mod host_access;
 pub mod http;
+pub mod kubernetes;
 pub mod process;
 mod resolver;
 pub(crate) mod scrub;
@@ -43,7 +44,7 @@ pub trait Transport: Send + Sync {
     fn preconnect(&self, _hosts: &[&str]) {}
 
     /// Waits for the login that a call to `to` needs if ssh connects through a proxy, so that the login does not use up the time limit of
-    /// the call. `None`: the call does not use ssh.
+    /// the call. The same applies to opening a port forward. `None`: the call uses neither.
     fn await_login<'a>(&'a self, _to: &CallTarget, _timeout: Duration) -> Option<FutureLogin<'a>> {
         None
     }

@@ -1,11 +1,12 @@
 //! Starts processes on this machine. No other module does.
 
+use std::ffi::OsString;
 use std::io;
-use std::process::{ExitStatus, Stdio};
+use std::process::{ExitStatus, Output, Stdio};
 use std::time::Duration;
 
-use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::process::{Child, Command};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::process::{Child, ChildStdin, Command};
 
 /// The number of bytes kept of each output stream; the rest is read and dropped.
 const KEPT: usize = 1024 * 1024;
@@ -48,6 +49,36 @@ pub(super) async fn launch(argv: &[&str]) -> io::Result<ExitStatus> {
 /// Starts a program with all three streams piped.
 pub(crate) fn spawn(argv: &[&str]) -> io::Result<Child> {
     command(argv)?.stdin(Stdio::piped()).spawn()
+}
+
+/// Passes the first line of its input to the command. If the input ends without a second line, it kills its process group.
+const TETHER: &str = r#"IFS= read -r input
+exec 3<&0
+{ read -r _ <&3 || kill -s KILL 0; } >/dev/null 2>&1 &
+printf '%s\n' "$input" | "$@" 3<&-"#;
+
+/// A process that cannot outlive this value, even if etcdops is killed.
+pub(super) struct Tethered {
+    pub(super) child: Child,
+    tether: ChildStdin,
+}
+
+impl Tethered {
+    /// `input` must be a single line.
+    pub(super) async fn spawn(argv: &[&str], env: &[(&str, OsString)], input: &str) -> io::Result<Self> {
+        let mut command = command(&[&["/bin/sh", "-c", TETHER, "sh"], argv].concat())?;
+        let mut child = command.envs(env.iter().cloned()).stdin(Stdio::piped()).spawn()?;
+        let mut tether = child.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?;
+        tether.write_all(format!("{input}\n").as_bytes()).await?;
+        Ok(Self { child, tether })
+    }
+
+    /// Waits for the exit. What the process has started, such as a browser for a login, keeps running.
+    pub(super) async fn finish(mut self) -> io::Result<Output> {
+        let output = self.child.wait_with_output().await?;
+        let _already_gone = self.tether.write_all(b"\n").await;
+        Ok(output)
+    }
 }
 
 /// Starts this program again in the foreground, with another environment. It shares the terminal, and Ctrl-C reaches both.

@@ -1,7 +1,7 @@
 //! Removes secrets from the responses of hosts, etcd and commands, before anything is shown, recorded or copied. No other module does.
 
 use crate::base::secret::redact;
-use crate::op::host::{DetachedState, HostResponse};
+use crate::op::host::{DetachedState, HostResponse, PodState};
 use crate::op::{CallError, ProgressSink, Reply};
 
 /// Only messages are changed; files, settings and data are passed on as they are.
@@ -23,6 +23,7 @@ pub(crate) fn redact_response(response: &mut Result<Reply, CallError>) {
             service.last_log.iter_mut().chain(&mut service.previous_log).for_each(redact);
         }
         Ok(Reply::Host(HostResponse::RecentLog(log))) => log.lines.iter_mut().for_each(|line| redact(&mut line.text)),
+        Ok(Reply::Host(HostResponse::Pod(PodState::Exited(exit)))) => exit.log.iter_mut().for_each(redact),
         Ok(Reply::Http(response)) => redact(&mut response.body),
         Ok(Reply::Host(_) | Reply::Etcd(_) | Reply::BackupStore(_) | Reply::V2(_)) => {}
     }

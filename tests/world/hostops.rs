@@ -152,6 +152,7 @@ impl State {
             HostOp::SearchLog(search) if search.streams => self.stream_log(host).into(),
             HostOp::SearchLog(search) => self.recent_log(host, search.within).into(),
             HostOp::SearchEvents(search) => self.recent_log(host, search.within).into(),
+            HostOp::InspectPod(_) => panic!("the simulation has no pods"),
             HostOp::Sample(_) => HostSample { seconds: 1.0, lists_connections: true, ..HostSample::default() }.into(),
             HostOp::Detached(op::Detached { tag }) => HostResponse::Detached(self.detached(host, tag)),
             HostOp::PeerListen(_) => {

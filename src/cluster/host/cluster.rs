@@ -11,6 +11,7 @@ use crate::base::secret::Secret;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::model::quorum_size;
+use crate::cluster::statefulset::StatefulSet;
 
 /// How to reach etcd's ports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -145,6 +146,9 @@ pub struct ClusterConfig {
     /// The DNS source of the endpoints, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub discovery: Option<Discovery>,
+    /// If set, the hosts are its pods, and all connections go through kubectl.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub statefulset: Option<StatefulSet>,
     /// The directory of etcd's binaries on this machine; default: they are on `$PATH`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tools: Option<PathBuf>,
@@ -247,6 +251,7 @@ impl ClusterConfig {
                 let named = |host: &&Host| {
                     let client = host.client_url.as_deref().and_then(parse_url);
                     machines.contains(&host.name)
+                        || machines.iter().any(|machine| host.is_pod_at(machine))
                         || client.is_some_and(|client| !member.started() && machines.contains(&client.host))
                         || matches!(&host.shell, Shell::Ssh { destination, .. } if machines.contains(destination))
                 };

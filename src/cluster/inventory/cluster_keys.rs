@@ -1,6 +1,7 @@
 //! The keys that only a whole cluster can have.
 
 use super::host_keys::{command, optional_command};
+use super::kubernetes::read_file_or_secret;
 use super::reader::{Fields, InventoryReader, Node};
 use super::{address, keys};
 use crate::cluster::host::{AuthUser, Clients, Discovery, Install};
@@ -39,7 +40,10 @@ pub(super) fn auth<'a>(reader: &InventoryReader<'a>, fields: &Fields<'a>) -> Aut
         }
         Some(user)
     });
-    AuthUser { user, password_file: reader.given(&auth, "password_file", InventoryReader::local_path) }
+    AuthUser {
+        user,
+        password_file: reader.given(&auth, "password_file", |reader, node| read_file_or_secret(reader, fields, node)),
+    }
 }
 
 pub(super) fn install<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<Install> {

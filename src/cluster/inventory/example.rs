@@ -23,6 +23,7 @@ pub(super) fn mapping_example(pointer: &str, found: &Value) -> Option<String> {
         [.., "ssh"] => format!("ssh: {{user: {}}}", name_or("USER")),
         [.., "service"] => format!("service: {{unit: {}}}", name_or("etcd")),
         [.., "tls"] => "tls: {ca: ca.crt, cert: client.crt, key: client.key}".to_owned(),
+        [.., "kubernetes"] => "kubernetes: {context: CONTEXT, namespace: NAMESPACE, statefulset: NAME}".to_owned(),
         [.., "auth"] => "auth: {user: USER, password_file: FILE}".to_owned(),
         [.., "backups"] => "backups: {store: /var/backups/etcd}".to_owned(),
         [.., "keep"] => "keep: {last: 3, daily: 7}".to_owned(),

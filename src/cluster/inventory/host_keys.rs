@@ -2,6 +2,7 @@
 
 use super::address;
 use super::keys::{self, Key};
+use super::kubernetes::read_file_or_secret;
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::expr::Template;
 use crate::cluster::host::{Become, Engine, FreezeCommands, Host, Route, Service, ServiceKind, Shell, TlsFiles};
@@ -35,7 +36,7 @@ impl<'a> HostKeys<'_, 'a> {
 
     pub(super) fn tls(&self) -> TlsFiles {
         let tls = self.section("tls", keys::TLS);
-        let file = |key| self.reader.given(&tls, key, InventoryReader::local_path);
+        let file = |key| self.reader.given(&tls, key, |reader, node| read_file_or_secret(reader, self.cluster, node));
         let server_name =
             self.reader.given(&tls, "server_name", |reader, node| reader.valid_text(node, address::server_name));
         TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key"), server_name }

@@ -40,6 +40,7 @@ pub(super) const CLUSTER_ONLY: &[Key] = &[
         "Client URLs, as a list or separated by commas (default: those of the hosts).",
     ),
     Key("discovery_srv", Either(&[Text, Mapping(&[DISCOVERY])]), "The domain whose SRV records name the endpoints."),
+    Key("kubernetes", Mapping(&[KUBERNETES]), "The StatefulSet that runs etcd, instead of endpoints and hosts."),
     Key("auth", Mapping(&[AUTH]), "The user that etcdops logs in as."),
     Key("clients", Mapping(&[CLIENTS]), "Commands on this machine around a recovery."),
     Key("backups", Mapping(&[BACKUPS]), "The backup store."),
@@ -127,6 +128,14 @@ pub(super) const CLIENTS: &[Key] = &[
 
 pub(super) const DISCOVERY: &[Key] =
     &[Key("domain", Text, "The domain."), Key("name", Text, "The name of the cluster within it.")];
+
+pub(super) const KUBERNETES: &[Key] = &[
+    Key("context", Text, "The kubectl context."),
+    Key("kubeconfig", Either(&[Text, List(&Text)]), "The files that define the context (default: as for kubectl)."),
+    Key("namespace", Text, "The namespace of the StatefulSet."),
+    Key("statefulset", Text, "The name of the StatefulSet."),
+    Key("container", Text, "The container that runs etcd (default: detected)."),
+];
 
 pub(super) const AUTH: &[Key] = &[
     Key("user", Text, "A user of etcd."),

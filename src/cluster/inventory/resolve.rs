@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::backups::backups;
 use super::cluster_keys::{auth, clients, discovery, endpoints, install};
 use super::host_keys::{HostKeys, hosts, route};
+use super::kubernetes::read_statefulset;
 use super::origin::Origin;
 use super::reader::{Fields, InventoryReader, Node};
 use super::{ClusterEntry, DEFAULT_CALL_TIMEOUT, DEFAULT_KEEP_RUNS};
@@ -47,6 +48,7 @@ pub(super) fn cluster<'a>(
         backups: backups(reader, &fields),
         hosts,
         discovery: None,
+        statefulset: read_statefulset(reader, &fields),
         tools: reader.given(&fields, "tools", InventoryReader::local_path),
         install: reader.given(&fields, "install", install),
         call_timeout: reader.given(&fields, "timeout", InventoryReader::parsed).unwrap_or(DEFAULT_CALL_TIMEOUT),
@@ -91,7 +93,7 @@ pub(super) fn cluster<'a>(
 /// Whether the cluster has a key for endpoints, perhaps misspelled. If it gives none, its problem is already reported.
 fn mentions_endpoints(node: &Node) -> bool {
     let mut keys = node.value.as_object().into_iter().flat_map(|map| map.keys());
-    keys.any(|key| closest_match(key, ["endpoints", "discovery_srv"]).is_some())
+    keys.any(|key| closest_match(key, ["endpoints", "discovery_srv", "kubernetes"]).is_some())
 }
 
 /// Reports endpoints that are listed twice, and URLs that two hosts have.
@@ -202,7 +204,7 @@ fn machines(host: &Host) -> Vec<String> {
     let urls = [&host.client_url, &host.peer_url].into_iter().flatten();
     let destination = match &host.shell {
         Shell::Ssh { destination, .. } => Some(destination.clone()),
-        Shell::Local => None,
+        Shell::Local | Shell::Pod => None,
     };
     let names = [host.name.clone()].into_iter().chain(destination);
     names.chain(urls.filter_map(|url| machine(url))).collect()

@@ -19,14 +19,14 @@ use crate::cluster::tls;
 use crate::host::misplaced::{Homes, Wrong};
 use crate::host::service::{Absence, ServiceState};
 use crate::observe::{self, Depth};
-use crate::op::{CallError, Query};
+use crate::op::{self, CallError, Query};
 use crate::procedures::health::examine::{Request, examine};
 use crate::procedures::health::verdict::is_unlisted_and_up;
 use crate::session::settings::{PasswordSource, Settings};
 use crate::session::{Context, Exit, Failure};
 use crate::step::checks::next_start::known_cluster;
 use crate::step::explain::fill_member_hint;
-use crate::transport::Transport;
+use crate::transport::{Transport, query_host};
 
 pub(super) async fn run(context: &Context) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
@@ -108,13 +108,16 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
 fn ssh_config(host: &Host) -> Option<&Path> {
     match &host.shell {
         Shell::Ssh { config, .. } => config.as_deref(),
-        Shell::Local => None,
+        Shell::Local | Shell::Pod => None,
     }
 }
 
 /// Checks all hosts in parallel, and every endpoint.
 async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout: Span) -> Vec<Finding> {
     let hosts = join_all(cluster.hosts.iter().map(async |host| {
+        if host.shell == Shell::Pod {
+            return Err(check_pod_access(host, transport, timeout).await);
+        }
         if !transport.can_reach_hosts() {
             return Err(finding(&host.name, "shell", CheckVerdict::Warning, "not checked because of --no-ssh"));
         }
@@ -163,6 +166,17 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
         host.unwrap_or(usize::MAX)
     });
     found
+}
+
+async fn check_pod_access(pod: &Host, transport: &dyn Transport, timeout: Span) -> Finding {
+    let (log, marker) = tokio::join!(
+        query_host(&pod.name, op::Log { since: None, lines: 1, contains: None }, transport, timeout),
+        query_host(&pod.name, op::ReadMarker, transport, timeout)
+    );
+    match log.and(marker) {
+        Ok(_) => finding(&pod.name, "kubectl", CheckVerdict::Ok, "the log and the Lease are readable"),
+        Err(error) => Finding { what: "kubectl", ..no_shell(pod, &error) },
+    }
 }
 
 /// Hosts whose ssh or unit leads to another etcd.

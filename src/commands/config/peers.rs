@@ -62,7 +62,7 @@ fn of_spare(host: &Host, service: Option<&ServiceState>, is_https: bool) -> Opti
     }
     let machine = match &host.shell {
         Shell::Ssh { destination, .. } => destination,
-        Shell::Local => &host.name,
+        Shell::Local | Shell::Pod => &host.name,
     };
     let at = Address { is_https, host: machine.clone(), port: 2380 };
     let text = "this spare host needs a peer URL before it can join".to_owned();

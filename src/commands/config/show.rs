@@ -75,6 +75,7 @@ impl List<'_> {
         let path = format!("hosts.{}.", host.name);
         let key = |name: &str| format!("{path}{name}");
         match &host.shell {
+            Shell::Pod => return,
             Shell::Local => self.add(key("ssh.local"), true),
             Shell::Ssh { destination, user, port, config } => {
                 self.add(key("ssh.destination"), destination);
@@ -113,8 +114,16 @@ impl List<'_> {
 fn values(settings: &Settings) -> Vec<ShownValue> {
     let cluster = &settings.cluster;
     let mut list = List { settings, values: Vec::new() };
-    list.add("endpoints", &cluster.endpoints);
-    list.add("api", cluster.route);
+    if let Some(set) = &cluster.statefulset {
+        list.add("kubernetes.context", &set.context);
+        list.add("kubernetes.kubeconfig", Some(&set.kubeconfig).filter(|files| !files.is_empty()));
+        list.add("kubernetes.namespace", &set.namespace);
+        list.add("kubernetes.statefulset", &set.name);
+        list.add("kubernetes.container", &set.container);
+    } else {
+        list.add("endpoints", &cluster.endpoints);
+        list.add("api", cluster.route);
+    }
     list.tls("", &cluster.tls);
     list.add("auth.user", &cluster.auth.user);
     match &settings.password {

@@ -8,6 +8,8 @@ use super::backups::BackupStoreReading;
 use super::preview::Preview;
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
+use crate::cluster::observed::Observed;
+use crate::cluster::statefulset::without_host_commands;
 use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::observe::compare::HashPolicy;
@@ -78,7 +80,11 @@ pub(super) async fn examine(
     rounds.backup_store.query(settings);
     let (before, no_record) = (last_record(&cluster.name), why_no_record(&cluster.name));
     let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(LocalRuns::read(context)));
-    let (own_runs, intended) = (own.for_cluster(cluster), IntendedLosses::new(settings));
+    // Hosts report their runs during the examination. Pods are not inspected there.
+    let in_lease =
+        if cluster.statefulset.is_some() { runs::query_leftovers(cluster, &[], transport).await } else { Vec::new() };
+    let own_runs = own.for_cluster(cluster).with_leftovers(cluster, &Observed::default(), &in_lease);
+    let intended = IntendedLosses::new(settings);
     let preview = Preview::new(context, settings, matches!(mode, Mode::Once | Mode::Deep));
     let recent = rounds.inspected.take().filter(|(at, _)| at.elapsed() < INSPECT_EVERY);
     rounds.v2.take_if(|(at, _)| at.elapsed() >= READ_V2_EVERY);
@@ -98,7 +104,10 @@ pub(super) async fn examine(
         ..Request::new(timeout, Depth::Thorough)
     };
     // With `-v`, further queries look for old data and for freezes by other tools.
-    let is_searched = context.ui.options.verbose > 0 && mode != Mode::InFleet && settings.knows_hosts;
+    let is_searched = context.ui.options.verbose > 0
+        && mode != Mode::InFleet
+        && settings.knows_hosts
+        && cluster.statefulset.is_none();
     let searched: Vec<&Host> = cluster.hosts.iter().filter(|_| is_searched && transport.can_reach_hosts()).collect();
     let (Examined { mut evidence, mut health, mut hosts, record, runs }, left, old_data_dirs) = tokio::join!(
         preview.during(examine::examine(cluster, transport, request), transport),
@@ -106,7 +115,7 @@ pub(super) async fn examine(
         old_data_dirs::ask(&searched, transport, timeout, false)
     );
     rounds.v2.get_or_insert_with(|| (started, evidence.v2.clone()));
-    let left = if left.is_empty() { leftovers::from_responses(&hosts) } else { left };
+    let left = if left.is_empty() { [leftovers::from_responses(&hosts), in_lease].concat() } else { left };
     if let Some(record) = &record
         && (mode == Mode::Accepting || !runs.placement().has_replaced(&evidence.observed))
     {
@@ -140,10 +149,17 @@ pub(super) async fn examine(
         .add(errors.into_iter().chain(unread.into_iter().map(|(host, gap)| search_gap(&evidence, &host, gap))));
     let own_gap = own.gap.clone().filter(|_| mode != Mode::InFleet);
     health.report.add(own_gap.map(|gap| CheckResult::of_cluster(Check::Runs, Outcome::NotChecked(gap))));
-    health.ignored = [&settings.ignored[..], &rounds.ignored].concat();
+    apply_settings(&mut health, settings, &rounds.ignored);
     rounds.runs = runs;
     preview.end();
     (evidence, health)
+}
+
+fn apply_settings(health: &mut Health, settings: &Settings, also_ignored: &[Code]) {
+    health.ignored = [&settings.ignored, also_ignored].concat();
+    if settings.cluster.statefulset.is_some() {
+        health.problems_mut().for_each(|problem| problem.hint = without_host_commands(&problem.hint));
+    }
 }
 
 /// `is_recent`: an earlier round of `--watch` has just made the routine checks.
@@ -246,7 +262,10 @@ async fn add_runs(
     runs: &KnownRuns,
 ) {
     begin(health, Check::Runs);
-    if health.verdict != ClusterVerdict::Healthy {
+    if settings.cluster.statefulset.is_some() {
+        let gap = left.iter().find_map(|(_, left)| Some(Gap::Failed(left.as_ref().err()?.message.clone())));
+        health.report.add(gap.map(|gap| CheckResult::of_cluster(Check::Runs, Outcome::NotChecked(gap))));
+    } else if health.verdict != ClusterVerdict::Healthy {
         health.add(leftovers::report_unreachable_hosts(&left, &evidence.observed));
     }
     for (host, left) in &mut left {

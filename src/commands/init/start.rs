@@ -8,6 +8,7 @@ use super::{InitArgs, Secrets};
 use crate::base::hint::{Command, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{Address, parse_url};
+use crate::cluster::statefulset::SecretKey;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceState;
 use crate::procedures::discovery::draft::ClusterDraft;
@@ -96,7 +97,10 @@ pub(super) fn repeat(context: &Context, args: &InitArgs, target: Option<&str>, w
 
 /// The draft of a cluster as flags and variables describe it.
 pub(super) fn draft_of(cluster: ClusterConfig, args: &InitArgs) -> ClusterDraft {
-    let absolute = |path: Option<PathBuf>| path.map(|path| std::path::absolute(&path).unwrap_or(path));
+    let absolute = |path: Option<PathBuf>| match path {
+        Some(path) if SecretKey::from_path(&path).is_none() => Some(std::path::absolute(&path).unwrap_or(path)),
+        other => other,
+    };
     let mut tls = cluster.tls;
     (tls.ca, tls.cert, tls.key) = (absolute(tls.ca), absolute(tls.cert), absolute(tls.key));
     let mut auth = cluster.auth;

@@ -69,10 +69,12 @@ impl InventoryFile {
         let Some((_, inventory)) = &self.before else {
             return Ok(());
         };
+        let statefulset = draft.cluster().ok().and_then(|cluster| cluster.statefulset);
         let known = inventory.clusters.iter().find(|entry| {
             let own = &entry.config.endpoints;
             own.iter().any(|url| draft.endpoints.contains(url) && is_same_place(&entry.config, draft, url))
                 || entry.config.name == draft.name
+                || statefulset.is_some() && entry.config.statefulset == statefulset
         });
         let Some(known) = known else { return Ok(()) };
         let name = &known.config.name;
@@ -140,7 +142,7 @@ fn is_same_place(known: &ClusterConfig, draft: &ClusterDraft, url: &str) -> bool
         let host = cluster.host_of_url(url).filter(|host| cluster.route_to(host) == Route::Ssh)?;
         match &host.shell {
             Shell::Ssh { destination, .. } => Some(destination.clone()),
-            Shell::Local => None,
+            Shell::Local | Shell::Pod => None,
         }
     };
     parse_url(url).is_none_or(|at| !at.is_local()) || draft.cluster().is_ok_and(|new| tunnel(&new) == tunnel(known))

@@ -60,7 +60,7 @@ fn how_to_get(cluster: &ClusterConfig, wanted: Option<Version>) -> String {
             Some(user) => format!("{user}@{destination}"),
             None => destination.clone(),
         }),
-        Shell::Local => None,
+        Shell::Local | Shell::Pod => None,
     });
     match destination {
         Some(host) => format!(

@@ -75,7 +75,7 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, 
         recovery.is_none()
     });
     // Without an inventory no cluster is chosen.
-    let chosen = context.settings().await.ok().map(|settings| settings.cluster.name);
+    let chosen = context.local_settings().await.ok().map(|settings| settings.cluster.name);
     load(&newest(&open, chosen.as_deref())?.id)
 }
 

@@ -60,7 +60,7 @@ pub(super) async fn give_up(
 /// Removes the pin of the run with this full ID. Returns `None` if it has no pin.
 pub(super) async fn release_pin(context: &Context, run: &str, yes: bool) -> Result<Option<Exit>, Failure> {
     let Ok(run) = run.parse::<RunId>() else { return Ok(None) };
-    let Ok(settings) = context.settings().await else { return Ok(None) };
+    let Ok(settings) = context.local_settings().await else { return Ok(None) };
     let Some((store, pin)) = pins::find(&settings.cluster, &run).await else { return Ok(None) };
     let mut detail = vec!["Its journal was not found. Another account may still want to resume it.".to_owned()];
     detail.extend(pin.backups.iter().map(|name| format!("Retention may then delete {name}.")));

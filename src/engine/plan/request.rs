@@ -67,6 +67,8 @@ pub struct RefusalDetail {
     pub loses_quorum: bool,
     /// The other refusals of the plan follow from this one.
     pub causes_others: bool,
+    /// A fact about a host has failed.
+    pub is_on_host: bool,
     /// The backup store has no backup to restore.
     pub lacks_backup: bool,
     /// A condition was not checked because these hosts did not respond.

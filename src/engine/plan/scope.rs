@@ -184,6 +184,7 @@ impl ExpressionCache<'_> {
             "alive": self.hosts(|host| self.is_alive(host)),
             "spare_hosts": self.hosts(|host| self.model.on_host(&host.name).is_none()),
             "member_hosts": member_hosts,
+            "is_statefulset": self.sources.config.statefulset.is_some(),
             "has_retention": self.sources.config.backups.keep != Keep::default(),
             "has_copies": !self.sources.config.backups.copies.is_empty(),
             "has_clients": self.sources.config.clients.is_some(),

@@ -91,7 +91,8 @@ pub async fn lock_hosts(
     };
     let mut names: Vec<&str> = plan.cluster.hosts.iter().map(|host| host.name.as_str()).collect();
     names.sort_unstable();
-    let needed = plan.hosts();
+    // All pods share one Lease, so a failure to lock any of them is a failure to lock the cluster.
+    let needed = if plan.cluster.statefulset.is_some() { names.clone() } else { plan.hosts() };
     let is_dead = |host: &str| plan.dead.iter().any(|dead| dead == host);
     // Dead hosts are skipped, and unresponsive hosts must not delay the others.
     let is_away = |host: &&str| (is_dead(host) || is_unresponsive(plan, transport, host)) && !needed.contains(host);
@@ -193,8 +194,13 @@ impl Locker<'_> {
             found => {
                 let is_earlier = matches!(found, Ok(Some(_)));
                 // An earlier process of the run has set that marker.
-                let part =
-                    if is_earlier { LockedHosts { maybe_marked: name(), ..LockedHosts::default() } } else { ours };
+                let part = if is_earlier {
+                    LockedHosts { maybe_marked: name(), ..LockedHosts::default() }
+                } else if failed.is_kubectl_access() {
+                    LockedHosts::default()
+                } else {
+                    ours
+                };
                 let hint = self.failure_hint(host, needed, &failed);
                 (part, Some(LockError::Failed { host: host.to_owned(), error: failed, hint }))
             }
@@ -202,6 +208,9 @@ impl Locker<'_> {
     }
 
     fn failure_hint(&self, host: &str, needed: bool, error: &CallError) -> String {
+        if self.plan.cluster.statefulset.is_some() {
+            return error.remedy().unwrap_or_else(|| op::CHECK_CONNECTIONS_HINT.to_owned());
+        }
         if !needed {
             return format!("fix the cause, or power off {host}");
         }

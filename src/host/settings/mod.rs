@@ -10,6 +10,7 @@ pub mod flag_check;
 pub mod manifest;
 pub mod next_start;
 pub mod overriding;
+pub mod pod_template;
 pub mod quota;
 pub mod reader;
 pub mod renamed;

@@ -13,7 +13,7 @@ use crate::op::v2::V2Content;
 use crate::op::{EtcdResponse, Fault};
 
 pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence {
-    let Responses { endpoints, services, logs } = responses;
+    let Responses { endpoints, services, pods, logs } = responses;
     // Exclude proxies. A proxy reports the status of an arbitrary member, and may expose only one namespace.
     let (proxies, endpoints): (Vec<_>, Vec<_>) = endpoints.into_iter().partition(EndpointResponses::is_proxy);
     let proxies = proxies.into_iter().map(|proxy| Proxy { serves: proxy.confirms_quorum(), url: proxy.url });
@@ -89,6 +89,7 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
             .collect(),
         separate_clusters: separate.into_values().collect(),
         services,
+        pods,
         logs,
         other_member_lists,
         ..Evidence::default()

@@ -41,7 +41,7 @@ impl<'a> Survey<'a> {
             }),
             EndpointQuery::Service => Some(CallTarget::Host {
                 host: self.host(endpoint)?.name.clone(),
-                op: op::InspectService.into(),
+                op: if self.cluster.statefulset.is_some() { op::InspectPod.into() } else { op::InspectService.into() },
                 tag: None,
             }),
         }

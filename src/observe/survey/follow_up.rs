@@ -259,6 +259,8 @@ impl Survey<'_> {
             let host = self.cluster.host_of_member(&member).and_then(|host| host.client_url.as_deref());
             let own = if host.is_none() { guess_direct_urls(&member, &all) } else { Vec::new() };
             let urls = member.client_urls.iter().chain(&own).map(String::as_str);
+            // All URLs of a pod lead through the same forward.
+            let urls = urls.filter(|_| host.is_none() || self.cluster.statefulset.is_none());
             for url in policy.to_contact(urls.chain(host)) {
                 self.add_endpoint(url, false, Some(member.id));
             }

@@ -257,7 +257,7 @@ impl Sampler<'_> {
         let query = op::Sample { length: window, client_port, peer_ports: self.peer_ports.clone() };
         let sample = query_host(host, query, self.transport, Span(window.0.saturating_add(timeout.0))).await;
         if let Err(error) = &sample
-            && error.fault != Fault::Missing
+            && !matches!(error.fault, Fault::Missing | Fault::Unsupported)
         {
             return unseen(&error.message);
         }

@@ -13,6 +13,7 @@ use crate::cluster::inventory::address::parse_url;
 use crate::cluster::inventory::{Inventory, Origin};
 use crate::cluster::member::Id;
 use crate::cluster::observed::Observed;
+use crate::cluster::statefulset::StatefulSet;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::identity::ServiceName;
 
@@ -27,6 +28,7 @@ pub(crate) struct ClusterDraft {
     pub(crate) name: String,
     pub(crate) endpoints: Vec<String>,
     pub(crate) discovery: Option<Discovery>,
+    pub(crate) statefulset: Option<StatefulSet>,
     pub(crate) tls: TlsFiles,
     pub(crate) auth: AuthUser,
     /// etcd's own ports are only reached through ssh.
@@ -68,14 +70,16 @@ impl ClusterDraft {
     pub(crate) fn text(&self) -> String {
         let mut out = format!("  {}:\n", format_scalar(&self.name));
         let mut line = |key: &str, value: String| {
-            let _ = writeln!(out, "    {key}: {value}");
+            let space = if value.starts_with('\n') { "" } else { " " };
+            let _ = writeln!(out, "    {key}:{space}{value}");
         };
-        match &self.discovery {
-            Some(found) => {
+        match (&self.statefulset, &self.discovery) {
+            (Some(set), _) => line("kubernetes", format_statefulset(set)),
+            (None, Some(found)) => {
                 let name = found.name.as_ref().map(|name| ("name", name.clone()));
                 line("discovery_srv", map([Some(("domain", found.domain.clone())), name]));
             }
-            None => line("endpoints", list(&self.endpoints)),
+            (None, None) => line("endpoints", list(&self.endpoints)),
         }
         if self.through_ssh {
             line("api", "ssh".to_owned());
@@ -169,6 +173,21 @@ impl ClusterDraft {
         }
         Ok(entry.config)
     }
+}
+
+fn format_statefulset(set: &StatefulSet) -> String {
+    let files: Vec<String> = set.kubeconfig.iter().map(|file| format_scalar(&file.to_string_lossy())).collect();
+    let kubeconfig = match files.as_slice() {
+        [] => None,
+        [only] => Some(only.clone()),
+        several => Some(format!("[{}]", several.join(", "))),
+    };
+    let names = [("context", &set.context), ("namespace", &set.namespace), ("statefulset", &set.name)];
+    let keys = kubeconfig
+        .map(|files| ("kubeconfig", files))
+        .into_iter()
+        .chain(names.map(|(key, name)| (key, format_scalar(name))));
+    keys.map(|(key, value)| format!("\n      {key}: {value}")).collect()
 }
 
 fn service(name: &ServiceName) -> String {

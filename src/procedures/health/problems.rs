@@ -17,6 +17,7 @@ mod membership;
 mod moved;
 mod names;
 mod no_quorum;
+mod pods;
 mod proxy;
 mod reach;
 pub(super) mod separate;
@@ -101,7 +102,7 @@ pub(super) fn all(
     found.extend(chains::all(members, around.now));
     // A plugin's line has room for one problem: the reason for the verdict comes before a warning about the coming weeks.
     found.extend(unhealthy.iter().map(UnhealthyGroup::result));
-    let strays = members.iter().filter_map(|state| Some((state, stray(evidence, state)?)));
+    let strays = members.iter().filter_map(|state| Some((state, stray(evidence, cluster, state)?)));
     found.extend(groups(evidence, strays).iter().map(UnhealthyGroup::result));
     let lagging = members.iter().filter_map(|state| Some((host_or_endpoint(state), behind(evidence, state)?)));
     found.extend(lagging.map(|(host, problem)| CheckResult::failed(vec![host], problem)));
@@ -109,7 +110,7 @@ pub(super) fn all(
     found.extend(groups(evidence, unreachable).iter().map(UnhealthyGroup::result));
     found.extend(certificates(members, around.now));
     let mut last: Vec<Problem> = auth_disabled(evidence, cluster).into_iter().collect();
-    if around.inventory {
+    if around.inventory && cluster.statefulset.is_none() {
         last.extend(unknown_to_inventory(cluster, members));
     }
     if matches!(verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded) {

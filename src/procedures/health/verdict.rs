@@ -19,6 +19,7 @@ use crate::findings::{CheckResult, Outcome, Report};
 use crate::host::service::ServiceState;
 use crate::observe::Evidence;
 use crate::observe::compare::Comparison;
+use crate::op::host::PodState;
 use crate::procedures::recovery::rehearsal::Rehearsal;
 use crate::step::explain::explain;
 
@@ -270,12 +271,13 @@ fn is_starting(evidence: &Evidence, state: &MemberState) -> bool {
 
 /// Whether the host reports that etcd is stopped, or crashes at every start because its data is lost.
 fn cannot_vote(evidence: &Evidence, state: &MemberState) -> bool {
-    evidence.service_of(state).is_some_and(|service| {
-        let crashes =
-            state.standing == MemberHealth::Unreachable && (service.is_restarting() || service.has_just_crashed());
-        service.is_verified_stopped()
-            || crashes && explain(service, false).is_some_and(|reason| reason.reason.is_lost())
-    })
+    evidence.pod_of(state).is_some_and(PodState::is_stopped)
+        || evidence.service_of(state).is_some_and(|service| {
+            let crashes =
+                state.standing == MemberHealth::Unreachable && (service.is_restarting() || service.has_just_crashed());
+            service.is_verified_stopped()
+                || crashes && explain(service, false).is_some_and(|reason| reason.reason.is_lost())
+        })
 }
 
 /// Counts the voters whose host confirms that the unit is stopped.

@@ -54,7 +54,7 @@ impl<'a> BackupReader<'a> {
         let is_file =
             |name: Option<&str>| name.is_some_and(|name| resolve_file_path(&BackupList::default(), name).is_some());
         if !names.iter().copied().all(is_file) {
-            let settings = context.settings().await?;
+            let settings = context.local_settings().await?;
             if names.contains(&None) {
                 other_stores::warn_of_newer(context, &settings).await;
             }

@@ -40,6 +40,10 @@ impl GivenEndpoints {
     }
 
     pub(super) fn apply(self, entry: &mut ClusterEntry) -> Result<(), Failure> {
+        if let Some(set) = &entry.config.statefulset {
+            return Err(Failure::usage(format!("cannot use {} with the StatefulSet {set}", self.origin()))
+                .hint("remove it, or do not select this cluster"));
+        }
         match self {
             Self::Urls(texts, origin) => {
                 // An inventory can use TLS without TLS files, through the system's CAs.

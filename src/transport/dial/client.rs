@@ -7,7 +7,7 @@ use std::sync::Arc;
 use reqwest::Client;
 use reqwest::redirect::Policy;
 
-use super::{ATTEMPT_TIMEOUT, DIRECT_TIMEOUT, Dialer, SharedNotes, forward_through_ssh, resolve};
+use super::{ATTEMPT_TIMEOUT, DIRECT_TIMEOUT, Dialer, SharedNotes, forward_through_ssh};
 use crate::cluster::host::Route;
 use crate::cluster::inventory::address::Address;
 use crate::op::Fault;
@@ -50,7 +50,7 @@ impl Dialer {
             Some(hosts) if !first && self.route_to(target) != Route::Direct => {
                 builder.unix_socket(forward_through_ssh(hosts, target, notes).await?.socket)
             }
-            _ => builder.resolve_to_addrs(self.request_host(target), &resolve(target, notes).await?),
+            _ => builder.resolve_to_addrs(self.request_host(target), &self.resolve(target, notes).await?),
         };
         let unusable = |error: &dyn std::fmt::Display| DialError::new(Fault::Tls, error.to_string());
         let config = if target.is_https {

@@ -7,6 +7,7 @@ use super::Dialer;
 use crate::cluster::host::{ClusterConfig, Route};
 use crate::cluster::inventory::address::Address;
 use crate::transport::host::Hosts;
+use crate::transport::kubernetes::Forwards;
 use crate::transport::target::target_of;
 use crate::transport::tls::{Tls, TlsError};
 
@@ -20,6 +21,7 @@ impl Dialer {
     /// A dialer for a cluster and the hosts in its inventory. Reads the certificate files.
     pub fn of_cluster(cluster: &ClusterConfig, hosts: Option<Arc<Hosts>>) -> Result<Self, TlsError> {
         let mut dialer = Self::new(Tls::load(&cluster.tls)?, cluster.route, hosts);
+        dialer.forwards = Forwards::of_cluster(cluster);
         let of_hosts = cluster.hosts.iter().flat_map(|host| [&host.client_url, &host.peer_url]).flatten();
         for url in cluster.endpoints.iter().chain(of_hosts).collect::<BTreeSet<_>>() {
             let Ok(target) = target_of(url) else { continue };
@@ -29,8 +31,8 @@ impl Dialer {
             let has_own_name = files.server_name != cluster.tls.server_name
                 && host.is_some_and(|host| host.client_url.as_ref() == Some(url));
             let server_name = files.server_name.clone().filter(|_| has_own_name || cluster.endpoints.contains(url));
-            let on_loopback =
-                host.is_some_and(|host| target.is_host_loopback() && cluster.route_to(host) == Route::Ssh);
+            let on_loopback = dialer.forwards.is_some()
+                || host.is_some_and(|host| target.is_host_loopback() && cluster.route_to(host) == Route::Ssh);
             let tls = if on_loopback || server_name.is_some() || *files != cluster.tls {
                 let tls = Tls::load(files)?.with_server_name(server_name);
                 Some(Arc::new(if on_loopback { tls.on_loopback() } else { tls }))

@@ -15,6 +15,8 @@ pub enum Stage {
     #[default]
     Nothing,
     Resolving,
+    /// kubectl is opening a port forward.
+    Forwarding,
     Connecting,
     /// TCP is connected.
     Accepted,
@@ -70,6 +72,7 @@ pub fn timeout_error(notes: &SharedNotes, timeout: Duration) -> DialError {
     let length = format_elapsed(timeout);
     with_notes(notes, |notes| match notes.stage {
         Stage::Nothing | Stage::Resolving => DialError::new(Fault::Dns, format!("DNS lookup timed out after {length}")),
+        Stage::Forwarding => DialError::new(Fault::Timeout, format!("kubectl port-forward timed out after {length}")),
         Stage::Connecting => {
             DialError::new(Fault::Timeout, "connection timed out (host down or blocked by a firewall)")
         }

@@ -290,6 +290,7 @@ impl Hosts {
         let host = host.ok_or_else(unknown)?.clone();
         let ssh = match &host.shell {
             Shell::Local => None,
+            Shell::Pod => return Err(ssh::not_sent_error(Fault::Unsupported, what, name, super::kubernetes::NO_SHELL)),
             Shell::Ssh { destination, user, port, config } => {
                 let target = ssh::SshTarget {
                     destination: destination.clone(),

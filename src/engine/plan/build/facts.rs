@@ -35,7 +35,9 @@ impl Builder<'_> {
                             (reason, self.suggest_other_host(fact, scope))
                         }
                     };
-                    self.refusals.push(Refusal { hint, ..Refusal::at(&place, reason) });
+                    let mut refusal = Refusal { hint, ..Refusal::at(&place, reason) };
+                    refusal.detail.is_on_host = fact.hosts.is_some();
+                    self.refusals.push(refusal);
                     return None;
                 }
             }

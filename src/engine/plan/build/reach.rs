@@ -22,6 +22,9 @@ impl Builder<'_> {
 
     /// The other refusals of a plan follow from these.
     pub(super) fn check_reach(&self) -> Vec<Refusal> {
+        if let Some(refusal) = self.check_pods() {
+            return vec![refusal];
+        }
         let is_needed = |state: &&MemberState| state.id().is_some_and(|id| self.unreachable_members.contains(&id));
         let refuse = |is_out_of_reach: bool, state: &str, hint: &str| {
             let members = self.observed.members.iter().filter(is_needed);
@@ -31,10 +34,27 @@ impl Builder<'_> {
             let reason = format!("{} {verb} {state}", and_list(&names));
             (!names.is_empty()).then(|| Refusal { hint: Some(hint.to_owned()), ..Refusal::at("", reason) })
         };
-        let refusals = [
-            refuse(true, "unreachable from this machine", OUT_OF_REACH_HINT),
-            refuse(false, "not responding", "etcdops health"),
-        ];
+        let hint = if self.request.cluster.statefulset.is_some() { "etcdops health" } else { OUT_OF_REACH_HINT };
+        let refusals =
+            [refuse(true, "unreachable from this machine", hint), refuse(false, "not responding", "etcdops health")];
         refusals.into_iter().flatten().collect()
+    }
+
+    /// Refuses what a StatefulSet cannot do: any step or fact on a host, and the fence after a running member's removal.
+    fn check_pods(&self) -> Option<Refusal> {
+        let set = self.request.cluster.statefulset.as_ref()?;
+        let (mut reason, hint) = set.explain_refusal();
+        let needs_host = |refusal: &Refusal| refusal.detail.is_on_host || !refusal.detail.unresponsive_hosts.is_empty();
+        if self.hosts().is_empty() && !self.refusals.iter().any(needs_host) {
+            let model = self.observed.model();
+            let actions = self.steps.iter().flat_map(|step| &step.calls).map(|call| &call.action);
+            let removals = actions.filter(|action| action.name == "member.remove");
+            let mut removed = removals.filter_map(|action| model.find(action.with["member"].as_str()?).ok()?);
+            reason = format!(
+                "{} is running, and a pod cannot be fenced",
+                removed.find(|member| !model.is_down(member))?.name
+            );
+        }
+        Some(Refusal { hint: Some(hint), ..Refusal::at("", reason) })
     }
 }

@@ -70,6 +70,7 @@ pub(super) static INVENTORY: &[Field] = &[
         HOSTS,
         "The hosts of the last seen members. If these are unknown, the hosts of the endpoints.",
     ),
+    field("is_statefulset", Type::Bool, "Whether the hosts are the pods of a StatefulSet, on which no step can run."),
     field("has_retention", Type::Bool, "Whether backup retention is configured."),
     field("has_copies", Type::Bool, "Whether off-site copies are configured."),
     field("has_clients", Type::Bool, "Whether commands to stop and start clients are configured."),

@@ -274,9 +274,11 @@ pub const SIGNS: &[Sign] = &[
     fixable(&["Failed to load environment files"], "the environment file of the unit cannot be read", || {
         then_start("Restore the file on {host}")
     }),
-    fixable(&["flag provided but not defined"], "the unit has a flag that this etcd version does not support", || {
-        then_start("Fix the flags on {host}")
-    }),
+    fixable(
+        &["flag provided but not defined"],
+        "the command line has a flag that this etcd version does not support",
+        || then_start("Fix the flags on {host}"),
+    ),
     fixable(
         &["conflicting environment variable"],
         "a setting is given both as a flag and as an environment variable",

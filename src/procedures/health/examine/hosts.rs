@@ -19,6 +19,7 @@ use crate::host::service::ServiceState;
 use crate::observe::{Depth, Evidence};
 use crate::op::{self, CallError, Fault};
 use crate::step::peer_links::urls_to_test;
+use crate::transport::kubernetes::NO_SHELL;
 use crate::transport::{SILENCE_THRESHOLD, Transport, query_host};
 
 /// How long a thorough examination waits for a host without a member.
@@ -73,7 +74,8 @@ pub(super) struct Inspection<'a> {
 impl<'a> Inspection<'a> {
     /// Opens the SSH connections, but sends nothing yet.
     pub(super) fn new(cluster: &'a ClusterConfig, transport: &'a dyn Transport, request: Request<'a>) -> Self {
-        let no_hosts = (!request.inventory).then_some("no inventory");
+        let no_hosts =
+            (!request.inventory).then_some("no inventory").or(cluster.statefulset.as_ref().map(|_| NO_SHELL));
         let no_hosts = no_hosts.or(request.no_hosts).or((!transport.can_reach_hosts()).then_some("--no-ssh"));
         let mut responses: BTreeMap<_, _> = request.inspected.iter().cloned().collect();
         for host in &cluster.hosts {

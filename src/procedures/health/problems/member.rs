@@ -5,10 +5,12 @@ use super::cluster_wide::has_no_names;
 use super::groups::{Fault, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
+use super::pods::{explain_pod_of, suggest_for_pod};
 use super::{is_ssh_down, lag, losses, lost_host, moved, no_quorum, reach, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role, Symptom};
+use crate::cluster::statefulset::manual_hint;
 use crate::findings::Check;
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, Severity, warning};
@@ -27,7 +29,7 @@ pub(super) fn behind(evidence: &Evidence, state: &MemberState) -> Option<Problem
     ))
 }
 
-pub(super) fn stray(evidence: &Evidence, state: &MemberState) -> Option<Fault> {
+pub(super) fn stray(evidence: &Evidence, cluster: &ClusterConfig, state: &MemberState) -> Option<Fault> {
     let is_reported = separate::is_reported(evidence, state) || losses::is_reported(evidence, state);
     let cause = state.cause.as_ref().filter(|_| is_stray(evidence, state) && !is_reported)?;
     Some(Fault {
@@ -37,7 +39,11 @@ pub(super) fn stray(evidence: &Evidence, state: &MemberState) -> Option<Fault> {
         state: "not the client URL of a member",
         text: cause.message.clone(),
         detail: None,
-        hint: Hint::when("Remove it from `endpoints:` or --endpoints. To list the client URLs", etcdops("members")),
+        hint: if cluster.statefulset.is_some() {
+            Hint::text("Add the pod as a member, or scale the StatefulSet down.").line(manual_hint())
+        } else {
+            Hint::when("Remove it from `endpoints:` or --endpoints. To list the client URLs", etcdops("members"))
+        },
     })
 }
 
@@ -79,6 +85,7 @@ pub(super) fn member(
             case.cause().filter(|reason| reason.reason == Reason::EndpointWrong).or_else(on_host)
         }
     });
+    let explanation = explanation.or_else(|| explain_pod_of(evidence, cluster, member_state));
     // A member that has never started has no data to lose.
     let explanation =
         explanation.filter(|reason| reason.reason != Reason::DataLost || member_state.role != Some(Role::Unstarted));
@@ -111,7 +118,8 @@ pub(super) fn member(
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
     let reason = explanation.as_ref().map(|reason| reason.reason);
     let code = code(member_state, reason);
-    let hint = remedy(evidence, member_state, explanation, (verdict, quorum));
+    let hint = suggest_for_pod(cluster, member_state, explanation.as_ref())
+        .unwrap_or_else(|| remedy(evidence, member_state, explanation, (verdict, quorum)));
     let hint = if verdict == ClusterVerdict::NoQuorum { no_quorum::without_quorum(&hint) } else { hint };
     let fault = Fault { severity, code, reason, state: state(code, member_state), text, detail, hint };
     Some(reach::add_peer_report(cluster, member_state, fault))

@@ -185,7 +185,7 @@ fn one_cause_that_hits_all_members_is_one_line_with_one_hint() {
         ),
         (
             "flag provided but not defined: -enable-v2",
-            "e1, e2 and e3 are down: the unit has a flag",
+            "e1, e2 and e3 are down: the command line has a flag",
             "Fix the flags on h1, h2, h3, then run: etcdops recover",
         ),
         ("bye", "e1, e2 and e3 are down: etcd is stopped", "etcdops recover"),
