@@ -3,6 +3,8 @@
 use std::fmt;
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::str::FromStr;
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -38,7 +40,9 @@ impl RunId {
     /// Generates an ID for a run that starts at `moment`.
     pub fn new(moment: Timestamp) -> Self {
         // `RandomState` is the only source of randomness in std.
-        Self::from_parts(moment, RandomState::new().build_hasher().finish())
+        static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| RandomState::new().build_hasher().finish().into());
+        // `backup --all` starts many runs in one minute. An odd step repeats no suffix within a process.
+        Self::from_parts(moment, NEXT.fetch_add(0x9_e377, Ordering::Relaxed))
     }
 
     /// Builds an ID deterministically from a timestamp and the low 20 bits of `random`.

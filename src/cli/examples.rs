@@ -114,6 +114,7 @@ pub(super) const BACKUP: &str = "\
 Examples:
   etcdops backup
   etcdops backup --yes --quiet             # for cron; prints only the name
+  etcdops backup --all                     # every cluster in the inventory
   etcdops backup --install-timer 6h
   etcdops backup --offline etcd-3          # cold copy, including v2 data";
 

@@ -27,7 +27,6 @@ use crate::commands::backups::BackupsCommand;
 use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::trace;
-use crate::ui::error_view::ErrorView;
 use crate::ui::{Format, OutputOptions, Ui};
 use scan::Scan;
 pub use simulation::{Simulated, simulate};
@@ -133,7 +132,7 @@ fn handle_rejected(argv: &[OsString], rejected: Rejected, for_monitoring: bool) 
             (None, _) => usage_errors::explain(&scan, &error),
         },
     };
-    show_failure(&ui, &failure);
+    failure.show(&ui);
     if for_monitoring { nagios::unknown(&failure.one_line()) } else { failure.exit }
 }
 
@@ -144,7 +143,7 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
     };
     let context = Context::new(GlobalOptions { subcommands: list_subcommands(), ..cli.global });
     if let Some(failure) = unsupported_format(context.ui.options.format, cli.command.as_ref()) {
-        show_failure(&context.ui, &failure);
+        failure.show(&context.ui);
         return Exit::Usage;
     }
     let result = execute(&context, cli.command.as_ref());
@@ -158,7 +157,7 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
         Ok(FollowUp::End(Exit::Done)) if context.ui.data_lost() => Exit::Refused,
         Ok(FollowUp::End(exit)) => exit,
         Err(failure) => {
-            show_failure(&context.ui, &failure);
+            failure.show(&context.ui);
             if for_monitoring {
                 return nagios::unknown(&failure.one_line());
             }
@@ -206,19 +205,6 @@ fn execute(context: &Context, command: Option<&CliCommand>) -> Result<FollowUp, 
     // Do not wait for blocking calls that may hang, such as DNS lookups.
     runtime.shutdown_background();
     result
-}
-
-fn show_failure(ui: &Ui, failure: &Failure) {
-    if failure.exit == Exit::Bug {
-        ui.bug(&failure.message);
-        return;
-    }
-    ui.error(ErrorView {
-        what: &failure.message,
-        causes: &failure.causes,
-        hint: failure.hint.as_deref(),
-        exhibit: failure.snippet.as_deref(),
-    });
 }
 
 /// Reports panics as bugs, on one line with the source location.

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use super::{Cli, Rejected, dispatch, list_subcommands, parse, show_failure};
+use super::{Cli, Rejected, dispatch, list_subcommands, parse};
 use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
@@ -27,7 +27,8 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
     let result = match parsed {
         Ok(Cli { global, command: Some(command) }) => {
             let global = GlobalOptions { subcommands: list_subcommands(), ..global };
-            let context = Context { ui: Arc::clone(&ui), global, simulation: Some(cluster), skips_password: false };
+            let context =
+                Context { ui: Arc::clone(&ui), global, simulation: Some(cluster), skips_password: false, fleet: None };
             Box::pin(dispatch(&context, &command)).await
         }
         Ok(_) => Err(Failure::usage("missing command")),
@@ -35,7 +36,7 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
         Err(Rejected::Spelling(failure)) => Err(failure),
     };
     let exit = result.unwrap_or_else(|failure| {
-        show_failure(&ui, &failure);
+        failure.show(&ui);
         failure.exit
     });
     Simulated { exit, stdout: output.data(), stderr: output.talk() }

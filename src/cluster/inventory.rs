@@ -109,6 +109,7 @@ impl Inventory {
         let root = Node::root(&value);
         let mut found = Self::default();
         let fields = reader.fields(&root, keys::FILE);
+        let defaults = reader.section(&fields, "defaults", &keys::DEFAULTS.concat());
         match fields.get("clusters") {
             None if value.is_object() => {
                 let hint = "write `clusters:` and below it the name of a cluster";
@@ -124,7 +125,7 @@ impl Inventory {
                     if let Err(error) = address::name("cluster", &name) {
                         reader.refuse_key(&node, error.message, error.hint);
                     }
-                    found.clusters.push(resolve::cluster(&reader, source, &name, &node));
+                    found.clusters.push(resolve::cluster(&reader, source, &name, &node, &defaults));
                 }
             }
         }

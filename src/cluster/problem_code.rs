@@ -75,6 +75,7 @@ codes! {
         TlsFailed: "The TLS handshake with a member failed.",
         NotEtcd: "Another server responds at the endpoint.",
         StrayEndpoint: "A configured endpoint belongs to no member.",
+        DuplicateCluster: "Two entries of the inventory reach the same cluster. Only `health --all` reports it.",
         GrpcProxy: "An endpoint is a grpc-proxy, which hides the members.",
         HostUnreachable: "A host could not be queried over SSH.",
         PeerLinkDown: "A member cannot reach the peer port of another member.",

@@ -11,11 +11,14 @@ use crate::observe::{Depth, observe_with_evidence};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
 use crate::session::backups;
+use crate::session::confirm::confirm_yes_no;
+use crate::session::fleet::Fleet;
 use crate::session::remembered::save_observed;
 use crate::session::settings::Settings;
 use crate::session::timer::{self, TimerTask};
-use crate::session::{Context, Exit, Failure, choose};
+use crate::session::{Context, Exit, Failure, choose, run_retention, signals};
 use crate::ui::can_prompt;
+use crate::ui::text::count;
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct BackupArgs {
@@ -31,6 +34,9 @@ pub struct BackupArgs {
     /// Remove the backup timer
     #[arg(long, conflicts_with_all = ["offline", "install_timer", "boot"])]
     pub remove_timer: bool,
+    /// Back up every cluster in the inventory
+    #[arg(long, conflicts_with_all = ["offline", "install_timer", "remove_timer", "plan_out", "dead"])]
+    pub all: bool,
     #[command(flatten)]
     pub act: ActOptions,
 }
@@ -44,6 +50,35 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     if args.remove_timer {
         return timer::remove(context, TimerTask::Backup, &args.act).await;
     }
+    if args.all { back_up_fleet(context, args).await } else { back_up_cluster(context, args).await }
+}
+
+/// One confirmation covers all clusters.
+async fn back_up_fleet(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> {
+    let (fleet, mut args) = (Fleet::load(context)?, args.clone());
+    if args.act.is_dry_run() {
+        return fleet.run(async move |context| back_up_cluster(context, &args).await).await;
+    }
+    let question = format!("Back up {}?", count(fleet.names.len(), "cluster"));
+    let detail = vec![
+        fleet.names.join(", "),
+        "The retention rules of each cluster then delete old backups. To see which, add --plan.".to_owned(),
+    ];
+    confirm_yes_no(context, question, detail, args.act.yes, "nothing was changed").await?;
+    (args.act.is_confirmed, args.act.is_previewed) = (true, true);
+    let interrupt = signals::listen(&context.ui);
+    let exit = fleet.run(async move |context| {
+        if interrupt.is_stop_requested() {
+            return Err(Failure::refused("interrupted before the backup started"));
+        }
+        back_up_cluster(context, &args).await
+    });
+    let exit = exit.await;
+    run_retention::prune_inventory(context, fleet.inventory());
+    exit
+}
+
+async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> {
     let runbook = if args.offline.is_some() { "backup-offline" } else { "backup" };
     let (settings, transport) = context.load_and_connect().await?;
     let host = match args.offline.as_deref() {

@@ -21,6 +21,7 @@ use crate::session::backups::reader::BackupReader;
 use crate::session::backups::selection::SelectionArgs;
 use crate::session::backups::{newest_or_named, revision};
 use crate::session::calls::{self, call_backup_store};
+use crate::session::fleet::Fleet;
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, other_stores};
 use crate::ui::backups_view;
@@ -35,7 +36,11 @@ const NOTHING_ADDED: &str = "nothing was added. List existing backups: etcdops b
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum BackupsCommand {
     /// List backups, newest first
-    List,
+    List {
+        /// List the backups of every cluster in the inventory
+        #[arg(long)]
+        all: bool,
+    },
     /// Show the details of a backup
     Show {
         /// Backup or snapshot file to show (default: the newest backup)
@@ -174,7 +179,8 @@ struct BackupCommands<'a> {
 pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failure> {
     let store = async || BackupCommands::new(context, context.local_settings().await?);
     match what {
-        BackupsCommand::List => store().await?.list().await,
+        BackupsCommand::List { all: false } => list(context).await,
+        BackupsCommand::List { all: true } => Fleet::load(context)?.run(list).await,
         BackupsCommand::Show { backup } => show(context, backup.as_deref()).await,
         BackupsCommand::Verify { backups, all, boot } => verify::run(context, backups, *all, *boot).await,
         BackupsCommand::Prune { plan, yes } => store().await?.prune(*plan, *yes).await,
@@ -196,6 +202,10 @@ pub async fn run(context: &Context, what: &BackupsCommand) -> Result<Exit, Failu
         }
         BackupsCommand::Extract { backup, name } => store().await?.extract(backup, name.as_deref()).await,
     }
+}
+
+async fn list(context: &Context) -> Result<Exit, Failure> {
+    BackupCommands::new(context, context.local_settings().await?)?.list().await
 }
 
 async fn show(context: &Context, name: Option<&str>) -> Result<Exit, Failure> {

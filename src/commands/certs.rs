@@ -20,6 +20,7 @@ use crate::procedures::certs::listing::{HERE, Overview};
 use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::cert_args::{DEFAULT_VALIDITY, read_text_file, resolve_key_location};
+use crate::session::fleet::Fleet;
 use crate::session::hosts::select_hosts;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::certs_view;
@@ -35,6 +36,9 @@ pub struct CertsArgs {
     /// Exit with code 10 if a certificate expires within DURATION
     #[arg(long, value_name = "DURATION", default_value = "30d")]
     pub within: Span,
+    /// Check every cluster in the inventory
+    #[arg(long, conflicts_with = "hosts")]
+    pub all: bool,
 }
 
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -91,6 +95,10 @@ pub struct ReplaceCaArgs {
 
 pub async fn run(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     match &args.command {
+        None if args.all => {
+            let args = args.clone();
+            Fleet::load(context)?.run(async move |context| list(context, &args).await).await
+        }
         None => list(context, args).await,
         Some(CertsCommand::Renew(args)) if args.client => client::renew(context, args).await,
         Some(CertsCommand::Renew(args)) => {

@@ -9,6 +9,7 @@ mod overrides;
 mod peers;
 mod show;
 
+use crate::session::fleet::Fleet;
 use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Subcommand)]
@@ -16,7 +17,11 @@ pub enum ConfigCommand {
     /// Show every setting and where it comes from
     Show,
     /// Validate the inventory and test access to every host
-    Check,
+    Check {
+        /// Check every cluster in the inventory
+        #[arg(long)]
+        all: bool,
+    },
     /// Print the JSON Schema of the inventory
     Schema,
 }
@@ -28,7 +33,8 @@ pub async fn run(context: &Context, what: &ConfigCommand) -> Result<Exit, Failur
             show::print(&context.ui, &settings);
             Ok(Exit::Done)
         }
-        ConfigCommand::Check => check::run(context).await,
+        ConfigCommand::Check { all: false } => check::run(context).await,
+        ConfigCommand::Check { all: true } => Fleet::load(context)?.run(check::run).await,
         ConfigCommand::Schema => {
             context.ui.json(&crate::cluster::inventory::json_schema());
             Ok(Exit::Done)

@@ -87,6 +87,7 @@ impl Check {
             | Code::MemberBehind => Self::Members,
             Code::StrayEndpoint
             | Code::GrpcProxy
+            | Code::DuplicateCluster
             | Code::MemberNotInInventory
             | Code::MemberListsDiffer
             | Code::EvenVoterCount

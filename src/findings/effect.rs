@@ -152,6 +152,7 @@ impl Code {
             | Self::FileDescriptorsLow
             | Self::StrayEndpoint
             | Self::GrpcProxy
+            | Self::DuplicateCluster
             | Self::ClientUrlWrong
             | Self::SettingsDiffer
             | Self::NeverCompacted

@@ -2,11 +2,11 @@
 
 use std::time::Instant;
 
-use super::settings::Settings;
+use super::settings::{PasswordSource, Settings};
 use super::{Context, Exit, Failure, dirs};
 use crate::base::duration::Span;
 use crate::base::secret::{Secret, SecretSource, lookup, register};
-use crate::cluster::host::{Credentials, Route};
+use crate::cluster::host::Credentials;
 use crate::connect::RealTransport;
 use crate::transport::tls::TlsError;
 use crate::ui::prompt::Prompt;
@@ -44,20 +44,6 @@ impl Context {
         Ok((settings, transport, left))
     }
 
-    /// The transport for one of many clusters: never asks for a password, and uses ssh only if the inventory says so.
-    pub(crate) async fn connect_without_prompts(&self, settings: &Settings) -> Result<RealTransport, Failure> {
-        let credentials = settings.credentials(async |_| None).await?;
-        let cluster = &settings.cluster;
-        let mut routes = cluster.hosts.iter().map(|host| host.route.unwrap_or(cluster.route));
-        let is_direct = cluster.route == Route::Direct && routes.all(|route| route == Route::Direct);
-        let transport = if is_direct || self.global.no_ssh {
-            RealTransport::new(cluster, credentials, None)
-        } else {
-            RealTransport::of_cluster(cluster, credentials, None)
-        };
-        with_records(transport)
-    }
-
     /// Makes the transport of a command; asks for the passwords that are needed and not given. Connects nothing yet.
     pub async fn connect(&self, settings: &Settings) -> Result<RealTransport, Failure> {
         let transport = if self.global.no_ssh {
@@ -73,8 +59,7 @@ impl Context {
 
     pub(crate) async fn secrets(&self, settings: &Settings) -> Result<Secrets, Failure> {
         let credentials = self.credentials(settings).await?;
-        let sudo_password =
-            if self.global.ask_sudo_password { Some(self.ask_sudo_password(settings).await?) } else { None };
+        let sudo_password = self.sudo_password(self.fleet.is_none().then_some(&settings.cluster.name)).await?;
         Ok(Secrets { credentials, sudo_password })
     }
 
@@ -82,13 +67,21 @@ impl Context {
         if self.skips_password {
             return Ok(None);
         }
+        if self.fleet.is_some() && settings.password == PasswordSource::Ask {
+            return Err(Failure::refused("cannot prompt for the etcd password with --all")
+                .hint("set `auth.password_file` in the inventory"));
+        }
         let ask = async |question: &str| self.ask_secret(question).await;
         settings.credentials(ask).await
     }
 
-    async fn ask_sudo_password(&self, settings: &Settings) -> Result<Secret<String>, Failure> {
-        let question = format!("Password of sudo on the hosts of {}", settings.cluster.name);
-        self.ask_secret(&question).await.ok_or_else(|| {
+    /// The password that `-K` prompts for. Without `cluster`, it is for all clusters.
+    pub(super) async fn sudo_password(&self, cluster: Option<&str>) -> Result<Option<Secret<String>>, Failure> {
+        if !self.global.ask_sudo_password {
+            return Ok(None);
+        }
+        let question = format!("Password of sudo on the hosts of {}", cluster.unwrap_or("all clusters"));
+        self.ask_secret(&question).await.map(Some).ok_or_else(|| {
             Failure::refused("cannot prompt for the sudo password (-K): no terminal or no input")
                 .hint("run the command in a terminal, or configure passwordless sudo")
         })
@@ -99,6 +92,9 @@ impl Context {
         let source = SecretSource::Prompt(question.to_owned());
         if let Some(typed) = lookup(&source) {
             return Some(typed);
+        }
+        if self.fleet.is_some() {
+            return None;
         }
         let typed = Prompt::new(&self.ui).password(question).await.ok().flatten()?;
         if !typed.expose().is_empty() {

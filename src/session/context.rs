@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use super::dirs;
-use super::settings::GlobalOptions;
+use super::settings::{GlobalOptions, LoadedInventory};
 use crate::base::clock;
 use crate::engine::run::store::Store;
 use crate::transport::Transport;
 use crate::ui::Ui;
 
 /// The common inputs of all commands.
+#[derive(Clone)]
 pub struct Context {
     pub ui: Arc<Ui>,
     pub global: GlobalOptions,
@@ -17,6 +18,8 @@ pub struct Context {
     pub simulation: Option<Arc<dyn Transport>>,
     /// Connections to etcd use no password, and none is read or asked for.
     pub skips_password: bool,
+    /// The inventory, if this is one of the clusters of `--all`. Then nothing is prompted for.
+    pub fleet: Option<Arc<LoadedInventory>>,
 }
 
 impl Context {
@@ -26,14 +29,14 @@ impl Context {
             global,
             simulation: None,
             skips_password: false,
+            fleet: None,
         }
     }
 
     /// The same context for a command that must work after the password was lost.
     #[must_use]
     pub fn without_password(&self) -> Self {
-        let (ui, global, simulation) = (Arc::clone(&self.ui), self.global.clone(), self.simulation.clone());
-        Self { ui, global, simulation, skips_password: true }
+        Self { skips_password: true, ..self.clone() }
     }
 
     /// The runs of this machine.

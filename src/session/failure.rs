@@ -3,6 +3,8 @@
 use crate::base::machine::NeedsLinux;
 use crate::op::CallError;
 use crate::procedures::recovery::planner::HostFault;
+use crate::ui::Ui;
+use crate::ui::error_view::ErrorView;
 
 /// The documented exit codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -166,6 +168,19 @@ impl Failure {
     pub fn snippet(mut self, text: impl Into<String>) -> Self {
         self.snippet = Some(text.into());
         self
+    }
+
+    pub fn show(&self, ui: &Ui) {
+        if self.exit == Exit::Bug {
+            ui.bug(&self.message);
+            return;
+        }
+        ui.error(ErrorView {
+            what: &self.message,
+            causes: &self.causes,
+            hint: self.hint.as_deref(),
+            exhibit: self.snippet.as_deref(),
+        });
     }
 
     /// The message and its causes on one line.

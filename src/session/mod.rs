@@ -18,6 +18,7 @@ pub mod context;
 pub mod dirs;
 pub(crate) mod failed_starts;
 pub mod failure;
+pub(crate) mod fleet;
 pub(crate) mod hosts;
 pub(crate) mod install_options;
 pub(crate) mod inventory_change;

@@ -1,5 +1,6 @@
 //! Removes old records of runs from this machine.
 
+use crate::cluster::inventory::Inventory;
 use crate::session::Context;
 use crate::session::settings::Settings;
 use crate::ui::runs_view::{self, RunRow, RunStanding};
@@ -13,21 +14,33 @@ fn can_prune(row: &RunRow) -> bool {
 
 /// Removes the oldest runs of a cluster, as its inventory says. Never fails: the next run tries again.
 pub(crate) fn prune(context: &Context, settings: &Settings) {
+    // Each pass reads the runs of all clusters, so `--all` makes only one, at its end.
+    if context.fleet.as_ref().is_none_or(|loaded| loaded.inventory.cluster(&settings.cluster.name).is_none()) {
+        prune_clusters(context, &[(&settings.cluster.name, settings.keep_runs as usize)]);
+    }
+}
+
+pub(crate) fn prune_inventory(context: &Context, inventory: &Inventory) {
+    let limits: Vec<_> =
+        inventory.clusters.iter().map(|entry| (&entry.config.name, entry.keep_runs as usize)).collect();
+    prune_clusters(context, &limits);
+}
+
+fn prune_clusters(context: &Context, limits: &[(&String, usize)]) {
     let store = context.runs();
-    let max_runs = settings.keep_runs as usize;
-    if store.list().is_ok_and(|runs| runs.len() <= max_runs) {
+    if store.list().is_ok_and(|runs| limits.iter().all(|(_, max_runs)| runs.len() <= *max_runs)) {
         return;
     }
     let Ok(rows) = runs_view::rows(&store) else { return };
-    let name = &settings.cluster.name;
-    let own = rows.iter().filter(|row| row.cluster.as_ref() == Some(name));
-    let old = own.skip(max_runs).filter(|row| can_prune(row));
-    let removed = old.filter(|row| row.id.parse().is_ok_and(|run| store.delete(&run))).count();
-    if removed > 0 {
-        context.ui.info(&format!(
-            "Removed {} of {name} from this machine, keeping the newest {} (runs.keep in the inventory).",
-            text::count(removed, "old run"),
-            settings.keep_runs
-        ));
+    for &(name, max_runs) in limits {
+        let own = rows.iter().filter(|row| row.cluster.as_ref() == Some(name));
+        let old = own.skip(max_runs).filter(|row| can_prune(row));
+        let removed = old.filter(|row| row.id.parse().is_ok_and(|run| store.delete(&run))).count();
+        if removed > 0 {
+            context.ui.info(&format!(
+                "Removed {} of {name} from this machine, keeping the newest {max_runs} (runs.keep in the inventory).",
+                text::count(removed, "old run")
+            ));
+        }
     }
 }

@@ -306,6 +306,9 @@ impl Context {
 
     /// Like [`Self::settings`], without the pods of a StatefulSet. Backups stay usable while Kubernetes is down.
     pub async fn local_settings(&self) -> Result<Settings, Failure> {
+        if let Some(loaded) = &self.fleet {
+            return resolve_with_inventory(&self.global, &self.process_env(), loaded).await;
+        }
         let settings = resolve(&self.global, &self.process_env()).await?;
         for note in &settings.notes {
             self.ui.info(note);

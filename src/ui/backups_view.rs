@@ -103,7 +103,7 @@ fn verified(manifest: &Manifest) -> Cell {
 }
 
 /// `5 min`, `3 h`, `12 d`.
-fn age(taken: jiff::Timestamp, now: jiff::Timestamp) -> String {
+pub(super) fn age(taken: jiff::Timestamp, now: jiff::Timestamp) -> String {
     let seconds = now.duration_since(taken).as_secs().max(0);
     match seconds {
         0..120 => format!("{seconds} s"),

@@ -1,4 +1,4 @@
-//! A `Ui` for tests, which keeps its output in memory.
+//! A `Ui` that keeps its output in memory.
 
 use std::io::Write;
 use std::sync::{Arc, Mutex};
@@ -44,6 +44,31 @@ impl Write for Buffer {
 }
 
 impl Ui {
+    /// The `Ui` for one of the clusters of `--all`. [`Self::replay_cluster`] prints its output.
+    pub fn capture_cluster(&self, name: &str) -> (Arc<Self>, Captured) {
+        let (captured, screen) = (Captured::default(), Screen { live: false, ..self.screen });
+        let ui =
+            Self::with_streams(self.options, screen, Box::new(captured.data.clone()), Box::new(captured.talk.clone()));
+        (Arc::new(Self { flags: self.flags.of_cluster(name), ..ui }), captured)
+    }
+
+    /// Prints the output of a cluster under its name. With JSON, the caller prints the results.
+    pub fn replay_cluster(&self, name: &str, captured: &Captured) {
+        let data = if self.is_json() { String::new() } else { captured.data() };
+        let talk = captured.talk();
+        let (data, talk, heading) = (data.trim_matches('\n'), talk.trim_matches('\n'), format!("==> {name} <=="));
+        if self.options.quiet {
+            data.lines().for_each(|line| self.data(&format!("{name}\t{line}")));
+        } else if !data.is_empty() {
+            self.data(&format!("{heading}\n{data}\n\n"));
+        }
+        // The streams may go to different places, and then each needs the name.
+        let has_heading = !self.options.quiet && !data.is_empty() && self.can_refresh();
+        if !talk.is_empty() {
+            self.eprint(&if has_heading { format!("{talk}\n\n") } else { format!("{heading}\n{talk}\n\n") });
+        }
+    }
+
     /// For tests: both streams are kept in memory.
     pub fn captured(manner: OutputOptions, screen: Screen) -> (Arc<Self>, Captured) {
         let captured = Captured::default();

@@ -6,6 +6,7 @@ use serde_json::json;
 
 pub use self::metrics::prometheus;
 use super::Ui;
+use super::backups_view::age;
 use super::health_view::{health_document, not_checked_lines};
 use super::paint::Tone;
 use super::table::{Cell, Column, Table};
@@ -46,17 +47,18 @@ pub fn sort(rows: &mut [ClusterRow]) {
 }
 
 /// For people: never more than one line for a cluster.
-pub fn text(ui: &Ui, rows: &[ClusterRow]) -> String {
+pub fn text(ui: &Ui, rows: &[ClusterRow], now: jiff::Timestamp) -> String {
     let paint = ui.paint();
     let mut table = Table::new([
         Column::Name("CLUSTER"),
         Column::Name("STATUS"),
         Column::Name("HEALTHY"),
         Column::Name("VERSION"),
+        Column::Name("BACKUP"),
         Column::Name("PROBLEM"),
     ]);
     for row in rows {
-        table.row(cells(row));
+        table.row(cells(row, now));
     }
     let table = table.render(paint, None);
     let fit = |line: &str| match ui.screen.data_columns {
@@ -74,7 +76,7 @@ pub fn text(ui: &Ui, rows: &[ClusterRow]) -> String {
     lines.join("\n")
 }
 
-fn cells(row: &ClusterRow) -> Vec<Cell> {
+fn cells(row: &ClusterRow, now: jiff::Timestamp) -> Vec<Cell> {
     let health = &row.health;
     let tone = match row.rank() {
         0..=2 => Tone::Bad,
@@ -89,6 +91,7 @@ fn cells(row: &ClusterRow) -> Vec<Cell> {
         Cell::toned(status(health), tone),
         format!("{}/{}", quorum.healthy, quorum.voters).into(),
         version.into(),
+        health.newest_backup.map_or_else(|| "-".to_owned(), |taken| age(taken, now)).into(),
         first_problem(row).into(),
     ]
 }

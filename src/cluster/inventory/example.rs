@@ -12,6 +12,7 @@ pub(super) fn mapping_example(pointer: &str, found: &Value) -> Option<String> {
     let endpoints = "{endpoints: [https://etcd-1:2379]}";
     Some(match path.as_slice() {
         [] | ["clusters"] => format!("clusters: {{prod: {endpoints}}}"),
+        ["defaults"] => "defaults: {ssh: {user: admin}}".to_owned(),
         ["clusters", cluster] => format!("{cluster}: {endpoints}"),
         ["clusters", _, "hosts"] => {
             let listed = found.as_array().map_or(std::slice::from_ref(found), Vec::as_slice);

@@ -246,15 +246,16 @@ fn own_keys<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Fields<'a> {
     if node.value.is_null() {
         return Fields::default();
     }
+    let of_cluster = [keys::LOCATION, keys::CLUSTER_ONLY].concat();
     let mut misplaced = reader.entries(node);
-    misplaced.retain(|(key, _)| keys::CLUSTER_ONLY.iter().any(|known| known.0 == key));
+    misplaced.retain(|(key, _)| of_cluster.iter().any(|known| known.0 == key));
     for (key, entry) in &misplaced {
         reader.refuse_key(entry, format!("`{key}` belongs to a whole cluster, not to one host"), None);
     }
     let mut known = [keys::HOST_ONLY, keys::HOST_SSH, keys::SHARED].concat();
     if !misplaced.is_empty() {
         // These keys are already reported.
-        known.extend(keys::CLUSTER_ONLY);
+        known.extend(of_cluster);
     }
     reader.fields(node, &known)
 }

@@ -29,11 +29,15 @@ enum Content {
 pub(super) const ROUTES: [(&str, Route); 3] = [("direct", Route::Direct), ("ssh", Route::Ssh), ("auto", Route::Auto)];
 pub(super) const BECOME: [(&str, Become); 2] = [("sudo", Become::Sudo), ("none", Become::None)];
 
-pub(super) const FILE: &[Key] =
-    &[Key("clusters", Named(&Mapping(&[CLUSTER_ONLY, SHARED, CLUSTER_SSH])), "The clusters, by name.")];
+pub(super) const FILE: &[Key] = &[
+    Key("defaults", Mapping(DEFAULTS), "Settings for every cluster that does not have its own."),
+    Key("clusters", Named(&Mapping(&[LOCATION, CLUSTER_ONLY, SHARED, CLUSTER_SSH])), "The clusters, by name."),
+];
 
-/// The keys that a host cannot have.
-pub(super) const CLUSTER_ONLY: &[Key] = &[
+pub(super) const DEFAULTS: &[&[Key]] = &[CLUSTER_ONLY, CLUSTER_SSH, SHARED];
+
+/// The keys that say where a cluster is. They cannot have defaults.
+pub(super) const LOCATION: &[Key] = &[
     Key(
         "endpoints",
         Either(&[List(&Text), Text]),
@@ -41,17 +45,21 @@ pub(super) const CLUSTER_ONLY: &[Key] = &[
     ),
     Key("discovery_srv", Either(&[Text, Mapping(&[DISCOVERY])]), "The domain whose SRV records name the endpoints."),
     Key("kubernetes", Mapping(&[KUBERNETES]), "The StatefulSet that runs etcd, instead of endpoints and hosts."),
+    Key(
+        "hosts",
+        Named(&Either(&[Mapping(&[HOST_ONLY, SHARED, HOST_SSH]), Nothing])),
+        "The hosts, by name (default: made of the endpoints).",
+    ),
+];
+
+/// The other keys that a host cannot have.
+pub(super) const CLUSTER_ONLY: &[Key] = &[
     Key("auth", Mapping(&[AUTH]), "The user that etcdops logs in as."),
     Key("clients", Mapping(&[CLIENTS]), "Commands on this machine around a recovery."),
     Key("backups", Mapping(&[BACKUPS]), "The backup store."),
     Key("health", Mapping(&[HEALTH]), "What `health` raises alerts for."),
     Key("runs", Mapping(&[RUNS]), "The records of runs."),
     Key("install", Mapping(&[INSTALL]), "How another version of etcd gets onto the hosts: exactly one key."),
-    Key(
-        "hosts",
-        Named(&Either(&[Mapping(&[HOST_ONLY, SHARED, HOST_SSH]), Nothing])),
-        "The hosts, by name (default: made of the endpoints).",
-    ),
     Key("timeout", Text, "The time limit of each etcd call (default: 5s)."),
     Key("want", Mapping(&[WANT]), "What `converge` brings the cluster to."),
     Key("tools", Text, "The local directory with the etcd binaries (default: on the PATH)."),

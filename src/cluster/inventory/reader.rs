@@ -9,10 +9,13 @@ use serde_json::Value;
 
 use super::address::{AddressError, address};
 use super::example::mapping_example;
-use super::keys::Key;
+use super::keys::{Key, LOCATION};
 use super::origin::{Origin, Origins};
 use crate::base::suggest::closest_match;
 use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, Positions, SourceFile, edit};
+
+/// The sections whose keys are inherited one by one. The keys of the others depend on each other.
+const MERGED_SECTIONS: [&str; 5] = ["auth", "backups", "ssh", "tls", "want"];
 
 /// The content of the file, and what was found so far.
 pub(super) struct InventoryReader<'a> {
@@ -30,15 +33,17 @@ pub(super) struct InventoryReader<'a> {
 pub(super) struct Node<'a> {
     pub(super) value: &'a Value,
     pub(super) pointer: String,
+    /// The same key under `defaults:`.
+    pub(super) default: Option<Box<Self>>,
 }
 
 impl<'a> Node<'a> {
     pub(super) fn root(value: &'a Value) -> Self {
-        Self { value, pointer: String::new() }
+        Self { value, pointer: String::new(), default: None }
     }
 
     fn child(&self, step: &str, value: &'a Value) -> Self {
-        Self { value, pointer: self.pointer.clone() + &edit::pointer([step]) }
+        Self { value, pointer: self.pointer.clone() + &edit::pointer([step]), default: None }
     }
 }
 
@@ -117,7 +122,11 @@ impl<'a> InventoryReader<'a> {
             if !is_known && !self.has_enough() {
                 let hint = match closest_match(key, known.iter().copied()) {
                     _ if key == "<<" => {
-                        "merge keys are not supported; a setting for all hosts belongs to the cluster".to_owned()
+                        "merge keys are not supported; put shared settings in the cluster or under `defaults:`"
+                            .to_owned()
+                    }
+                    _ if node.pointer == "/defaults" && LOCATION.iter().any(|own| own.0 == key) => {
+                        "it cannot have a default, so set it in each cluster".to_owned()
                     }
                     Some(near) => format!("did you mean `{near}`?"),
                     None => format!("valid keys: {}", known.join(", ")),
@@ -131,7 +140,9 @@ impl<'a> InventoryReader<'a> {
 
     /// The entries of the mapping below `key`; none if the key is missing.
     pub(super) fn section(&self, parent: &Fields<'a>, key: &str, known: &[Key]) -> Fields<'a> {
-        let section = parent.get(key).map_or_else(Fields::default, |node| self.fields(node, known));
+        let read = |node: Option<&Node<'a>>| node.map_or_else(Fields::default, |node| self.fields(node, known));
+        let node = parent.get(key);
+        let section = read(node).with_defaults(&read(node.and_then(|node| node.default.as_deref())));
         Fields { path: format!("{}{key}.", parent.path), ..section }
     }
 
@@ -374,6 +385,21 @@ pub(super) struct Fields<'a> {
 impl<'a> Fields<'a> {
     pub(super) fn get(&self, key: &str) -> Option<&Node<'a>> {
         self.entries.iter().find(|(name, _)| name == key).map(|(_, node)| node)
+    }
+
+    /// Adds the entries of `defaults:`. A `null` removes a default.
+    pub(super) fn with_defaults(mut self, defaults: &Self) -> Self {
+        for (key, default) in &defaults.entries {
+            match self.entries.iter().position(|(own, _)| own == key) {
+                None => self.entries.push((key.clone(), default.clone())),
+                Some(index) if self.entries[index].1.value.is_null() => drop(self.entries.remove(index)),
+                Some(index) if MERGED_SECTIONS.contains(&key.as_str()) => {
+                    self.entries[index].1.default = Some(Box::new(default.clone()));
+                }
+                Some(_) => {}
+            }
+        }
+        self
     }
 
     /// These entries, and others for keys that they lack.

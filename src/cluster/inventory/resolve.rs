@@ -23,13 +23,13 @@ pub(super) fn cluster<'a>(
     source: &SourceFile,
     name: &str,
     node: &Node<'a>,
+    defaults: &Fields<'a>,
 ) -> ClusterEntry {
-    let fields = reader.fields(node, &[keys::CLUSTER_ONLY, keys::CLUSTER_SSH, keys::SHARED].concat());
+    let fields = reader.fields(node, &[keys::LOCATION, &keys::DEFAULTS.concat()].concat()).with_defaults(defaults);
     let tls = HostKeys { reader, own: &Fields::default(), cluster: &fields }.tls();
     if tls.cert.is_some() != tls.key.is_some() {
-        let node = Node { value: node.value, pointer: format!("{}/tls", node.pointer) };
         let message = "`cert` and `key` belong together: one of them is missing";
-        reader.refuse_key(&node, message, None);
+        reader.refuse_key(fields.get("tls").unwrap_or(node), message, None);
     }
     let own = Fields { path: TEMPLATE_PATH.to_owned(), ..Fields::default() };
     let template = HostKeys { reader, own: &own, cluster: &fields }.host(&tls);
@@ -109,7 +109,7 @@ fn refuse_duplicates(reader: &InventoryReader, endpoints: &[(String, Node)], hos
         for (key, url) in [("peer_url", &host.peer_url), ("client_url", &host.client_url)] {
             let owner = url.as_ref().and_then(|url| Some((url, owners.insert((key, url), &host.name)?)));
             if let Some((url, owner)) = owner {
-                let node = Node { value: entry.value, pointer: format!("{}/{key}", entry.pointer) };
+                let node = Node { pointer: format!("{}/{key}", entry.pointer), ..entry.clone() };
                 reader.refuse(&node, format!("`{url}` is also the {key} of `{owner}`"), None);
             }
         }

@@ -10,6 +10,7 @@ mod certificates;
 mod compaction;
 pub mod data_disks;
 mod data_files;
+pub mod duplicates;
 pub mod events;
 pub mod examine;
 pub mod leftovers;

@@ -67,6 +67,7 @@ pub(in crate::ui) fn health_document(cluster: &str, observed: &Observed, health:
         "members": observed.members.iter().map(member).collect::<Vec<_>>(),
         "problems": health.problems(),
         "ignored": health.ignored_problems(),
+        "newest_backup": health.newest_backup,
         "rehearsed": health.rehearsed,
         "tolerance_verified": is_tolerance_verified(health, observed),
         "checks": checks::documents(&health.report),
