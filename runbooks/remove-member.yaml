@@ -19,7 +19,7 @@ facts:
   plane:
     do:
       control_plane.inspect:
-        among: "${{ cluster.hosts | selectattr('up') | list if tell and member.is_member and not member.up and not inventory.is_statefulset else [] }}"
+        among: "${{ cluster.hosts | selectattr('up') | list if tell and member.is_member and not (member.up or inventory.is_statefulset) else [] }}"
         departed: "${{ [member.host] if member.host is not none else [] }}"
 let:
   # A newly installed host may not have etcd yet; or the unit was masked on purpose.

@@ -186,7 +186,7 @@ pub(super) async fn dispatch(context: &Context, command: &CliCommand) -> Result<
         CliCommand::Plan(args) => commands::run::plan(context, args).await,
         CliCommand::Apply(args) => commands::run::apply(context, args).await,
         CliCommand::Runs(args) => Box::pin(commands::runs::run(context, args)).await,
-        CliCommand::Resume(args) => commands::resume::run(context, args).await,
+        CliCommand::Resume(args) => Box::pin(commands::resume::run(context, args)).await,
         CliCommand::Config(args) => commands::config::run(context, args).await,
         CliCommand::Runbooks(args) => commands::runbooks::run(context, args),
         CliCommand::Completions(args) => commands::completions::run(context, args),

@@ -53,18 +53,23 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
     if args.all { back_up_fleet(context, args).await } else { back_up_cluster(context, args).await }
 }
 
-/// One confirmation covers all clusters.
+/// One confirmation covers all clusters. As for one cluster, it is needed only because old backups may be deleted.
 async fn back_up_fleet(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> {
     let (fleet, mut args) = (Fleet::load(context)?, args.clone());
     if args.act.is_dry_run() {
         return fleet.run(async move |context| back_up_cluster(context, &args).await).await;
     }
-    let question = format!("Back up {}?", count(fleet.names.len(), "cluster"));
-    let detail = vec![
-        fleet.names.join(", "),
-        "The retention rules of each cluster then delete old backups. To see which, add --plan.".to_owned(),
-    ];
-    confirm_yes_no(context, question, detail, args.act.yes, "nothing was changed").await?;
+    let entries = fleet.names.iter().filter_map(|name| fleet.inventory().cluster(name));
+    let pruned: Vec<&str> = entries
+        .filter(|entry| entry.config.backups.has_any_retention())
+        .map(|entry| entry.config.name.as_str())
+        .collect();
+    if !pruned.is_empty() {
+        let question = format!("Back up {}?", count(fleet.names.len(), "cluster"));
+        let detail =
+            format!("Retention rules may delete old backups of {}. To see which, add --plan.", pruned.join(", "));
+        confirm_yes_no(context, question, vec![detail], args.act.yes, "nothing was changed").await?;
+    }
     (args.act.is_confirmed, args.act.is_previewed) = (true, true);
     let interrupt = signals::listen(&context.ui);
     let exit = fleet.run(async move |context| {

@@ -79,7 +79,9 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
             Ok(Exit::Done)
         }
         RunsCommand::Report { run, form, to } => report(context, run.as_deref(), *form, to.as_deref()).await,
-        RunsCommand::Abandon { run, from, yes } => abandon::abandon(context, run, from.as_deref(), *yes).await,
+        RunsCommand::Abandon { run, from, yes } => {
+            Box::pin(abandon::abandon(context, run, from.as_deref(), *yes)).await
+        }
     }
 }
 

@@ -51,11 +51,14 @@ pub(crate) fn spawn(argv: &[&str]) -> io::Result<Child> {
     command(argv)?.stdin(Stdio::piped()).spawn()
 }
 
-/// Passes the first line of its input to the command. If the input ends without a second line, it kills its process group.
+/// Passes one line of its input to the command. If the input ends before the command does, it kills its process group.
 const TETHER: &str = r#"IFS= read -r input
 exec 3<&0
-{ read -r _ <&3 || kill -s KILL 0; } >/dev/null 2>&1 &
-printf '%s\n' "$input" | "$@" 3<&-"#;
+{ read -r _ <&3; kill -s KILL 0; } >/dev/null 2>&1 &
+printf '%s\n' "$input" 2>/dev/null | "$@" 3<&-
+status=$?
+{ kill -s KILL $!; wait; } 2>/dev/null
+exit $status"#;
 
 /// A process that cannot outlive this value, even if etcdops is killed.
 pub(super) struct Tethered {
@@ -74,9 +77,9 @@ impl Tethered {
     }
 
     /// Waits for the exit. What the process has started, such as a browser for a login, keeps running.
-    pub(super) async fn finish(mut self) -> io::Result<Output> {
+    pub(super) async fn finish(self) -> io::Result<Output> {
         let output = self.child.wait_with_output().await?;
-        let _already_gone = self.tether.write_all(b"\n").await;
+        drop(self.tether);
         Ok(output)
     }
 }

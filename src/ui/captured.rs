@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use super::screen::Screen;
 use super::{OutputOptions, Ui, lock};
+use crate::base::printable::mark_trusted_colours;
 
 /// The output of a captured `Ui`.
 #[derive(Clone, Default)]
@@ -55,7 +56,8 @@ impl Ui {
     /// Prints the output of a cluster under its name. With JSON, the caller prints the results.
     pub fn replay_cluster(&self, name: &str, captured: &Captured) {
         let data = if self.is_json() { String::new() } else { captured.data() };
-        let talk = captured.talk();
+        // The captured text is already sanitized, so any color code in it is ours.
+        let (data, talk) = (mark_trusted_colours(&data), mark_trusted_colours(&captured.talk()));
         let (data, talk, heading) = (data.trim_matches('\n'), talk.trim_matches('\n'), format!("==> {name} <=="));
         if self.options.quiet {
             data.lines().for_each(|line| self.data(&format!("{name}\t{line}")));

@@ -66,7 +66,8 @@ fn no_command_starts_ssh_with_no_ssh() {
         assert!(std::fs::remove_file(&observed).is_ok(), "`{command}` starts ssh without the flag");
     }
     let _ = run("runs list", &["--no-ssh"]).code(0);
-    for command in ["logs", "certs", "backup --yes", "alarms disarm --yes", "restart --plan", "resume"] {
+    let _ = run("backup", &["--no-ssh"]).code(3).stderr_contains(&["connection refused"]);
+    for command in ["logs", "certs", "backup --offline a --yes", "alarms disarm --yes", "restart --plan", "resume"] {
         let _ = run(command, &["--no-ssh"]).code(2).stderr_contains(&["cannot use --no-ssh"]);
     }
     assert!(!observed.exists());

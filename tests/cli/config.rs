@@ -15,6 +15,7 @@ clusters:
 
 /// Every form of every key that has several.
 const FORMS: &str = "\
+defaults: {api: ssh, tools: /opt/etcd, ssh: {user: ops}, backups: {copies: s3://all}}
 clusters:
   a:
     discovery_srv: {domain: example.org, name: a}
@@ -34,6 +35,7 @@ clusters:
     discovery_srv: example.org
     want: {version: 3.6.16}
     backups: {encrypt: {to: keys.txt}, copies: s3://only}
+  c: {discovery_srv: example.org, api: null, tools: null, ssh: {user: null}, backups: {copies: null}}
 ";
 
 #[test]

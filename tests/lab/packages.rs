@@ -65,6 +65,12 @@ fn the_timer_finds_its_cluster(lab: &Lab) {
         assert!(ended.stdout.contains(&format!("127.0.0.1:{port}")), "{instance}: {ended:#?}");
         lab.exec("etcd-1", &format!("systemctl disable --now {timer}"));
     }
+    assert_eq!(
+        lab.exec("etcd-1", "systemd-analyze verify --man=no etcdops-backup.timer etcdops-backup.service 2>&1"),
+        ""
+    );
+    let start = "! systemctl start etcdops-backup.service && journalctl --sync && journalctl -o cat -t etcdops";
+    lab.try_exec("etcd-1", start).shows(0, &["3 of 3 clusters: a-b, eu+us, tools-k8s"]);
 }
 
 /// `cargo install --git` looks at every package outside hidden folders, and refuses to choose between two with programs.

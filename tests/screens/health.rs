@@ -115,7 +115,10 @@ fn no_quorum() {
         let (evidence, health) = prod.examine();
         fleet_view::ClusterRow { cluster: name.to_owned(), observed: evidence.observed, health }
     };
-    screen("all", &fleet_view::text(&prod.ui, &[row("prod", &prod), row("staging", &Prod::of(3))]));
+    screen(
+        "all",
+        &fleet_view::text(&prod.ui, &[row("prod", &prod), row("staging", &Prod::of(3))], jiff::Timestamp::UNIX_EPOCH),
+    );
     prod.power_off("etcd-1");
     screen("unknown", &prod.health());
 }

@@ -10,6 +10,7 @@ mod bastion;
 mod hints;
 mod kubeadm;
 mod link;
+mod statefulset;
 mod testbed;
 mod voters;
 mod workstation;
@@ -22,6 +23,7 @@ use std::{env, fs};
 pub use account::Account;
 pub use bastion::Bastion;
 use bastion::{door, run_as_root};
+pub use statefulset::StatefulSet;
 pub use testbed::RealHosts;
 pub use workstation::Workstation;
 
@@ -40,6 +42,16 @@ pub struct Finished {
 }
 
 impl Finished {
+    /// Asserts the exit code, and that the output has all these parts, however it is wrapped. Returns the output.
+    #[track_caller]
+    pub fn shows(&self, code: i32, parts: &[&str]) -> String {
+        let words: Vec<&str> = self.stdout.split_whitespace().chain(self.stderr.split_whitespace()).collect();
+        let text = words.join(" ");
+        let is_expected = self.code == Some(code) && parts.iter().all(|part| text.contains(part));
+        assert!(is_expected, "expected {code} and {parts:?}, found {:?}:\n{}{}", self.code, self.stdout, self.stderr);
+        text
+    }
+
     /// Standard output of a command that must have succeeded.
     #[track_caller]
     pub fn good(self) -> String {

@@ -43,7 +43,8 @@ impl Writer {
         fs::write(&go, "").unwrap();
         let pki = lab.dir().join("pki");
         let scheme = if pki.exists() { "https" } else { "http" };
-        let urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{host}:2379")).collect();
+        let port = |host: &str| if host.contains(':') { "" } else { ":2379" };
+        let urls: Vec<String> = hosts.iter().map(|host| format!("{scheme}://{host}{}", port(host))).collect();
         let endpoints = urls.join(",");
         let cache = std::env::var("ETCDOPS_CACHE").unwrap_or_else(|_| "/var/cache/etcdops".to_owned());
         let etcdctl = format!("{cache}/etcd/{version}/etcdctl");

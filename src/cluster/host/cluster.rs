@@ -103,6 +103,14 @@ pub struct Backups {
     pub copies: Vec<OffSite>,
 }
 
+impl Backups {
+    /// Whether the store or an off-site target has retention rules.
+    pub fn has_any_retention(&self) -> bool {
+        let off_site = self.copies.iter().filter_map(|target| target.keep.as_ref());
+        off_site.chain([&self.keep]).any(|keep| *keep != Keep::default())
+    }
+}
+
 /// The recipients who can read the backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Encrypt {

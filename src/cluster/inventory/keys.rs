@@ -36,6 +36,9 @@ pub(super) const FILE: &[Key] = &[
 
 pub(super) const DEFAULTS: &[&[Key]] = &[CLUSTER_ONLY, CLUSTER_SSH, SHARED];
 
+/// The sections whose keys are inherited one by one. The keys of the others depend on each other.
+pub(super) const MERGED_SECTIONS: [&str; 5] = ["auth", "backups", "ssh", "tls", "want"];
+
 /// The keys that say where a cluster is. They cannot have defaults.
 pub(super) const LOCATION: &[Key] = &[
     Key(
@@ -208,7 +211,26 @@ pub fn json_schema() -> Value {
     schema["$schema"] = json!("https://json-schema.org/draft/2020-12/schema");
     schema["title"] = json!("etcdops inventory");
     schema["required"] = json!(["clusters"]);
+    let cluster = &mut schema["properties"]["clusters"]["additionalProperties"]["properties"];
+    for Key(name, ..) in DEFAULTS.concat() {
+        allow_null(&mut cluster[name]);
+    }
+    for name in MERGED_SECTIONS {
+        let keys = cluster[name].get_mut("properties").and_then(Value::as_object_mut);
+        keys.into_iter().flat_map(Map::values_mut).for_each(allow_null);
+    }
     schema
+}
+
+/// A cluster removes a default with `null`.
+fn allow_null(schema: &mut Value) {
+    if let Some(Value::Array(forms)) = schema.get_mut("anyOf") {
+        forms.push(Nothing.schema());
+    } else if let Some(Value::Array(choices)) = schema.get_mut("enum") {
+        choices.push(Value::Null);
+    } else {
+        schema["type"] = json!([schema["type"], "null"]);
+    }
 }
 
 impl Content {

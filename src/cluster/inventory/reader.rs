@@ -9,13 +9,10 @@ use serde_json::Value;
 
 use super::address::{AddressError, address};
 use super::example::mapping_example;
-use super::keys::{Key, LOCATION};
+use super::keys::{Key, LOCATION, MERGED_SECTIONS};
 use super::origin::{Origin, Origins};
 use crate::base::suggest::closest_match;
 use crate::base::yaml::{Diagnostic, MAX_DIAGNOSTICS, Positions, SourceFile, edit};
-
-/// The sections whose keys are inherited one by one. The keys of the others depend on each other.
-const MERGED_SECTIONS: [&str; 5] = ["auth", "backups", "ssh", "tls", "want"];
 
 /// The content of the file, and what was found so far.
 pub(super) struct InventoryReader<'a> {

@@ -269,7 +269,7 @@ fn a_value_of_the_wrong_type_gets_a_hint() {
         ("service: etcd.service", "`service: {unit: etcd.service}`"),
         ("ssh: {local: No}", "write `false`"),
         ("ssh: {port: '22'}", "write it without quotes: 22"),
-        ("hosts: {a: &a {data_dir: /a}, b: {<<: *a}}", "belongs to the cluster"),
+        ("hosts: {a: &a {data_dir: /a}, b: {<<: *a}}", "in the cluster or under `defaults:`"),
     ] {
         let found = problems(&with(line));
         let hints: Vec<&str> = found.iter().filter_map(|one| one.hint.as_deref()).collect();
@@ -368,5 +368,48 @@ fn a_container_without_a_unit_is_a_service() {
         ("{kind: standalone-container}", "the key `container` is missing"),
     ] {
         assert_eq!(problems(&with(&format!("service: {service}")))[0].message, message);
+    }
+}
+
+#[test]
+fn defaults_apply_unless_a_cluster_replaces_or_removes_them() {
+    let text = "\
+defaults:
+  tls: {ca: /ca, cert: /cert, key: /key}
+  backups: {store: /store, keep: {daily: 7}}
+  data_dir: /data
+clusters:
+  same: {endpoints: ['a:2379']}
+  own: {endpoints: ['b:2379'], tls: {ca: /own}, backups: {keep: {last: 1}}}
+  plain: {endpoints: ['c:2379'], tls: null, backups: {keep: null}}
+";
+    let inventory = Inventory::load(&SourceFile::new("i.yaml", text)).unwrap();
+    let [same, own, plain] = [0, 1, 2].map(|index| &inventory.clusters[index].config);
+    assert_eq!((same.endpoints[0].as_str(), same.hosts[0].data_dir.as_deref()), ("https://a:2379", Some("/data")));
+    assert_eq!((&own.tls.ca, &own.tls.key), (&Some("/own".into()), &same.tls.key));
+    assert_eq!(
+        (own.backups.keep.last, own.backups.keep.daily, &own.backups.store),
+        (Some(1), None, &same.backups.store)
+    );
+    assert_eq!((plain.endpoints[0].as_str(), plain.backups.keep.daily), ("http://c:2379", None));
+    let origins = ["tls.ca", "tls.key"].map(|key| inventory.clusters[1].origins.of(key).to_string());
+    assert_eq!(origins, ["i.yaml:7", "i.yaml:2"]);
+}
+
+#[test]
+fn invalid_defaults_and_statefulsets_are_reported_once() {
+    let two = "clusters: {a: {endpoints: ['a:2379']}, b: {endpoints: ['b:2379'], tls: {ca: x}}}";
+    let set = "kubernetes: {context: c, namespace: ns, statefulset: db}";
+    for (text, expected) in [
+        (format!("defaults: {{endpoints: ['a:2379']}}\n{two}"), "unknown key `endpoints`"),
+        (format!("defaults: {{tls: {{cacert: x}}}}\n{two}"), "unknown key `cacert`"),
+        (format!("defaults: {{tls: {{server_name: 'https://a'}}}}\n{two}"), "must be a DNS name"),
+        (format!("clusters: {{a: {{{set}, endpoints: ['a:2379']}}}}"), "`endpoints` conflicts with `kubernetes`"),
+        (format!("clusters: {{a: {{{set}, tls: {{ca: 'secret:db'}}}}}}"), "secret:NAME/KEY"),
+        (format!("clusters: {{a: {{{}}}}}", set.replace("context: c, ", "")), "the key `context` is missing"),
+        (format!("clusters: {{a: {{{}}}}}", set.replace("db", "--all")), "not a valid Kubernetes name"),
+    ] {
+        let errors = Inventory::load(&SourceFile::new("i.yaml", text)).unwrap_err();
+        assert!(matches!(errors.as_slice(), [only] if only.message.contains(expected)), "{expected}: {errors:?}");
     }
 }

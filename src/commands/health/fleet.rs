@@ -1,9 +1,11 @@
 //! `health --all`: every cluster of the inventory at once, one line each.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::StreamExt;
 
+use super::backups::BackupStoreReading;
 use super::{HealthArgs, Mode, Rounds, examine, exit, nagios, time_limit};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::Route;
@@ -19,16 +21,23 @@ use crate::session::{Context, Exit, Failure};
 use crate::ui::Format;
 use crate::ui::fleet_view::{self, ClusterRow};
 
+/// The failed connection may have used up the timeout of the command.
+const STORE_TIMEOUT: Duration = Duration::from_secs(1);
+
 pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Failure> {
     let fleet = Fleet::load(context)?;
     let own_runs = Arc::new(LocalRuns::read(context));
     let check = async |name: &str, of_cluster: Context| {
         let mut rounds = Rounds::new(args);
         rounds.own_runs = Some(own_runs.clone());
-        check_cluster(of_cluster, rounds).await.unwrap_or_else(|failure| {
-            let health = unknown(context, &failure, name);
-            (ClusterRow { cluster: name.to_owned(), observed: Observed::default(), health }, None)
-        })
+        match check_cluster(of_cluster.clone(), rounds).await {
+            Ok(checked) => checked,
+            Err(failure) => {
+                let newest_backup = find_newest_backup(&of_cluster).await;
+                let health = Health { newest_backup, ..unknown(context, &failure, name) };
+                (ClusterRow { cluster: name.to_owned(), observed: Observed::default(), health }, None)
+            }
+        }
     };
     let (mut rows, identities): (Vec<ClusterRow>, Vec<_>) = fleet.for_each(Parallelism::QUERIES, &check).unzip().await;
     for (row, identity) in rows.iter_mut().zip(&identities) {
@@ -66,6 +75,16 @@ async fn check_cluster(mut context: Context, mut rounds: Rounds) -> Result<(Clus
     let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&cluster.name));
     let row = ClusterRow { cluster: cluster.name.clone(), observed: evidence.with_last_known_members(cluster), health };
     Ok((row, Identity::from_evidence(&cluster.name, &evidence)))
+}
+
+/// The backup store is local, so it can be read even if no connection to the cluster can be set up.
+async fn find_newest_backup(context: &Context) -> Option<jiff::Timestamp> {
+    // The settings may need DNS, which may be what has failed.
+    let settings = tokio::time::timeout(STORE_TIMEOUT, context.local_settings()).await.ok()?.ok()?;
+    let mut store = BackupStoreReading::default();
+    store.query(&settings);
+    store.problems(context, &settings, &Observed::default(), STORE_TIMEOUT).await;
+    store.newest
 }
 
 /// The health of a cluster that could not be asked.

@@ -263,6 +263,7 @@ async fn add_runs(
 ) {
     begin(health, Check::Runs);
     if settings.cluster.statefulset.is_some() {
+        health.report.results.retain(|result| result.check != Check::Runs || result.hosts.is_empty());
         let gap = left.iter().find_map(|(_, left)| Some(Gap::Failed(left.as_ref().err()?.message.clone())));
         health.report.add(gap.map(|gap| CheckResult::of_cluster(Check::Runs, Outcome::NotChecked(gap))));
     } else if health.verdict != ClusterVerdict::Healthy {

@@ -50,9 +50,10 @@ impl<'a> PodTemplate<'a> {
             None if containers.clone().count() == 1 => containers.clone().next(),
             None => named("etcd").or_else(|| containers.clone().find(runs_etcd)),
         };
-        let names: Vec<&str> = containers.clone().map(|container| text(&container["name"])).collect();
-        let container = container
-            .ok_or_else(|| format!("set `kubernetes.container` to the one that runs etcd: {}", names.join(", ")))?;
+        let candidates: Vec<&str> = containers.clone().map(|container| text(&container["name"])).collect();
+        let container = container.ok_or_else(|| {
+            format!("set `kubernetes.container` to the one that runs etcd: {}", candidates.join(", "))
+        })?;
         Ok(Self { set, spec, container })
     }
 
@@ -132,7 +133,7 @@ impl<'a> PodTemplate<'a> {
         let mut argv: Vec<_> = entry_point
             .into_iter()
             .chain(words)
-            .map(|word| literal_argument(&expand_references(word, &variables)))
+            .map(|word| literal_argument(expand_references(word, &variables)))
             .collect();
         let context = ShellContext { environment: &variables, env_files: &[], machine: &pod, script: None };
         if let Some(started) = shell::started(&argv, &context) {

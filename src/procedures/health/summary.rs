@@ -106,6 +106,9 @@ pub const fn predicate(verdict: ClusterVerdict) -> &'static str {
 pub fn counts(observed: &Observed, verdict: ClusterVerdict, quorum: Quorum) -> String {
     let up = members_up(observed, quorum);
     match verdict {
+        ClusterVerdict::Degraded if quorum.healthy < quorum.needed => {
+            format!("it has quorum, with {} of {} voters confirmed up", quorum.healthy, quorum.voters)
+        }
         ClusterVerdict::Healthy | ClusterVerdict::Degraded if observed.out_of_reach().any(MemberState::is_voter) => up,
         ClusterVerdict::Healthy | ClusterVerdict::Degraded => format!("{up}, can lose {}", quorum.tolerates),
         ClusterVerdict::NoQuorum => {

@@ -30,7 +30,11 @@ impl Dialer {
     pub fn request_url(&self, url: &str, target: &Address) -> String {
         let host = self.request_host(target);
         let rewrite = || {
-            let mut url = url::Url::parse(url).ok().filter(|_| host != target.host)?;
+            let mut url = url::Url::parse(url).ok().filter(|_| host != target.host || self.forwards.is_some())?;
+            if self.forwards.is_some() {
+                // A port in the URL would override the local port of the forward.
+                url.set_port(None).ok()?;
+            }
             url.set_host(Some(host)).ok()?;
             Some(url.into())
         };

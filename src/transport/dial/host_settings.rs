@@ -33,7 +33,7 @@ impl Dialer {
             let server_name = files.server_name.clone().filter(|_| has_own_name || cluster.endpoints.contains(url));
             let on_loopback = dialer.forwards.is_some()
                 || host.is_some_and(|host| target.is_host_loopback() && cluster.route_to(host) == Route::Ssh);
-            let tls = if on_loopback || server_name.is_some() || *files != cluster.tls {
+            let tls = if on_loopback || server_name.is_some() || host.is_some_and(|host| host.tls.is_some()) {
                 let tls = Tls::load(files)?.with_server_name(server_name);
                 Some(Arc::new(if on_loopback { tls.on_loopback() } else { tls }))
             } else {

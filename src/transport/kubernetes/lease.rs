@@ -96,7 +96,9 @@ impl Record {
         parse_format_version(annotations[SCHEMA_KEY].as_str(), FORMAT, None)?;
         let json =
             STANDARD.decode(encoded).ok().and_then(|bytes| Codec::Gzip.decompress(&bytes, MAX_DECODED_BYTES).ok());
-        json.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| "its annotation is corrupt".to_owned())
+        json.and_then(|json| serde_json::from_slice(&json).ok()).ok_or_else(|| {
+            "its annotation is corrupt; if no run is in progress, delete the Lease with kubectl".to_owned()
+        })
     }
 
     fn encode(&mut self, lease: &mut Value) -> Result<(), String> {

@@ -58,7 +58,8 @@ const LEADER: &str = r#"      "id": <id>,
       "raft_applied_index": <number>,
       "revision": <number>,
       "alarms": [],
-      "cause": null"#;
+      "cause": null,
+      "connected_peers": null"#;
 
 const UNREACHABLE: &str = r#"      "id": <id>,
       "name": "e3",
@@ -78,7 +79,8 @@ const UNREACHABLE: &str = r#"      "id": <id>,
       "cause": {
         "kind": "connect",
         "message": "connection refused (<at e3>)"
-      }"#;
+      },
+      "connected_peers": []"#;
 
 /// A healthy member, one that has fallen silent, and an address that has never answered.
 #[tokio::test]
@@ -104,6 +106,7 @@ async fn what_could_not_be_learned_is_null() {
     let unknown = UNREACHABLE
         .replace("\"id\": <id>", "\"id\": null")
         .replace("\"name\": \"e3\"", &format!("\"name\": \"{stranger}\""))
+        .replace("\"connected_peers\": []", "\"connected_peers\": null")
         .replace("<e3>", &stranger)
         .replace("<at e3>", &stranger["http://".len()..]);
     assert_eq!(member(&document, &format!("\"endpoint\": \"{stranger}\"")), unknown);
@@ -122,6 +125,7 @@ async fn what_could_not_be_learned_is_null() {
             "members",
             "problems",
             "ignored",
+            "newest_backup",
             "rehearsed",
             "tolerance_verified",
             "checks"

@@ -47,7 +47,7 @@ impl Bastion {
         let home = self.home.display().to_string();
         let below = |name: &str| format!("{home}/{name}");
         [
-            ("PATH", "/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin".to_owned()),
+            ("PATH", format!("{home}/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin")),
             ("LANG", "C.UTF-8".to_owned()),
             ("HOME", home.clone()),
             ("XDG_CONFIG_HOME", below(".config")),

@@ -78,7 +78,8 @@ pub(super) fn refused_certificate(state: &MemberState, service: Option<&ServiceS
             Hint::when("Add the address to the certificate", etcdops("certs renew").arg(HOST))
         }
         Symptom::NameMismatch => Hint::text(
-            "Use a name from the certificate in `endpoints:` or --endpoints, or reissue the certificate for {endpoint}.",
+            "Use a name from the certificate in `endpoints:` or --endpoints, or reissue the certificate for {endpoint}. \
+             For a load balancer, set the name in --tls-server-name or `tls.server_name`.",
         ),
         _ => return None,
     })

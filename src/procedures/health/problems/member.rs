@@ -254,10 +254,6 @@ fn remedy(
         Some(CauseKind::Dns) => {
             Hint::when("Check the host name in {endpoint} and DNS on this machine, then run", etcdops("config check"))
         }
-        Some(CauseKind::Tls) if state.symptom() == Some(Symptom::NameMismatch) => {
-            Hint::text("Use a name from the certificate in the URL, in --tls-server-name or in `tls.server_name`.")
-                .line(where_configured())
-        }
         Some(CauseKind::Tls) => {
             Hint::when("Check --cacert, --cert and --key. To see where they are set", etcdops("config show"))
         }

@@ -41,8 +41,8 @@ pub(super) fn even(quorum: Quorum) -> Option<Problem> {
                 quorum.voters,
                 quorum.voters - 1
             ),
-            Hint::when("Add a member", etcdops("add-member").placeholder("HOST"))
-                .line(Hint::when("Or remove one", etcdops("remove-member").placeholder("MEMBER"))),
+            Hint::when("To add a member", etcdops("add-member").placeholder("HOST"))
+                .line(Hint::when("To remove a member", etcdops("remove-member").placeholder("MEMBER"))),
         )
     })
 }

@@ -21,6 +21,8 @@ fn cluster() -> ClusterConfig {
 
 fn row(number: u64) -> MemberState {
     MemberState {
+        connected_peers: None,
+        is_out_of_reach: false,
         member: Some(Member {
             id: Id(number),
             name: format!("e{number}"),

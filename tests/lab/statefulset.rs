@@ -1,0 +1,194 @@
+//! etcd in a StatefulSet, through the real kubectl and API server.
+
+#![expect(clippy::disallowed_methods, reason = "the tests edit the operator's files")]
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::support::etcd::USUAL;
+use crate::support::lab::{Finished, StatefulSet};
+use crate::support::runs::{begun, killed, run_id, stilled};
+use crate::support::wait_until;
+use crate::support::writer::Writer;
+
+const INIT: &str = "init --statefulset store/db --yes";
+const DEFRAG: &str = "defrag --min-gain 0 --yes";
+const MANUAL: &str = "docs/platforms/statefulsets.md";
+
+fn run_shell(set: &StatefulSet, script: &str) -> Finished {
+    set.lab.bastion().command("sh", &["-c", script]).output().unwrap().into()
+}
+
+fn read_holder(set: &StatefulSet) -> String {
+    set.kubectl("get lease etcdops-db -o jsonpath={.spec.holderIdentity}")
+}
+
+fn wait_for_problem(set: &StatefulSet, code: &str, text: &str) -> Value {
+    let mut found = None;
+    wait_until(&format!("health reports {code}"), || {
+        let problems = set.json("health")["problems"].as_array().unwrap().clone();
+        println!("{problems:?}");
+        found = problems.into_iter().find(|problem| problem["code"] == code && problem.to_string().contains(text));
+        found.is_some()
+    });
+    found.unwrap()
+}
+
+#[test]
+fn commands_work_with_tls_and_a_password_from_secrets() {
+    let set = StatefulSet::up("https");
+    for command in ["put /app/a one", "user add root:pod-root-password", "user grant-role root root", "auth enable"] {
+        set.etcdctl(command).good();
+    }
+    let as_root = |command: &str| set.etcdctl(&format!("--user root:pod-root-password {command}")).good();
+    set.kubectl("set env statefulset/db --from=secret/db-root --prefix=ETCD_ROOT_");
+    set.etcdops(INIT).shows(0, &["context: lab", "secret:db-tls/tls.key", "secret:db-root/password", "3 of 3"]);
+    run_shell(&set, "kubectl config use-context elsewhere").good();
+
+    set.etcdops("members").shows(0, &["https://db-2.db:24792"]);
+    set.etcdops("logs db-1 --grep serve").shows(0, &["db-1", "ready to serve client requests"]);
+    set.etcdops("alarms").shows(0, &["No active alarms"]);
+    set.etcdops("top").shows(0, &["/app/"]);
+    set.etcdops("certs --all").shows(0, &["==> db <==", "db-0"]);
+    set.etcdops("certs --all --within 400d").shows(10, &["1 of 1 cluster: db"]);
+    set.etcdops("config check").shows(0, &["db-2 etcd ok"]);
+    assert!(!set.etcdops("diagnose --for 3s").shows(0, &["db-2"]).contains("not checked: metrics"));
+    let backup = set.etcdops("backup --yes --quiet").good();
+    as_root("del /app/a");
+    set.etcdops("history").shows(0, &["deleted key /app/a"]);
+    set.etcdops(&format!("restore-keys --from {} --prefix /app --yes", backup.trim())).shows(0, &["db is healthy"]);
+    assert_eq!(as_root("get /app/a --print-value-only"), "one\n");
+    let leader = set.json("members")["leader"].clone();
+    set.etcdops("move-leader --yes").good();
+    assert_ne!(set.json("members")["leader"], leader);
+
+    let pods = || set.kubectl("get pods -o 'jsonpath={..containerID}'");
+    let before = pods();
+    for command in
+        ["recover", "replace-member db-1", "remove-member db-1", "backup --offline db-1", "run stop --set hosts=db-1"]
+    {
+        set.etcdops(&format!("{command} --yes")).shows(3, &[MANUAL, "nothing was changed"]);
+    }
+    assert_eq!((pods(), as_root("member list").lines().count()), (before, 3));
+    run_shell(&set, "grep -rlE 'pod-root-password|PRIVATE KEY' .").shows(1, &[]);
+    wait_until("no process is left", || set.list_children().is_empty());
+}
+
+#[test]
+fn a_defragmentation_survives_a_deleted_pod_and_excludes_other_operators() {
+    let set = StatefulSet::up("https");
+    let (first, second) = (set.lab.bastion(), set.lab.other_bastion("second"));
+    set.log_in(&second);
+    let as_second = |command: &str| second.etcdops(&StatefulSet::arguments(command));
+    set.etcdops(INIT).good();
+    as_second(INIT).good();
+    let writer = Writer::start(&set.lab, USUAL, &StatefulSet::PORTS);
+    fs::write(first.home().join("value"), "x".repeat(1 << 20)).unwrap();
+    for _ in 0..20 {
+        set.etcdctl("put large <value").good();
+    }
+
+    let mut run = begun(first, &StatefulSet::arguments("defrag --compact --yes"), "defragment");
+    stilled(&run, || {
+        let is_forward = |line: &&String| line.starts_with("kubectl") && line.contains("port-forward");
+        assert_eq!(set.list_children().iter().filter(is_forward).count(), 3);
+        as_second("move-leader --yes").shows(3, &["is locked by run", &run_id(first)]);
+        set.kubectl("delete pod db-1");
+    });
+    if !run.wait().unwrap().success() {
+        // The run stops if the pod is not back within the time of its safety check.
+        set.wait_for_members();
+        set.etcdops("resume --yes").good();
+    }
+    for member in set.json("health")["members"].as_array().unwrap() {
+        assert!(member["db_size"].as_u64().unwrap() < 10 << 20, "{member}");
+    }
+    assert_eq!(read_holder(&set), "");
+
+    killed(begun(first, &StatefulSet::arguments(DEFRAG), "back"));
+    wait_until("no process outlives a killed etcdops", || set.list_children().is_empty());
+    let run = run_id(first);
+    assert!(read_holder(&set).contains(&run));
+    assert!(as_second("health").stdout.contains(&run));
+    as_second(DEFRAG).shows(3, &[&run]);
+    as_second(&format!("resume {run} --from db-0 --yes")).shows(0, &["db is healthy"]);
+    assert_eq!(read_holder(&set), "");
+    writer.end(&set.lab);
+}
+
+#[test]
+fn broken_pods_are_explained_and_a_dead_member_is_removed() {
+    let set = StatefulSet::up("http");
+    set.etcdctl("put kept yes").good();
+    set.etcdops(INIT).good();
+
+    // The process keeps its forwards, and must open a new one for the new pod.
+    let output = set.lab.bastion().home().join("watch");
+    let mut watch = set.lab.bastion().etcdops_command(&StatefulSet::arguments("health --watch 1s"));
+    let watch = watch.stdout(fs::File::create(&output).unwrap()).spawn().unwrap();
+    let shown = || fs::read_to_string(&output).unwrap();
+    wait_until("the first check", || shown().contains("3 of 3"));
+    set.kubectl("cordon etcd-1");
+    set.kubectl("delete pod db-2");
+    wait_until("the pod is pending", || shown().contains("the pod is pending (Unschedulable"));
+    set.kubectl("uncordon etcd-1");
+    wait_until("the member is back", || shown().rsplit("pending").next().unwrap().contains("3 of 3"));
+    killed(watch);
+
+    set.lab.exec("etcd-1", "mv /srv/db/db-2 /srv/lost");
+    set.kubectl("delete pod db-2");
+    let problem = wait_for_problem(&set, "member-data-lost", "has already been bootstrapped").to_string();
+    assert!(problem.contains(MANUAL) && !problem.contains("replace-member"), "{problem}");
+    set.etcdops("health").shows(10, &["2 of 3"]);
+    set.etcdops("logs db-2 --grep bootstrapped").shows(0, &["has already been bootstrapped"]);
+    set.etcdops("defrag db-2 --yes").shows(3, &["nothing was changed"]);
+
+    set.etcdops("remove-member db-2 --yes").shows(0, &["2 of 2", MANUAL]);
+    set.kubectl("scale statefulset db --replicas=2");
+    set.kubectl("wait --for=delete pod/db-2 --timeout=2m");
+    assert_eq!(set.etcdctl("member list").good().lines().count(), 2);
+    assert_eq!(set.etcdctl("get kept --print-value-only").good(), "yes\n");
+    assert!(!set.etcdops("health").shows(0, &["2 of 2"]).contains("db-2"));
+
+    set.kubectl("cordon etcd-1");
+    set.kubectl("delete pod db-1");
+    let problem = wait_for_problem(&set, "quorum-lost", "pending").to_string();
+    assert!(!problem.contains("etcdops recover"), "{problem}");
+}
+
+#[test]
+fn errors_of_kubectl_name_their_cause() {
+    let set = StatefulSet::up("http");
+    let home = set.lab.bastion().home();
+    set.etcdops(&format!("{INIT} --context typo")).shows(3, &["context \"typo\" does not exist"]);
+    set.etcdops(&format!("{INIT} --cacert secret:db-tls/typo")).shows(2, &["keys: ca.crt, tls.crt, tls.key"]);
+    assert!(!home.join("db.yaml").exists());
+    set.etcdops(INIT).good();
+    let backup = set.etcdops("backup --yes --quiet").good();
+
+    let deny = |resource: &str, verb: &str| {
+        let mut rules: Vec<Value> =
+            serde_json::from_str(&set.kubectl("get role etcdops -o jsonpath={.rules}")).unwrap();
+        rules.retain(|rule| rule["resources"][0] != resource);
+        set.kubectl(&format!("patch role etcdops --type=merge -p '{}'", json!({ "rules": rules })));
+        let check = format!("kubectl -n store auth can-i {verb} {}", resource.replace('/', " --subresource="));
+        wait_until("the verb is denied", || run_shell(&set, &check).code == Some(1));
+    };
+    deny("leases", "create");
+    let leader = set.json("members")["leader"].clone();
+    let refusal = set.etcdops("move-leader --yes").shows(3, &["cannot get resource \"leases\"", MANUAL]);
+    assert!(!refusal.contains("unlock"), "{refusal}");
+    assert_eq!(set.json("members")["leader"], leader);
+    deny("pods/portforward", "create");
+    set.etcdops("health").shows(3, &["pods/portforward", MANUAL]);
+
+    run_shell(&set, "kubectl config set-credentials operator --token=expired").good();
+    set.etcdops("health").shows(3, &["log in to Kubernetes again"]);
+    assert!(set.json("health --all")["clusters"][0]["newest_backup"].is_string());
+    let without_kubectl =
+        |command| run_shell(&set, &format!("PATH=/none {} --config db.yaml {command}", env!("CARGO_BIN_EXE_etcdops")));
+    without_kubectl("health").shows(3, &["kubectl not found", "install kubectl"]);
+    without_kubectl("backups list").shows(0, &[backup.trim()]);
+    without_kubectl("backups verify").good();
+}
