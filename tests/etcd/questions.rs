@@ -318,7 +318,7 @@ fn a_question_without_an_answer_ends_and_restores_the_terminal() {
     command.args(["--norc", "-c", &line]).env("TERM", "xterm").env("ETCDOPS_TEST_ASKS", "1");
     let mut terminal = Terminal::of(command);
     terminal.sees("[y/N] ");
-    terminal.sees("Unanswered");
+    terminal.sees("TimedOut");
     terminal.types("x");
     terminal.sees("code=0.");
     let modes = terminal.rest();
