@@ -72,6 +72,7 @@ bench:
 	tests/bench/recovery
 	tests/bench/defrag
 	tests/bench/migrate
+	tests/bench/fleet
 	tests/bench/pods
 
 # A release in target/dist: the binary, a Debian package, an SBOM and checksums. ARCH=x86_64 or ARCH=arm64 cross-compiles.
