@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "the tests edit the operator's files")]
 
 use std::fs;
+use std::path::Path;
 
 use serde_json::{Value, json};
 
@@ -191,4 +192,41 @@ fn errors_of_kubectl_name_their_cause() {
     without_kubectl("health").shows(3, &["kubectl not found", "install kubectl"]);
     without_kubectl("backups list").shows(0, &[backup.trim()]);
     without_kubectl("backups verify").good();
+}
+
+#[test]
+fn a_lease_of_release_0_5_locks_the_cluster_until_its_run_is_abandoned() {
+    let set = StatefulSet::up("http");
+    set.etcdops(INIT).good();
+    let fixture = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released/0.5.0/lease.json"));
+    if let Ok(released) = std::env::var("ETCDOPS_RELEASED") {
+        record_lease(&set, &released, fixture);
+    }
+
+    set.lab.put(fixture, "etcd-1", "/root/lease.json", "600");
+    set.kubectl("create -f /root/lease.json");
+    let holder = read_holder(&set);
+    let run = holder.trim_end_matches(')').rsplit(' ').next().unwrap();
+
+    set.etcdops(DEFRAG).shows(3, &[run]);
+    set.etcdops(&format!("runs abandon {run} --from db-0 --yes")).good();
+    assert_eq!(read_holder(&set), "");
+}
+
+/// Kills a run of the released binary, and moves its Lease to `fixture`. The run names neither this machine nor its user.
+fn record_lease(set: &StatefulSet, released: &str, fixture: &Path) {
+    let script = format!(
+        "hostname bastion; echo 0123456789abcdef0123456789abcdef >id; mount --bind id /etc/machine-id
+         mount -t tmpfs none /home; cp -a . /home/ops; install {released} /home/ops/bin/etcdops; cd /home/ops
+         exec env -i PATH=/home/ops/bin:/usr/bin:/bin HOME=/home/ops USER=ops etcdops --config db.yaml {DEFRAG}"
+    );
+    let run = set.lab.bastion().command("unshare", &["--uts", "--mount", "sh", "-ec", &script]).spawn().unwrap();
+    let read = || set.kubectl("get lease etcdops-db --ignore-not-found -o json");
+    wait_until("the Lease has a journal", || read().len() > 2500);
+    killed(run);
+
+    let mut lease: Value = serde_json::from_str(&read()).unwrap();
+    lease["metadata"].as_object_mut().unwrap().retain(|key, _| key == "name" || key == "annotations");
+    fs::write(fixture, format!("{lease:#}\n")).unwrap();
+    set.kubectl("delete lease etcdops-db");
 }

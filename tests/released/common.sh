@@ -96,3 +96,23 @@ restore_keys() {
   etcdops restore-keys --prefix /app/b --from "$snapshot" --plan-out keys.plan
   cat "$home/keys.plan" >"$here/keys.plan.json"
 }
+
+# A restore that has built the new data directories, and is killed while it waits for the clients to stop.
+kill_a_recovery() {
+  sed -i "s#^    hosts:#    $(cat "$here/clients.yaml")\n&#" "$inventory"
+  etcdops recover --from-backup "$1" --yes &
+  run=$!
+  await test -e "$home/stopping"
+  journal=$(grep -rl '"runbook":"recover-from-backup"' "$state"/runs/2*)
+  kill -9 "$(sed -n '1s/.*"pid":\([0-9]*\),.*/\1/p' "$journal")"
+  touch "$home/stopped"
+  wait "$run" || true
+
+  for host in etcd-1 etcd-2 etcd-3; do
+    mkdir -p "$home/recovery/$host"
+    lab exec "$host" sh -c 'cd /var/lib && tar -c etcdops etcd/*.etcdops-*' | tar -C "$home/recovery/$host" -x
+  done
+  find "$home/recovery" -name '*.wal' -exec fallocate --dig-holes {} \;
+  cp "$journal" "$home/recovery"
+  pack -C "$home/recovery" --sparse --exclude=journal -c . >"$here/recovery.tar.gz"
+}
