@@ -14,6 +14,7 @@ const READER: &[&str] = &[
     "src/etcd_files/crc.rs",
     "src/etcd_files/damage.rs",
     "src/etcd_files/judge.rs",
+    "src/etcd_files/key_sample.rs",
     "src/etcd_files/key_value.rs",
     "src/etcd_files/leased.rs",
     "src/etcd_files/proto.rs",

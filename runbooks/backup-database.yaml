@@ -5,11 +5,14 @@ description: |
   start again. A corrupt database is kept as a backup that is marked as damaged.
 parameters:
   host: {type: host, help: The host whose database is copied.}
+  keep_stopped: {type: bool, default: false, help: "Leave etcd stopped, because a restore of this data follows."}
   notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   copies: {hosts: "${{ host }}", do: {etcd.survey: {}}}
   data: {do: {members.compare: {member: "${{ host }}"}}}
+let:
+  cannot_start: ${{ facts.etcd.crashing or facts.etcd.cannot_start is not none or facts.copies.read and not facts.copies.intact }}
 requires:
   - service: {on: "${{ host }}", exists: "${{ none if facts.etcd.masked else true }}", data_dir_empty: false}
   - disk: {of: ["${{ host }}"], own: 1048576, library: "${{ facts.copies.size }}"}
@@ -25,14 +28,14 @@ steps:
     hold: {config.freeze: {at_most: 6h}}
     steps:
       - id: hand_over
-        when: host.voter and host.up
+        when: host.voter and host.up and not keep_stopped
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
         # Longer than the fetch may take: an etcd that starts meanwhile would spoil it.
         hold:
           service.stop:
             start_again_after: 5h
-            keep_stopped: ${{ facts.etcd.crashing or facts.etcd.cannot_start is not none or facts.copies.read and not facts.copies.intact }}
+            keep_stopped: ${{ keep_stopped or cannot_start }}
         allow: [quorum_loss]
         steps:
           - id: fetch

@@ -6,7 +6,8 @@ description: |
 parameters:
   host: {type: host, help: The host that is stopped for the copy.}
   boot: {type: bool, default: false, help: Also verify the backup by starting a temporary etcd from it.}
-  notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
+  notice: {type: text, default: "''", help: A warning for the plan.}
+  keep_stopped: {type: bool, default: false, help: "Leave etcd stopped, because a restore of this data follows."}
 facts:
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   copies: {hosts: "${{ host }}", do: {etcd.survey: {}}}
@@ -35,7 +36,7 @@ steps:
     also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     steps:
       - id: hand_over
-        when: host.voter and host.up
+        when: host.voter and host.up and not keep_stopped
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
         phase:
@@ -45,7 +46,7 @@ steps:
         hold:
           service.stop:
             start_again_after: 3m
-            keep_stopped: ${{ stays_stopped or facts.etcd.crashing and not host.up }}
+            keep_stopped: ${{ keep_stopped or stays_stopped or facts.etcd.crashing and not host.up }}
         allow: [quorum_loss]
         steps:
           - {id: take, do: {backup.copy: {}}, timeout: 1h}
@@ -68,7 +69,7 @@ steps:
           running: Waiting for ${{ host.name }} to catch up
           done: ${{ host.name }} has caught up
         # Without a quorum no member can catch up.
-        when: host.up and cluster.has_quorum and not stays_stopped
+        when: host.up and cluster.has_quorum and not (stays_stopped or keep_stopped)
         do: {wait: {}}
         expect: [{member: {is: "${{ host }}", healthy: true, caught_up: true}}]
         within: 15m

@@ -8,7 +8,8 @@ parameters:
   backup: {type: backup, default: none, help: The backup to restore.}
   copy_of: {type: text, default: none, help: The host from whose data directory that backup was just made.}
   voters: {type: text, many: true, help: The hosts of the voters that serve in the end.}
-  save: {type: host, many: true, default: "${{ [] }}", help: The hosts with writes from before an earlier recovery.}
+  save: {type: host, many: true, default: "${{ [] }}", help: The hosts that may have writes which the recovered cluster lacks.}
+  overwritten: {type: text, many: true, default: "${{ [] }}", help: The started hosts whose data could not be compared with the cluster.}
   overrule: {type: host, many: true, default: "${{ [] }}", help: The hosts whose data must not count toward a quorum.}
   restart: {type: host, many: true, default: "${{ [] }}", help: The hosts on which etcd hangs.}
   start: {type: host, many: true, default: "${{ [] }}", help: The hosts on which etcd starts with its own data.}
@@ -48,6 +49,9 @@ requires:
   - dead: {hosts: "${{ run.dead }}", asked_from: "${{ inventory.alive }}", members: "${{ facts.dead.members }}"}
 steps:
   - {id: warnings, do: {plan.warn: {text: "${{ warnings }}"}}}
+  - id: impact
+    when: overwritten | length > 0
+    do: {plan.impact: {data_loss: "any writes that exist only on ${{ overwritten | join(', ') }} (cannot be compared)"}}
   - {id: unforce, when: unforce | length > 0, include: parts/drop-force, with: {hosts: "${{ unforce }}", restart: "${{ quorum == 'kept' }}"}}
   - id: returned
     phase:

@@ -6,10 +6,13 @@ description: |
 parameters:
   hosts: {type: host, many: true, help: The hosts whose data is read.}
   wal_of: {type: text, default: "''", help: Only replay the WAL of this host onto an intact database or backup. `recover --from-copy` sets this.}
+  etcd_hosts: {type: text, many: true, default: "${{ [] }}", help: The hosts on which a temporary etcd may apply that WAL.}
+  keep_stopped: {type: bool, default: false, help: "Leave etcd stopped, because a restore of this data follows."}
   notice: {type: text, default: "''", help: A warning for the plan. `recover` uses it to announce the restore that follows.}
 facts:
   etcd: {hosts: "${{ hosts }}", do: {service.inspect: {}}}
   copies: {hosts: "${{ hosts }}", do: {etcd.survey: {}}}
+  data: {do: {members.compare: {member: "${{ wal_of or hosts | first }}"}}}
   plane: {do: {control_plane.inspect: {among: "${{ [] if cluster.has_quorum else hosts }}"}}}
 let:
   named: ${{ hosts | names }}
@@ -21,8 +24,8 @@ let:
 requires:
   # Any host without a unit or without data, if there is one.
   - service: {on: "${{ (bare + empty + named) | first }}", exists: "${{ true if bare else none }}", data_dir_empty: false}
-  # Space for the data directories with their WALs, and for the salvaged database.
-  - disk: {of: ["${{ hosts | first }}"], own: 1048576, library: "${{ size * 2 + 536870912 }}"}
+  # Space for the data directories with their WALs, and for the new database. A temporary etcd needs two more copies.
+  - disk: {of: ["${{ hosts | first }}"], own: 1048576, library: "${{ size * (4 if wal_of else 2) + 536870912 }}"}
 steps:
   - id: impact
     when: not wal_of
@@ -43,14 +46,15 @@ steps:
     also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     steps:
       - id: hand_over
-        when: named | length == 1 and host.voter and host.up
+        when: named | length == 1 and host.voter and host.up and not keep_stopped
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
         # Longer than the copying may take: an etcd that starts meanwhile would change the data.
         hold:
           service.stop:
             start_again_after: 3h
-            keep_stopped: ${{ facts.etcd.crashing or facts.etcd.cannot_start is not none or facts.copies.read and not facts.copies.intact }}
+            keep_stopped: >-
+              ${{ keep_stopped or facts.etcd.crashing or facts.etcd.cannot_start is not none or facts.copies.read and not facts.copies.intact }}
         allow: [quorum_loss]
         steps:
           - id: read
@@ -58,5 +62,7 @@ steps:
               backup.salvage:
                 from: ${{ (named | select('eq', wal_of) | list) + (named | reject('eq', wal_of) | list) }}
                 replay: ${{ wal_of in named }}
+                etcd_hosts: ${{ etcd_hosts }}
+                agreement: ${{ facts.data.agreement if wal_of else none }}
                 cluster_id: ${{ known[0] if known | length == 1 else none }}
             timeout: 2h

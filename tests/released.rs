@@ -1,9 +1,11 @@
 //! Files and scripts from the users of earlier releases keep working. `tests/released/README.md` says how they were made.
 
+mod recovery;
 mod transcript;
 mod v0_2;
 mod v0_3;
 mod v0_4;
+mod v0_5;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -132,8 +134,10 @@ fn every_command_and_flag_is_still_taken() {
     let mut now = etcdops::cli::command();
     now.build();
     let mut wrong = Vec::new();
-    for line in
-        ["commands.txt", "0.2.0/commands.txt", "0.3.0/commands.txt", "0.4.0/commands.txt"].map(text).concat().lines()
+    for line in ["commands.txt", "0.2.0/commands.txt", "0.3.0/commands.txt", "0.4.0/commands.txt", "0.5.0/commands.txt"]
+        .map(text)
+        .concat()
+        .lines()
     {
         let words: Vec<&str> = line.split(' ').skip(1).collect();
         let end = words.iter().position(|word| !word.starts_with(char::is_lowercase));

@@ -1,19 +1,26 @@
 title: Save the writes that only ${{ host.name }} has
 description: |
-  A host that has missed a recovery may have writes that the cluster lacks. It is fenced, and its data is saved as a
-  suspect backup before its data directory is renamed.
+  A host outside the serving cluster may have writes that the cluster lacks. Unless a comparison rules that out, the host
+  is fenced, and its data is saved as a suspect backup before its data directory is renamed.
 parameters:
   host: {type: host, help: The host whose data directory is replaced later.}
   assume: {type: bool, default: false, help: The host is already known to have such writes.}
   take_backup: {type: bool, default: true, help: Take the backup. Otherwise the plan only declares the loss.}
 facts:
   own: {do: {recovery.own_writes: {on: "${{ host }}", assume: "${{ assume }}", known: "${{ cluster.known }}"}}}
+let:
+  writes: ${{ 'any writes' if assume or facts.own.unverified else 'writes' }}
 steps:
   - id: impact
     when: facts.own.found
     do:
       plan.impact:
-        data_loss: "writes that only ${{ host.name }} has${{ ' (saved as a backup)' if take_backup else '' }}"
+        data_loss: "${{ writes }} that only ${{ host.name }} has${{ ' (saved as a backup)' if take_backup else '' }}"
+  - id: unreadable
+    when: facts.own.unreadable
+    do:
+      plan.warn:
+        text: The data on ${{ host.name }} is unreadable, so it was not compared with the cluster. Its directory is kept.
   - id: save
     when: facts.own.found and take_backup
     phase:
@@ -32,6 +39,7 @@ steps:
             path: ${{ facts.own.database }}
             database_of: ${{ facts.own.cluster_id }}
             agreement: minority
+            keep_damaged: true
             purpose: old-history-${{ host.name }}
         timeout: 4h
       - id: archive
@@ -44,6 +52,7 @@ steps:
           - {id: verify, do: {backup.verify: {backup: "${{ steps.fetch.name }}"}}, timeout: 1h}
           - {id: clear, do: {file.discard: {path: "${{ steps.copy.path }}"}}}
       - id: next
+        when: not facts.own.unverified
         do:
           plan.next_step:
             text: Check the old-history backups for keys that you still need

@@ -220,6 +220,21 @@ mod tests {
     }
 
     #[test]
+    fn a_draft_is_idle_after_three_hours() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("half");
+        write_private(&file, b"1").unwrap();
+
+        for (minutes, expected) in [(170, false), (190, true)] {
+            let modified = crate::base::clock::now() - jiff::SignedDuration::from_mins(minutes);
+            for path in [dir.path(), &file] {
+                File::open(path).unwrap().set_modified(modified.into()).unwrap();
+            }
+            assert_eq!(super::is_idle(dir.path()), expected);
+        }
+    }
+
+    #[test]
     fn stale_drafts_are_removed() {
         let root = tempfile::tempdir().unwrap();
         let backdate = |path: &Path| File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();

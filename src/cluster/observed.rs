@@ -230,6 +230,23 @@ pub struct LastKnownState {
     pub placement: Placement,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub authentication: Option<Authentication>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<AcceptedState>,
+}
+
+/// The state that the operator has last declared correct.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcceptedState {
+    pub cluster_id: Id,
+    pub at: jiff::Timestamp,
+    pub revision: u64,
+}
+
+impl AcceptedState {
+    /// Whether a copy of the data has writes that the operator has given up, because it is older but has a higher revision.
+    pub fn abandons(self, cluster_id: Option<Id>, taken: jiff::Timestamp, revision: u64) -> bool {
+        cluster_id == Some(self.cluster_id) && taken < self.at && revision > self.revision
+    }
 }
 
 /// The IDs that a cluster and its members had before restores and rebuilds, the oldest first.
@@ -344,6 +361,11 @@ impl Observed {
         self.members.iter().filter_map(|state| Some((state, state.member.as_ref()?)))
     }
 
+    /// Whether the cluster is known to have quorum.
+    pub fn is_serving(&self) -> bool {
+        self.quorum_verified || self.model().has_quorum()
+    }
+
     /// Whether a member has reported the cluster ID and the member list.
     pub fn is_identified(&self) -> bool {
         self.member_list_known && self.cluster_id.is_some()
@@ -400,6 +422,7 @@ impl Observed {
         LastKnownState {
             earlier,
             placement: before.placement.clone(),
+            accepted: before.accepted,
             // Members that have lost their data start without authentication.
             authentication: self.authentication.max(before.authentication),
             cluster_id: self.cluster_id.or(before.cluster_id),

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::key_sample::{KeySample, WriteDigest};
 use super::leased::{KeyList, Leased, Lock, Patroni};
 use super::source::FileSource;
 use super::summary::{self, ReadingDepth, Summary};
@@ -126,7 +127,7 @@ impl Task {
         }
         // A file that keeps changing cannot be read consistently.
         if found.is_err() && transaction() != before {
-            return read(ReadingDepth::Few);
+            return read(ReadingDepth::Sample);
         }
         found
     }
@@ -139,6 +140,34 @@ impl Task {
         let size = file.metadata().map_err(unreadable)?.len();
         reader.open(parsed, size, self.segments.last().is_some_and(|last| last == name));
         segment(reader, &mut file, unreadable)
+    }
+}
+
+/// The reader's other task, which samples a database at earlier revisions.
+pub struct Lookup {
+    pub database: String,
+    pub revisions: Vec<u64>,
+}
+
+impl Lookup {
+    const COMMAND: &str = "lookup";
+
+    pub fn to_argv(&self) -> Vec<String> {
+        let mut argv = vec![Self::COMMAND.to_owned(), self.database.clone()];
+        argv.extend(self.revisions.iter().map(u64::to_string));
+        argv
+    }
+
+    pub fn from_argv(mut argv: impl Iterator<Item = String>) -> Option<Self> {
+        argv.next().filter(|command| command == Self::COMMAND)?;
+        Some(Self { database: argv.next()?, revisions: argv.map(|word| word.parse().ok()).collect::<Option<_>>()? })
+    }
+
+    /// Returns the samples as JSON, or `null` if the database cannot be read.
+    pub fn run(&self) -> String {
+        let samples =
+            (0..TRIES).find_map(|_| summary::read_samples(&File::open(&self.database).ok()?, &self.revisions).ok());
+        optional(samples, |samples| list(&samples, sample_json))
     }
 }
 
@@ -190,8 +219,8 @@ fn optional<T>(value: Option<T>, text: impl Fn(T) -> String) -> String {
     value.map_or_else(|| "null".to_owned(), text)
 }
 
-fn list<T>(values: &[T], text: impl Fn(&T) -> String) -> String {
-    let values: Vec<String> = values.iter().map(text).collect();
+fn list<'a, T: 'a>(values: impl IntoIterator<Item = &'a T>, text: impl Fn(&T) -> String) -> String {
+    let values: Vec<String> = values.into_iter().map(text).collect();
     format!("[{}]", values.join(","))
 }
 
@@ -221,7 +250,20 @@ fn summary_json(summary: &Summary) -> String {
         ("whole", &summary.fully_verified),
         ("kubernetes", &summary.kubernetes),
         ("leased", &leased_json(&summary.leased)),
-        ("recent_writes", &list(&summary.recent_writes, |(main, sub, checksum)| format!("[{main},{sub},{checksum}]"))),
+        ("sample", &optional(summary.sample.as_ref(), sample_json)),
+    ])
+}
+
+fn sample_json(sample: &KeySample) -> String {
+    // serde also reads a struct from the list of its fields.
+    let write = |WriteDigest { revision, sub, key, created, version, checksum }: &WriteDigest| {
+        format!("[{revision},{sub},{key},{created},{version},{checksum}]")
+    };
+    object(&[
+        ("revision", &sample.revision),
+        ("compacted", &sample.compacted),
+        ("complete_after", &sample.complete_after),
+        ("writes", &list(&sample.writes, write)),
     ])
 }
 
@@ -277,6 +319,7 @@ fn log_json(log: &ReplayedLog) -> String {
         ("identity", &optional(log.identity, |(member, cluster)| format!("[{member},{cluster}]"))),
         ("state", &object(&[("term", &state.term), ("vote", &state.vote), ("commit", &state.commit)])),
         ("last", &optional(log.last, position)),
+        ("term_starts", &list(&log.term_starts, |start| position(*start))),
         ("first", &optional(log.first, |first| first.to_string())),
         ("snapshot", &optional(log.snapshot, position)),
         ("v2_changes", &list(&log.v2_changes, v2_change)),

@@ -105,7 +105,8 @@ impl Leased {
     }
 
     /// Adds requests that only the WAL has: each put with its lease or 0, and each grant with an empty key.
-    pub fn add_unapplied(&mut self, requests: &[(String, u64)]) {
+    pub fn add_unapplied<'a>(&mut self, requests: impl IntoIterator<Item = &'a (String, u64)>) {
+        let mut known: BTreeSet<u64> = self.leases.iter().copied().collect();
         for (key, lease) in requests {
             if *lease == 0 {
                 for cluster in &mut self.patroni {
@@ -113,7 +114,7 @@ impl Leased {
                 }
                 continue;
             }
-            if !self.leases.contains(lease) {
+            if known.insert(*lease) {
                 self.leases.push(*lease);
             }
             let leads = self.patroni.iter().any(|cluster| key.strip_prefix(&cluster.prefix) == Some("leader"));
@@ -123,6 +124,10 @@ impl Leased {
             }
         }
     }
+}
+
+pub(super) fn may_be_lock(key: &str, lease: u64) -> bool {
+    key.ends_with("/leader") || is_concurrency_key(key, lease)
 }
 
 /// The concurrency package names each key of a mutex or an election after its lease.

@@ -154,6 +154,9 @@ pub struct Extracted {
     /// Entries of its log that the database had not applied, and that were applied when it was extracted.
     #[serde(default)]
     pub applied_entries: u64,
+    /// etcd has applied them. Otherwise etcdops has estimated their effect.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub applied_by_etcd: bool,
     /// Committed entries of its log that the database had not applied. Their writes are missing.
     pub missing_entries: u64,
     /// Further entries that the log does not mark as committed. They may have been acknowledged.
@@ -276,6 +279,12 @@ impl Manifest {
             || self.salvaged.as_ref().is_some_and(|salvaged| !salvaged.is_complete())
     }
 
+    /// Whether etcdops has replayed WAL entries without etcd. Such a backup never counts as free of loss.
+    pub fn has_estimated_writes(&self) -> bool {
+        self.extracted.as_ref().is_some_and(|made| made.applied_entries > 0 && !made.applied_by_etcd)
+            || self.salvaged.as_ref().is_some_and(|salvaged| salvaged.has_replay())
+    }
+
     /// Whether it has only the keys of another backup, in the form that every version of etcd reads.
     pub fn is_logical(&self) -> bool {
         self.extracted.as_ref().is_some_and(|extracted| extracted.logical)
@@ -316,6 +325,11 @@ impl Manifest {
 
     fn source_ids(&self) -> Option<Forced> {
         Some(Forced { member_id: self.source.member_id?, cluster_id: self.source.cluster_id? })
+    }
+
+    /// The version of the member that it is from, or else that of the data.
+    pub fn etcd_version(&self) -> Option<Version> {
+        self.source.version.or_else(|| self.content.cluster_version.as_deref()?.parse().ok())
     }
 
     /// Bytes of the stored file.
@@ -377,10 +391,10 @@ impl Manifest {
                      clients that watch must read everything again"
                 ));
             }
-            (0, 0) if *applied_entries > 0 => {
+            (0, 0) if self.has_estimated_writes() => {
                 return Some(format!(
-                    "it has the last values of all keys, also from {} that only the log of backup {from} had, but no history: clients that \
-                     watch must read everything again",
+                    "etcdops has estimated the effect of {} in the WAL of backup {from}, because no etcd of that version could run here. \
+                     It has no key history, so watch clients must resync",
                     format_count(*applied_entries, "entry", "entries")
                 ));
             }

@@ -13,6 +13,7 @@ pub mod disable_auth;
 pub mod file;
 pub mod hash_kv;
 pub mod judge;
+pub mod key_sample;
 pub mod key_value;
 pub mod keys;
 pub mod kubernetes;

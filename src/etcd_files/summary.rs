@@ -1,30 +1,24 @@
 //! Summarises a database: its last entry, members and alarms. Reads a few of its pages, or all of them.
 
-use std::collections::VecDeque;
 use std::time::Instant;
 
 use super::bolt::{Bucket, Database, Visited};
 use super::damage::Damage;
+use super::key_sample::KeySample;
 use super::leased::{LeaseScan, Leased};
+use super::proto;
 use super::source::ReadAt;
-use super::{crc, proto};
 
 /// The prefix of the keys of Kubernetes.
 pub(super) const KUBERNETES: &[u8] = b"/registry/";
-
-/// The number of writes that a summary identifies.
-const RECENT_WRITES: usize = 1024;
-/// The bytes at each end of a write that its checksum covers.
-const SAMPLE: usize = 192;
-
-/// The revision of a write, its place in the transaction, and a checksum of its key and value.
-pub type WriteDigest = (u64, u64, u32);
 
 /// The part of a database that is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadingDepth {
     /// The small buckets, and one path of the tree of keys.
     Few,
+    /// Also the newest keys.
+    Sample,
     /// Every page in use, until this time. Each page is checked.
     All(Instant),
 }
@@ -56,8 +50,8 @@ pub struct Summary {
     pub kubernetes: bool,
     /// Its leased keys. Only found if all pages are read.
     pub leased: Leased,
-    /// Its last writes, the oldest first. Only found if all pages are read.
-    pub recent_writes: Vec<WriteDigest>,
+    /// The sample at `revision`. It is not taken at [`ReadingDepth::Few`].
+    pub sample: Option<KeySample>,
 }
 
 /// Takes a key with its value; the error is the fault in them.
@@ -69,20 +63,19 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     let mut visited = database.nothing_visited();
     let buckets = database.buckets(&mut visited)?;
     let find = |name: &str| buckets.iter().find(|bucket| bucket.name == name.as_bytes());
-    let needed =
-        |name: &str| find(name).ok_or_else(|| Damage::file(format!("not an etcd database: it has no bucket `{name}`")));
     let mut found =
         Summary { size: database.meta.size(), transaction: database.meta.transaction, ..Summary::default() };
-    let first_number = |bytes: Option<Vec<u8>>| bytes.unwrap_or_default().get(..8).and_then(big_endian);
-    let meta = needed("meta")?;
-    found.applied_index = first_number(database.get(meta, b"consistent_index")?).unwrap_or_default();
+    let meta = require_bucket(&buckets, "meta")?;
+    let keys = require_bucket(&buckets, "key")?;
+    let compacted = read_compact_revision(&database, meta)?;
+    found.applied_index = parse_leading_number(database.get(meta, b"consistent_index")?);
     // A compaction may have dropped the last entry. Like etcd at its start, this uses the highest of these revisions.
-    let revisions = [
-        database.last_key(needed("key")?)?,
-        database.get(meta, b"scheduledCompactRev")?,
-        database.get(meta, b"finishedCompactRev")?,
-    ];
-    found.revision = revisions.into_iter().filter_map(first_number).max().unwrap_or_default();
+    found.revision = parse_leading_number(database.last_key(keys)?).max(compacted);
+    if depth != ReadingDepth::Few {
+        // This comes first, because a running etcd soon reuses the newest pages. The full read reports any damage.
+        found.sample = KeySample::read(&database, keys, found.revision, compacted).ok();
+    }
+
     if let Some(auth) = find("auth") {
         found.auth = database.get(auth, b"authEnabled")? == Some(vec![1]);
     }
@@ -123,6 +116,30 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     Ok(found)
 }
 
+/// Takes a sample at each of these revisions.
+pub fn read_samples<S: ReadAt + ?Sized>(source: &S, revisions: &[u64]) -> Result<Vec<KeySample>, Damage> {
+    let database = Database::open(source)?;
+    let buckets = database.buckets(&mut database.nothing_visited())?;
+    let keys = require_bucket(&buckets, "key")?;
+    let compacted = read_compact_revision(&database, require_bucket(&buckets, "meta")?)?;
+
+    revisions.iter().map(|revision| KeySample::read(&database, keys, *revision, compacted)).collect()
+}
+
+fn require_bucket<'b>(buckets: &'b [Bucket], name: &str) -> Result<&'b Bucket, Damage> {
+    let found = buckets.iter().find(|bucket| bucket.name == name.as_bytes());
+    found.ok_or_else(|| Damage::file(format!("not an etcd database: it has no bucket `{name}`")))
+}
+
+fn read_compact_revision<S: ReadAt + ?Sized>(database: &Database<'_, S>, meta: &Bucket) -> Result<u64, Damage> {
+    let scheduled = parse_leading_number(database.get(meta, b"scheduledCompactRev")?);
+    Ok(scheduled.max(parse_leading_number(database.get(meta, b"finishedCompactRev")?)))
+}
+
+fn parse_leading_number(bytes: Option<Vec<u8>>) -> u64 {
+    bytes.unwrap_or_default().get(..8).and_then(big_endian).unwrap_or_default()
+}
+
 /// Reads and checks these buckets; `false`: there was not enough time.
 fn read_rest<'b, S: ReadAt + ?Sized>(
     database: &Database<'_, S>,
@@ -133,7 +150,6 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
     scan: &mut LeaseScan,
 ) -> Result<bool, Damage> {
     let (mut late, mut last) = (false, 0);
-    let mut recent = VecDeque::with_capacity(RECENT_WRITES + 1);
     for bucket in buckets {
         let keys = bucket.name == b"key";
         let read = database.each(bucket, visited, |page, key, value| {
@@ -154,10 +170,6 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
             let user_key = proto::first_bytes(value, 1)
                 .ok_or_else(|| Damage::page(page, "a value that is not a key of a client"))?;
             found.kubernetes |= user_key.starts_with(KUBERNETES);
-            recent.extend(digest_write(key, value));
-            if recent.len() > RECENT_WRITES {
-                recent.pop_front();
-            }
             Ok(())
         });
         if late {
@@ -165,15 +177,7 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
         }
         read?;
     }
-    found.recent_writes = recent.into();
     Ok(true)
-}
-
-/// `None` for the empty entry that raises the revision in a restore.
-fn digest_write(revision: &[u8], value: &[u8]) -> Option<WriteDigest> {
-    let (head, rest) = value.split_at(value.len().min(SAMPLE));
-    let checksum = crc::append(crc::append(0, head), &rest[rest.len().saturating_sub(SAMPLE)..]);
-    (!value.is_empty()).then_some((big_endian(revision.get(..8)?)?, big_endian(revision.get(9..17)?)?, checksum))
 }
 
 pub(super) fn big_endian(bytes: &[u8]) -> Option<u64> {

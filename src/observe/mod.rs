@@ -7,6 +7,7 @@ pub mod alarms;
 pub mod compare;
 pub mod hashes;
 pub mod known_runs;
+pub mod lookups;
 pub mod loss_causes;
 pub mod losses;
 pub(crate) mod member_lists;
@@ -320,7 +321,9 @@ pub fn execute_query<'a>(
             Query::BackupStore(op) => CallTarget::BackupStore(op.clone()),
         };
         let timeout = match query {
-            Query::Host { op: HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_), .. } => READ_DATA_DIR_TIMEOUT,
+            Query::Host { op: HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::SampleKeys(_), .. } => {
+                READ_DATA_DIR_TIMEOUT
+            }
             Query::V2Report(_) => crate::op::v2::READ_TIMEOUT,
             Query::Bastion { long_running: true, .. }
             | Query::Host { op: HostOp::Stat(_) | HostOp::VerifyDataDir(_), .. } => HASH_FILE_TIMEOUT,

@@ -13,7 +13,7 @@ use crate::base::ownership::{self, Kind};
 use crate::cluster::doubt::{Doubt, KnownLoss};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::{Authentication, FormerIds, LastKnownState, MemberHealth, Observed};
+use crate::cluster::observed::{AcceptedState, Authentication, FormerIds, LastKnownState, MemberHealth, Observed};
 use crate::cluster::runs::summary::RunSummary;
 use crate::op::comparison::is_started_voter;
 use crate::transport::Transport;
@@ -60,6 +60,8 @@ pub struct LastKnown {
     /// Recent runs whose result is part of this state, so that they cannot explain a later loss.
     #[serde(rename = "seen_runs", default, skip_serializing_if = "Vec::is_empty")]
     pub applied_runs: Vec<RunId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<AcceptedState>,
 }
 
 impl LastKnown {
@@ -113,8 +115,17 @@ impl LastKnown {
 
     /// The record after the operator has accepted the observed state as correct.
     pub fn accepted(before: Option<&Self>, current: &CurrentState<'_>) -> Self {
-        let Some(before) = before else { return Self::from_current(current) };
-        let mut now = before.carry_forward(current, &current.unresolved_losses(before));
+        let mut now = match before {
+            Some(before) => before.carry_forward(current, &current.unresolved_losses(before)),
+            None => Self::from_current(current),
+        };
+        // Without quorum, the members that respond may only be behind.
+        if let Some((cluster_id, revision)) =
+            now.cluster_id.zip(now.revision).filter(|_| current.observed.quorum_verified)
+        {
+            now.accepted = Some(AcceptedState { cluster_id, at: current.now, revision });
+        }
+
         if let Some(difference) = &mut now.hashes.difference {
             difference.accepted = true;
             // The operator has chosen the majority over the members that are back, but knows nothing about the others.
@@ -127,7 +138,7 @@ impl LastKnown {
     /// Builds a record of the current state, keeping the history that still matters after the `closed` losses.
     fn carry_forward(&self, current: &CurrentState<'_>, closed: &[UnexplainedLoss]) -> Self {
         let (hashes, earlier, applied_runs) = (self.hashes.clone(), self.earlier.clone(), self.applied_runs.clone());
-        let mut now = Self { hashes, earlier, applied_runs, ..Self::from_current(current) };
+        let mut now = Self { hashes, earlier, applied_runs, accepted: self.accepted, ..Self::from_current(current) };
         // A diverged minority may be ahead. Its revision would make that of the majority look like a loss.
         if self.hashes.difference.is_some() {
             now.revision = find_majority_revision(current.observed).or(now.revision);
@@ -209,6 +220,7 @@ impl LastKnown {
             members: self.members.clone(),
             earlier: self.earlier.clone(),
             authentication: self.authentication,
+            accepted: self.accepted,
             ..LastKnownState::default()
         }
     }

@@ -96,12 +96,22 @@ fn is_unchecked(start: i64, record: Option<&LastKnown>, now: Timestamp) -> bool 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::observed::MemberState;
+
+    #[test]
+    fn a_database_is_small_up_to_64_mib() {
+        let with_size = |size| {
+            let member = MemberState { db_size_in_use: Some(size), ..MemberState::default() };
+            is_small(&Observed { members: vec![member], ..Observed::default() })
+        };
+        assert_eq!([64 << 20, (64 << 20) + 1].map(with_size), [true, false]);
+    }
 
     #[test]
     fn a_large_database_is_compared_once_after_a_restart() {
         let now = Timestamp::from_second(100_000).unwrap();
-        assert!(is_unchecked(99_000, None, now));
-        assert!(!is_unchecked(90_000, None, now));
+        assert!(is_unchecked(96_400, None, now));
+        assert!(!is_unchecked(96_399, None, now));
         let mut record = LastKnown { at: Timestamp::from_second(80_000).unwrap().to_string(), ..LastKnown::default() };
         assert!(is_unchecked(90_000, Some(&record), now));
         record.hashes.checked_start = Some(90_000);

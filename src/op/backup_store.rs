@@ -1,13 +1,16 @@
 //! Requests to the backup store on the bastion. The store has a directory per cluster, with a subdirectory per backup.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 
+use super::DataDirState;
 use super::keys::{CompareKeys, KeysCompared, KeysRestored, RestoreKeys};
 use crate::base::id::RunId;
 use crate::cluster::version::Version;
+use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
-use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::{Agreement, BackupList, BackupSource, Form, StoredBackup};
 
 /// An operation on the backup store of the transport's cluster.
@@ -23,8 +26,8 @@ pub enum BackupStoreOp {
     Check { name: String },
     /// The leased keys in the file of a backup.
     LeasedKeys(Box<StoredBackup>),
-    /// The last writes in the file of a backup.
-    RecentWrites(Box<StoredBackup>),
+    /// Samples the file of a backup at these revisions.
+    SampleKeys { backup: Box<StoredBackup>, revisions: Vec<u64> },
     /// The free space for backups, in bytes.
     FreeSpace,
     /// Compares keys of a backup with those of the cluster, and keeps the list of differences for a run.
@@ -112,6 +115,8 @@ pub struct Salvage {
     pub from: Vec<DamagedData>,
     /// Only replay the first source's WAL onto the newest intact database or backup that it continues.
     pub replay: bool,
+    /// The hosts whose etcd binary may apply the WAL, in the order of preference.
+    pub etcd_hosts: Vec<String>,
     pub source: BackupSource,
     pub run: Option<RunId>,
     pub step: Option<String>,
@@ -143,6 +148,22 @@ pub struct Add {
 }
 
 impl BackupStoreOp {
+    /// The query that makes a backup comparable with these data directories. `None`: all of them are ahead of it.
+    pub fn sample_for<'d>(
+        backup: &StoredBackup,
+        data_dirs: impl IntoIterator<Item = &'d DataDirState>,
+    ) -> Option<Self> {
+        let own = backup.manifest.content.store_revision();
+        let revisions = data_dirs.into_iter().map(|data_dir| data_dir.revision);
+        let mut revisions: BTreeSet<u64> = revisions.filter(|revision| (2..=own).contains(revision)).collect();
+        if revisions.is_empty() {
+            return None;
+        }
+
+        revisions.insert(own);
+        Some(Self::SampleKeys { backup: Box::new(backup.clone()), revisions: revisions.into_iter().collect() })
+    }
+
     pub fn is_change(&self) -> bool {
         !matches!(
             self,
@@ -150,7 +171,7 @@ impl BackupStoreOp {
                 | Self::Find { .. }
                 | Self::Check { .. }
                 | Self::LeasedKeys(_)
-                | Self::RecentWrites(_)
+                | Self::SampleKeys { .. }
                 | Self::FreeSpace
                 | Self::CompareKeys(_)
                 | Self::Tool { .. }
@@ -165,7 +186,7 @@ impl BackupStoreOp {
             Self::List => "list the backups".to_owned(),
             Self::Find { name } => format!("find backup {name}"),
             Self::Check { name } => format!("check backup {name}"),
-            Self::RecentWrites(backup) => format!("read the last writes of backup {}", backup.manifest.name),
+            Self::SampleKeys { backup, .. } => format!("look up revisions in backup {}", backup.manifest.name),
             Self::LeasedKeys(backup) => format!("read the leased keys of backup {}", backup.manifest.name),
             Self::FreeSpace => "check the disk space for backups".to_owned(),
             Self::Tool { name } => format!("find {name} on this machine"),
@@ -195,7 +216,7 @@ pub enum BackupStoreResponse {
     BackupList(BackupList),
     Found(Option<Box<StoredBackup>>),
     Leased(Box<Leased>),
-    RecentWrites(Vec<WriteDigest>),
+    KeySamples(Box<[KeySample]>),
     FreeSpace(u64),
     KeysCompared(Box<KeysCompared>),
     KeysRestored(KeysRestored),

@@ -1,5 +1,7 @@
 //! The state of a member's data directory.
 
+mod key_evidence;
+mod raft_evidence;
 mod relation;
 
 use std::cmp::Reverse;
@@ -8,12 +10,15 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
-pub use self::relation::{MIN_BUMP, Relation};
+pub use self::key_evidence::MIN_BUMP;
+pub use self::raft_evidence::{MIN_COMMON_VOTERS, is_one_store};
+pub use self::relation::{Proof, Relation};
 use crate::cluster::member::{Id, Member};
 use crate::cluster::version::Version;
+use crate::etcd_files::Manifest;
+use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
-use crate::etcd_files::summary::WriteDigest;
-use crate::etcd_files::wal::WalSpan;
+use crate::etcd_files::wal::{Position, WalSpan};
 
 /// The content of a host's data directory. Read without changing it; while etcd runs it may be a moment old.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,6 +37,8 @@ pub struct DataDirState {
     pub fenced: bool,
     /// The installed version of etcd.
     pub version: Option<Version>,
+    /// etcd is a binary of the host, so it can also run on temporary data. The one in a container image cannot.
+    pub has_etcd_binary: bool,
     pub member: Option<Id>,
     pub cluster: Option<Id>,
     /// The highest raft term known to this member, which does not show how new its data is.
@@ -83,7 +90,10 @@ pub struct DataDirState {
     pub removed: Vec<Id>,
     /// It was made by a restore. etcd purges the evidence after some raft snapshots.
     pub restored: bool,
-    pub recent_writes: Vec<WriteDigest>,
+    /// The database as of `revision`, and as of the earlier revisions that were looked up.
+    pub samples: Vec<KeySample>,
+    /// Where the terms begin in the part of the WAL that was read.
+    pub term_starts: Vec<Position>,
 }
 
 /// The position at which new records are appended to a WAL.
@@ -133,7 +143,7 @@ pub struct SetAsideData {
     pub unapplied: u64,
     /// It has an alarm or authentication, either of which can keep etcdops from changing its membership.
     pub is_restricted: bool,
-    pub recent_writes: Vec<WriteDigest>,
+    pub samples: Vec<KeySample>,
 }
 
 impl SetAsideData {
@@ -185,8 +195,21 @@ pub enum MemberRole {
 
 impl DataDirState {
     /// A database outside a data directory, for [`Self::relation_to`].
-    pub fn from_database(cluster: Option<Id>, revision: u64, recent_writes: Vec<WriteDigest>) -> Self {
-        Self { has_data: true, database_intact: true, cluster, revision, recent_writes, ..Self::default() }
+    pub fn from_database(cluster: Option<Id>, revision: u64, samples: Vec<KeySample>) -> Self {
+        Self { has_data: true, database_intact: true, cluster, revision, samples, ..Self::default() }
+    }
+
+    pub fn from_backup(manifest: &Manifest, samples: Vec<KeySample>) -> Self {
+        let content = &manifest.content;
+        let wal_end = content.log_end.unwrap_or_default();
+        Self {
+            member: manifest.source.member_id.filter(|_| manifest.salvaged.is_none()),
+            consistent_index: content.applied_index,
+            last_term: wal_end.term,
+            last_index: wal_end.index,
+            alarms: content.alarms.clone(),
+            ..Self::from_database(manifest.source.cluster_id, content.store_revision(), samples)
+        }
     }
 
     /// etcd can start from it.
@@ -286,6 +309,7 @@ impl DataDirState {
             has_unit: self.has_unit,
             fenced: self.fenced,
             version: self.version,
+            has_etcd_binary: self.has_etcd_binary,
             set_aside: self.set_aside,
             ..Self::default()
         }

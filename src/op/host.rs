@@ -263,6 +263,7 @@ operations! {
         read_data_dir::ReadCurrentData,
         read_data_dir::ReadV2Names,
         read_data_dir::ReadDataDir,
+        read_data_dir::SampleKeys,
         read_data_dir::VerifyDataDir,
         read_journal::ReadJournal,
         read_marker::ReadMarker,

@@ -18,9 +18,9 @@ use super::keys::KeysCompared;
 use super::query::{Observation, StoreStates};
 use super::v2::{V2Content, V2Report};
 use crate::cluster::observed::Observed;
+use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
-use crate::etcd_files::summary::WriteDigest;
 use crate::etcd_files::wal::V2OnDisk;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::findings::Report;
@@ -123,12 +123,13 @@ responses! {
     Option<LocalTool>: Observation::BackupStore(BackupStoreResponse::Tool(value)) => value,
     KeysCompared: Observation::BackupStore(BackupStoreResponse::KeysCompared(value)) => value,
     Leased: Observation::BackupStore(BackupStoreResponse::Leased(value)) => value,
-    Vec<WriteDigest>: Observation::BackupStore(BackupStoreResponse::RecentWrites(value)) => value,
+    Box<[KeySample]>: Observation::BackupStore(BackupStoreResponse::KeySamples(value)) => value,
     u64: Observation::BackupStore(BackupStoreResponse::FreeSpace(value)) => value,
 }
 
 host_responses! {
     Ca(CaState),
+    KeySamples(Vec<KeySample>),
     Certificates(CertificatesState),
     Clock(ClockState),
     Config(ConfigState, in Box<ConfigState>),

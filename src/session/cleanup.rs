@@ -11,7 +11,7 @@ use crate::engine::run::confirmation::{Question, QuestionKind};
 use crate::observe::{Depth, observe};
 use crate::op::{self, NoProgress};
 use crate::procedures::maintenance::old_data_dirs::{
-    CleanupDecision, ask, decide, find_put_back, mark_other_histories,
+    CleanupDecision, Covers, ask, decide, find_put_back, save_as_backup,
 };
 use crate::session::calls::{fetch_backup_list, host_call};
 use crate::session::confirm::confirm;
@@ -103,7 +103,9 @@ pub(crate) async fn confirm_and_delete(
         let again = decide_cleanup(context, settings, transport, hosts, false).await?;
         let still = |decision: &&&CleanupDecision| {
             again.iter().any(|now| {
-                now.is_removable && (&now.host, &now.data_dir.path) == (&decision.host, &decision.data_dir.path)
+                now.is_removable
+                    && (decision.needs_backup || !now.needs_backup)
+                    && (&now.host, &now.data_dir.path) == (&decision.host, &decision.data_dir.path)
             })
         };
         if let Some(changed) = removable.iter().find(|decision| !still(decision)) {
@@ -113,7 +115,31 @@ pub(crate) async fn confirm_and_delete(
                 .hint("to see why: etcdops clean --plan"));
         }
     }
+    save_unverified(context, transport, &removable).await?;
     delete_data_dirs(context, transport, &removable).await
+}
+
+async fn save_unverified(
+    context: &Context,
+    transport: &RealTransport,
+    removable: &[&CleanupDecision],
+) -> Result<(), Failure> {
+    for decision in removable.iter().filter(|decision| decision.needs_backup) {
+        let place = format!("{}:{}", decision.host, decision.data_dir.path);
+        let name = format!("{}-old-data", RunId::new(context.now()));
+
+        context.ui.status(Some(&format!("Saving {place}")));
+        let saved = save_as_backup(decision, &name, transport).await;
+        context.ui.status(None);
+
+        saved.map_err(|reason| {
+            Failure::new(Exit::Failed, format!("failed to save {place}: {reason}"))
+                .cause("nothing was removed")
+                .hint("copy the directory to this machine and import it: etcdops backups add DIRECTORY")
+        })?;
+        context.ui.info(&format!("Saved {place} as backup {name}."));
+    }
+    Ok(())
 }
 
 /// Decides for each data directory on these hosts whether it can be removed. Asks all hosts of the cluster: one may
@@ -146,8 +172,10 @@ pub(crate) async fn decide_cleanup(
     if found.iter().all(|(_, state)| state.is_err()) {
         return Err(Failure::new(Exit::Unknown, "cannot check any host for old data").hint("etcdops config check"));
     }
-    mark_other_histories(&mut found, &observed, transport, QUERY_TIMEOUT).await;
-    let mut decisions = decide(&found, &observed, &backup_list);
+
+    let mut covers = Covers::new(&observed, &backup_list);
+    covers.read(&mut found, &backup_list, transport, QUERY_TIMEOUT).await;
+    let mut decisions = decide(&found, covers, &observed, &backup_list);
     decisions.retain(|decision| hosts.iter().any(|host| host.name == decision.host));
     find_put_back(&mut decisions, &observed, transport, QUERY_TIMEOUT).await;
     Ok(decisions)

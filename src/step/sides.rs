@@ -84,3 +84,24 @@ impl Side {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::etcd_files::manifest::tests::sample;
+
+    #[test]
+    fn a_backup_of_a_disputed_side_may_seem_ten_minutes_older_than_the_loss() {
+        let mut backup = sample("minority", jiff::Timestamp::UNIX_EPOCH);
+        backup.manifest.source.member_id = Some(Id(1));
+        backup.manifest.source.agreement = Some(Agreement::Disputed);
+        let store = BackupList { backups: vec![backup], broken: Vec::new() };
+        let side = Side { locations: Vec::new(), ids: vec![Id(1)], is_majority: false };
+
+        let is_saved = |seconds| {
+            let loss = KnownLoss { found: jiff::Timestamp::from_second(seconds).unwrap(), away: Vec::new() };
+            side.find_backup(&store, &loss).is_some()
+        };
+        assert_eq!([600, 601].map(is_saved), [true, false]);
+    }
+}

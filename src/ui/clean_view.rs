@@ -38,6 +38,7 @@ pub fn json(cluster: &ClusterConfig, fates: &[CleanupDecision]) -> Value {
                 "run": fate.data_dir.run,
                 "keep": !fate.is_removable,
                 "why": fate.reason,
+                "needs_backup": fate.needs_backup,
                 "put_back": fate.put_back,
             })
         })

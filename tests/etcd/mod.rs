@@ -44,3 +44,4 @@ mod secrets;
 mod snapshots;
 mod survivors;
 mod tls_forms;
+mod wal_replay;

@@ -91,9 +91,9 @@ pub fn salvaged(cli: &Cli, path: &Path, name: &str) -> Value {
     serde_json::from_str(&manifest(cli, name)).unwrap()
 }
 
-/// The content that an etcd of this version serves from the backup.
+/// Replaces the data of the stopped member with the snapshot, and starts it.
 #[expect(clippy::disallowed_methods, reason = "tests use etcd's tools as users do")]
-pub fn restored(etcds: &mut Etcds, version: &str, file: &Path) -> Keys {
+pub fn start_from(etcds: &mut Etcds, version: &str, file: &Path) {
     let data = etcds.nodes[0].dir.join("data");
     fs::remove_dir_all(&data).unwrap();
     let dir = binary_dir(version);
@@ -109,6 +109,11 @@ pub fn restored(etcds: &mut Etcds, version: &str, file: &Path) -> Keys {
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     etcds.start_again(0);
+}
+
+/// The content that an etcd of this version serves from the backup.
+pub fn restored(etcds: &mut Etcds, version: &str, file: &Path) -> Keys {
+    start_from(etcds, version, file);
     wait_until("etcd serves what was salvaged", || etcds.etcdctl(0, &["put", "again", "1"]).status.success());
     let mut found = keys(&etcds.url(0));
     found.remove(&b"again"[..]);

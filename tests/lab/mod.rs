@@ -4,6 +4,7 @@ mod accidents;
 mod agreed_loss;
 mod backup;
 mod broken_source;
+mod busy;
 mod care;
 mod causes;
 mod certs;

@@ -2,6 +2,7 @@
 
 use crate::lab::broken_source::{ZERO_DATABASE, in_data, keys, put, run};
 use crate::support::lab::Lab;
+use crate::support::past::Past;
 
 const ONE: [&str; 1] = ["etcd-1"];
 const THREE: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -96,4 +97,53 @@ fn a_wal_is_not_replayed_onto_another_history_with_the_same_cluster_id() {
     in_data(&lab, "etcd-1", "systemctl stop etcd; rm member/snap/db");
     run(&lab, "recover --from-copy etcd-1 --yes", 0);
     assert_eq!(lab.keys_of_voters(&ONE), keys(0..20));
+}
+
+/// The hash covers the key history and its revisions.
+fn describe_store(lab: &Lab) -> [String; 4] {
+    ["endpoint hashkv", "get --prefix key-", "lease list", "user list"]
+        .map(|line| lab.etcdctl(&line.split(' ').collect::<Vec<_>>()))
+}
+
+#[test]
+fn refused_requests_stay_refused_and_revisions_leases_and_users_are_kept() {
+    let lab = Lab::up(&["--members", "1", "--etcd", "3.5", "--auth"]);
+    put(&lab, 0..10);
+    run(&lab, "backup --yes", 0);
+    run(&lab, "recover --from-backup --yes", 0);
+    run(&lab, "backup --yes", 0);
+
+    let grant = || lab.etcdctl(&["lease", "grant", "3600"]).split(' ').nth(1).unwrap().to_owned();
+    lab.etcdctl(&["lease", "revoke", &grant()]);
+    lab.etcdctl(&["put", "key-leased", "value", "--lease", &grant()]);
+    lab.etcdctl(&["user", "add", "late:secret"]);
+    lab.send_traffic("etcd-1", Past { writes: 100, has_refusals: true, ..Past::NONE }).good();
+    run(&lab, "health --timeout 30s", 0);
+    let expected = describe_store(&lab);
+
+    in_data(&lab, "etcd-1", "systemctl stop etcd; rm member/snap/db");
+    let output = run(&lab, "recover --full --yes", 0);
+
+    assert_eq!(describe_store(&lab), expected, "{output}");
+    assert_eq!(output.matches("Data loss").count(), output.matches("Data loss none").count(), "{output}");
+    assert!(!output.contains("Authentication is disabled"), "{output}");
+    assert_eq!(lab.exec("etcd-1", "pgrep -cx etcd; find /var/tmp -name 'etcdops*'"), "1\n");
+}
+
+#[test]
+fn an_estimate_that_the_plan_did_not_name_is_not_restored_without_asking() {
+    let lab = with_saved_database("3.6");
+    put(&lab, 20..40);
+    in_data(
+        &lab,
+        "etcd-1",
+        "systemctl stop etcd; cp -a /root/db member/snap/db; mount -t tmpfs -o size=200m none /var/tmp",
+    );
+
+    let output = run(&lab, "recover --from-copy --yes", 5);
+    assert!(output.contains("/var/tmp has less than"), "{output}");
+
+    let output = run(&lab, &format!("recover --from-backup {} --yes", lab.newest_backup()), 0);
+    assert!(output.contains("possibly writes that are only in the WAL"), "{output}");
+    assert_eq!(lab.keys_of_voters(&ONE), keys(0..40));
 }

@@ -158,6 +158,7 @@ fn certificates() {
 fn old_data() {
     let decisions = [("etcd-1", true, "backup nightly has all of its data"), ("etcd-2", false, "contains no database")];
     let decisions = decisions.map(|(host, is_removable, reason)| CleanupDecision {
+        needs_backup: false,
         host: host.to_owned(),
         data_dir: OldDataDir { path: "/var/lib/etcd.old".to_owned(), size: 412 << 20, ..OldDataDir::default() },
         is_removable,

@@ -12,6 +12,7 @@ mod kubeadm;
 mod link;
 mod statefulset;
 mod testbed;
+mod traffic;
 mod voters;
 mod workstation;
 

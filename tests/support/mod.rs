@@ -12,6 +12,7 @@ pub mod keys;
 pub mod kubernetes;
 pub mod lab;
 pub mod membership;
+pub mod past;
 pub mod patroni;
 pub mod proxy;
 pub mod runs;

@@ -1,5 +1,6 @@
 //! Seeded sequences of writes, faults, repairs and commands. The simulation and the lab run the same ones.
 
+mod busy_cases;
 mod cases;
 mod generate;
 mod judge;
@@ -9,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::generate::seeds;
 pub use self::runner::{Runner, Violation};
+use super::past::Past;
 
 /// Hosts by number: 1 is `etcd-1`.
 pub type Hosts = Vec<usize>;
@@ -28,10 +30,11 @@ pub struct Setup {
     pub minor: u8,
     /// The inventory lists the host of the other cluster as a spare.
     pub lists_neighbor: bool,
+    pub past: Past,
 }
 
 impl Setup {
-    pub const THREE: Self = Self { members: 3, minor: 6, lists_neighbor: false };
+    pub const THREE: Self = Self { members: 3, minor: 6, lists_neighbor: false, past: Past::NONE };
 
     pub fn own_hosts(self) -> Hosts {
         (1..=self.members + 1).collect()
@@ -82,8 +85,12 @@ pub enum Change {
 
 impl Change {
     fn needs_stop(self) -> bool {
-        self.restores()
-            || matches!(self, Self::Break | Self::Wipe | Self::DamageWal | Self::RollBack | Self::ForceNewCluster)
+        self.may_lose_writes() || self == Self::Break
+    }
+
+    /// Whether it can discard acknowledged writes by itself.
+    fn may_lose_writes(self) -> bool {
+        self.restores() || matches!(self, Self::Wipe | Self::DamageWal | Self::RollBack | Self::ForceNewCluster)
     }
 
     fn restores(self) -> bool {
@@ -95,6 +102,8 @@ impl Change {
 pub enum Event {
     /// This many writes through every leader.
     Write(usize),
+    /// One burst of the traffic in [`Setup::past`], through every leader.
+    Traffic,
     On(Hosts, Change),
     /// Sets or corrects a wrong `ssh:` line.
     Mistype(Option<usize>),
@@ -142,6 +151,20 @@ pub struct Truth {
     pub neighbor: String,
 }
 
+/// What one leader serves.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Store {
+    pub revision: u64,
+    /// The keys without a lease.
+    pub keys: BTreeMap<String, Record>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
+    pub value: String,
+    pub mod_revision: u64,
+}
+
 /// The hosts and the bastion on which a sequence runs. They start with a backup, and no write after it.
 pub trait Testbed {
     type Paused;
@@ -151,6 +174,11 @@ pub trait Testbed {
     fn settle(&mut self);
     /// Returns the acknowledged writes.
     fn write(&mut self, count: usize) -> Writes;
+    fn send_traffic(&mut self);
+    /// One store for each leader.
+    fn read_stores(&mut self) -> Vec<Store>;
+    /// The writes in renamed data directories and in backups.
+    fn list_saved_writes(&mut self) -> Writes;
     fn mistype(&mut self, host: Option<usize>);
     fn truth(&mut self) -> Truth;
     fn run(&mut self, account: usize, argv: &[&str]) -> Outcome;

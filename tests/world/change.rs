@@ -73,6 +73,9 @@ impl State {
             HostOp::RaiseRevision(raise) => self.raise_revision(host, raise.to)?,
             HostOp::SendData(_) => self.send_data(host, op)?,
             HostOp::DeleteData(_) => self.delete_data(host, op)?,
+            HostOp::RemoveOldDataDirs(op::RemoveOldDataDirs { paths }) => {
+                self.hosts[host].files.retain(|path, _| !paths.contains(path));
+            }
             files => self.change_files(host, files)?,
         }
         Ok(HostResponse::Done)

@@ -10,6 +10,7 @@ use etcdops::cluster::version::Version;
 use etcdops::op::etcd::MemberList;
 
 use super::shared::Shared;
+use super::traffic::{Burst, KeyHistory, Span};
 
 /// The content of a data directory.
 #[derive(Clone, Debug)]
@@ -46,6 +47,9 @@ pub(super) enum Change {
         request: bool,
     },
     Write(u64),
+    Burst(Burst),
+    /// The revisions of a restored snapshot that are not single writes, and their number.
+    Inherit(Vec<Span>, u64),
     Delete(u64),
     /// A deleted key is written again.
     Restore(u64),
@@ -97,6 +101,7 @@ pub(super) struct Applied {
     pub(super) removed: BTreeSet<u64>,
     pub(super) writes: Shared<Vec<u64>>,
     pub(super) bumped: u64,
+    pub(super) spans: Vec<Span>,
     pub(super) index: usize,
     /// The leases of old locks are revoked.
     pub(super) revoked: bool,
@@ -111,6 +116,7 @@ pub(super) struct Applied {
 pub(super) struct Snapshot {
     pub(super) writes: Shared<Vec<u64>>,
     pub(super) bumped: u64,
+    pub(super) spans: Vec<Span>,
     pub(super) version: Version,
     /// Alarms survive snapshot and restore.
     pub(super) alarms: BTreeSet<(u64, String)>,
@@ -140,6 +146,21 @@ impl Applied {
         revision(&self.writes, self.bumped)
     }
 
+    pub(super) fn key_history(&self) -> KeyHistory<'_> {
+        KeyHistory { writes: &self.writes, spans: &self.spans }
+    }
+
+    /// A text that differs whenever the keys do, from which the digests of files are computed.
+    pub(super) fn describe_keys(&self) -> String {
+        let bursts = self.spans.iter().filter_map(|span| span.burst);
+        bursts.fold(format!("{:?}", self.writes), |text, burst| format!("{text}{burst:?}"))
+    }
+
+    pub(super) fn add_span(&mut self, length: u64, burst: Option<Burst>) {
+        self.spans.push(Span { after: self.writes.len(), length, burst });
+        self.bumped += length;
+    }
+
     /// Carries out one committed entry.
     pub(super) fn apply(&mut self, change: &Change) {
         self.index += 1;
@@ -159,7 +180,12 @@ impl Applied {
                 }
             }
             Change::Revoke(_) => self.revoked = true,
-            Change::Bump(by) => self.bumped += by,
+            Change::Bump(by) => self.add_span(*by, None),
+            Change::Burst(burst) => self.add_span(burst.past.writes, Some(*burst)),
+            Change::Inherit(spans, bumped) => {
+                self.spans.clone_from(spans);
+                self.bumped = *bumped;
+            }
             Change::Add(member) => {
                 self.members.insert(member.id.0, (**member).clone());
             }

@@ -1,11 +1,14 @@
 //! Simulates queries about data directories.
 
 use super::World;
-use super::data::{Change, Entry};
+use super::data::{Change, Entry, MemberData};
+use super::disk::HostError;
 use super::state::State;
 use etcdops::cluster::member::Id;
-use etcdops::etcd_files::summary::WriteDigest;
+use etcdops::etcd_files::key_sample::KeySample;
+use etcdops::etcd_files::wal::Position;
 use etcdops::op::data_dir::{DataDirState, MemberRole, SetAsideData};
+use etcdops::op::{Fault, SampleKeys};
 
 impl World {
     /// The WAL is damaged on disk. A running etcd continues, but cannot start again.
@@ -41,7 +44,7 @@ impl State {
                 members: member_data.applied.members.values().cloned().collect(),
                 kubernetes: self.kubernetes,
                 leased: self.leased.clone(),
-                recent_writes: digests(&member_data.applied.writes),
+                samples: member_data.applied.key_history().sample(&[member_data.applied.revision()]),
                 ..SetAsideData::default()
             })
             .collect();
@@ -58,6 +61,7 @@ impl State {
             wal_dir: service.wal_dir,
             fenced: service.fenced,
             version: service.version,
+            has_etcd_binary: true,
             ..DataDirState::default()
         };
         let path = service.data_dir.or_else(|| Some(super::build::DATA_DIR.to_owned()));
@@ -67,6 +71,24 @@ impl State {
             state.set_aside = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
             return state;
         };
+        state = self.describe_data(place, state);
+        // As on a real host, old data is also reported next to data that has never served.
+        if state.is_intact() && !state.has_served() {
+            let mut old = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
+            old.retain(|old| old.cluster != state.cluster || old.revision > state.revision_after_replay());
+            state.set_aside = old;
+        }
+        state
+    }
+
+    pub(super) fn sample_keys(&self, host: usize, op: &SampleKeys) -> Result<Vec<KeySample>, HostError> {
+        let data = self.hosts[host].files.get(&op.data_dir).and_then(|entry| entry.data);
+        let data = data.ok_or_else(|| (Fault::Missing, format!("{} does not exist", op.data_dir)))?;
+        Ok(self.data_dirs[data].applied.key_history().sample(&op.revisions))
+    }
+
+    /// Adds the content of a data directory to `state`.
+    pub(super) fn describe_data(&self, place: usize, mut state: DataDirState) -> DataDirState {
         let member_data = &self.data_dirs[place];
         let applied = &member_data.applied;
         let own = applied.members.get(&member_data.member);
@@ -87,7 +109,9 @@ impl State {
         state.db_size = 20 << 10;
         state.database_intact = true;
         state.removed = applied.removed.iter().copied().map(Id).collect();
-        state.recent_writes = digests(&applied.writes);
+        state.samples = applied.key_history().sample(&[applied.revision()]);
+        state.term_starts = member_data.list_term_starts();
+        state.auth_enabled = self.latent.has_auth;
         state.restored = member_data.entries.iter().take_while(|entry| entry.term == 1).any(|entry| is_write(&entry));
         if self.damaged.contains(&place) {
             state.damage.push("member/wal: crc mismatch".to_owned());
@@ -104,18 +128,19 @@ impl State {
             None if applied.removed.contains(&member_data.member) => MemberRole::Removed,
             None => MemberRole::Unknown,
         };
-        // As on a real host, old data is also reported next to data that has never served.
-        if state.is_intact() && !state.has_served() {
-            let mut old = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
-            old.retain(|old| old.cluster != state.cluster || old.revision > state.revision_after_replay());
-            state.set_aside = old;
-        }
         state
     }
 }
 
-/// The last writes. Unlike in etcd, a raised revision does not shift them.
-pub(super) fn digests(writes: &[u64]) -> Vec<WriteDigest> {
-    let all = (2..).zip(writes).skip(writes.len().saturating_sub(1024));
-    all.map(|(revision, number)| (revision, 0, u32::try_from(*number).unwrap())).collect()
+impl MemberData {
+    /// The WAL is read from the last Raft snapshot on.
+    fn list_term_starts(&self) -> Vec<Position> {
+        let mut starts = Vec::new();
+        let mut at = self.raft_snapshot.saturating_sub(1);
+        while let Some(&Entry { term, .. }) = self.entries.get(at) {
+            starts.push(Position { term, index: at as u64 + 1 });
+            at += self.entries[at..].partition_point(|entry| entry.term <= term).max(1);
+        }
+        starts
+    }
 }

@@ -45,7 +45,8 @@ impl State {
         if learner && !matches!(op, EtcdOp::Status | EtcdOp::Snapshot { .. }) {
             return fail("etcdserver: rpc not supported for learner");
         }
-        if waits_for_a_leader(op) && process.leader.is_none() {
+        // A login is a Raft proposal.
+        if (waits_for_a_leader(op) || self.latent.has_auth) && process.leader.is_none() {
             let text = "context deadline exceeded";
             return Err(CallError::new(Fault::Timeout, what, endpoint, text));
         }
@@ -253,6 +254,8 @@ impl State {
         let applied = &self.data_dirs[process.data].applied;
         let upto = if revision == 0 {
             applied.writes.len()
+        } else if applied.spans.iter().any(|span| span.burst.is_some()) {
+            (0..applied.writes.len()).take_while(|at| applied.key_history().revision_of(*at) <= revision).count()
         } else {
             let wanted = revision.saturating_sub(1 + applied.bumped);
             usize::try_from(wanted).unwrap_or(0).min(applied.writes.len())
@@ -302,10 +305,11 @@ impl State {
     pub(super) fn freeze_content(&mut self, host: usize) -> Option<String> {
         let process = self.hosts[host].process.as_ref()?;
         let applied = &self.data_dirs[process.data].applied;
-        let sha256 = sha256_hex(format!("{:x}:{:?}", process.cluster, applied.writes).as_bytes());
+        let sha256 = sha256_hex(format!("{:x}:{}", process.cluster, applied.describe_keys()).as_bytes());
         let content = Snapshot {
             writes: applied.writes.clone(),
             bumped: applied.bumped,
+            spans: applied.spans.clone(),
             version: process.version,
             alarms: self.alarms.clone(),
         };

@@ -179,6 +179,10 @@ impl State {
                     None => HostResponse::DataDir(Box::new(self.read_data_dir(host))),
                 }
             }
+            HostOp::ListOldDataDirs(op::ListOldDataDirs { read_contents: true }) => {
+                self.list_old_data_dirs(host).into()
+            }
+            HostOp::SampleKeys(op) => self.sample_keys(host, op)?.into(),
             HostOp::ReadV2Names(_) => self.read_v2_names().into(),
             HostOp::UpgradeBackups(_) => HostResponse::UpgradeBackups(Vec::new()),
             HostOp::RunQuery(op::RunQuery { command, .. }) => {

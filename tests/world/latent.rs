@@ -13,6 +13,7 @@ use super::state::State;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Latent {
+    pub(super) has_auth: bool,
     pub(super) auth_disabled: bool,
     pub(super) denies_hashes: bool,
     pub(super) drops_large_packets: BTreeSet<usize>,

@@ -4,6 +4,7 @@ use super::data::Snapshot;
 use super::disk::HostError;
 use super::machine::refused;
 use super::state::{FileEntry, State};
+use super::traffic::KeyHistory;
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
 use etcdops::etcd_files::off_site::SentTo;
@@ -39,13 +40,9 @@ impl State {
                 return Ok(BackupStoreResponse::Found(found.cloned().map(Box::new)));
             }
             BackupStoreOp::LeasedKeys(_) => return Ok(BackupStoreResponse::Leased(Box::new(self.leased.clone()))),
-            BackupStoreOp::RecentWrites(backup) => {
-                let digest = &backup.manifest.sha256;
-                let archived = || self.archives.get(digest).map(|data| &self.data_dirs[*data].applied.writes);
-                let writes = self.snapshots.get(digest).map(|snapshot| &snapshot.writes).or_else(archived);
-                return Ok(BackupStoreResponse::RecentWrites(
-                    writes.map(|writes| super::data_dir::digests(writes)).unwrap_or_default(),
-                ));
+            BackupStoreOp::SampleKeys { backup, revisions } => {
+                let samples = self.key_history_of(&backup.manifest).map(|history| history.sample(revisions));
+                return Ok(BackupStoreResponse::KeySamples(samples.unwrap_or_default().into()));
             }
             BackupStoreOp::FreeSpace => return Ok(BackupStoreResponse::FreeSpace(self.backup_store_free_space)),
             BackupStoreOp::CompareKeys(compare) => return self.compare_keys(compare),
@@ -73,10 +70,16 @@ impl State {
             BackupStoreOp::Salvage(salvage) => {
                 let manifest = self.salvaged(salvage)?;
                 self.keep(manifest);
+                return Ok(BackupStoreResponse::Found(self.backups.last().cloned().map(Box::new)));
             }
             BackupStoreOp::Extract { from, name } => self.extract(from, name, &op.description())?,
+            BackupStoreOp::DisableAuth { from, name } => {
+                let mut copy = self.kept(from, &op.description())?.clone();
+                copy.content.auth = false;
+                copy.extracted = Some(Extracted { from: from.clone(), auth_disabled: true, ..Extracted::default() });
+                self.keep(Manifest { name: name.clone(), run: None, ..copy });
+            }
             BackupStoreOp::Rewrite { from: name, .. }
-            | BackupStoreOp::DisableAuth { from: name, .. }
             | BackupStoreOp::Rewind { from: name, .. }
             | BackupStoreOp::Copy { name, .. }
             | BackupStoreOp::Download { name } => {
@@ -85,6 +88,13 @@ impl State {
             BackupStoreOp::Remove { names } => self.remove_backups(names),
         }
         Ok(BackupStoreResponse::Done)
+    }
+
+    pub(super) fn key_history_of(&self, manifest: &Manifest) -> Option<KeyHistory<'_>> {
+        if let Some(Snapshot { writes, spans, .. }) = self.snapshots.get(&manifest.sha256) {
+            return Some(KeyHistory { writes, spans });
+        }
+        Some(self.data_dirs[*self.archives.get(&manifest.sha256)?].applied.key_history())
     }
 
     fn kept(&mut self, name: &str, what: &str) -> Result<&mut Manifest, CallError> {
@@ -98,7 +108,13 @@ impl State {
     fn keep_database(&mut self, data: usize, sha256: String) {
         let data = &self.data_dirs[data];
         let (writes, bumped) = (data.applied.writes.clone(), data.applied.bumped);
-        let content = Snapshot { writes, bumped, version: data.version, alarms: self.alarms.clone() };
+        let content = Snapshot {
+            writes,
+            bumped,
+            spans: data.applied.spans.clone(),
+            version: data.version,
+            alarms: self.alarms.clone(),
+        };
         self.snapshots.insert(sha256, content);
     }
 
@@ -179,7 +195,7 @@ impl State {
             leased: !self.leased.leases.is_empty(),
             ..ClientData::default()
         });
-        BackupContent { alarms: self.alarm_names(), clients, ..content }
+        BackupContent { alarms: self.alarm_names(), clients, auth: self.latent.has_auth, ..content }
     }
 
     /// One name, one backup: the same one again replaces it.
@@ -226,20 +242,23 @@ impl State {
             let name = from.host.as_deref().unwrap_or_default();
             let host = self.find(name).filter(|host| self.hosts[*host].up && self.bastion_reaches(*host));
             let host = host.ok_or_else(|| refused(Fault::Connect, what, name, "No route to host (os error 113)"))?;
-            if self.hosts[host].process.is_some() {
+            let data = self.hosts[host].files.get(&from.data).and_then(|entry| entry.data);
+            if self.hosts[host].process.as_ref().is_some_and(|process| Some(process.data) == data) {
                 self.violate(format!("the data of a member that runs was read on {name}"));
             }
-            let data = self.hosts[host].files.get(&from.data).and_then(|entry| entry.data);
             found = found.or(data);
         }
         let data = found.ok_or_else(|| refused(Fault::Refused, what, "this machine", "no key could be read"))?;
         let content = self.with_alarms(content(&self.data_dirs[data]));
+        let sha256 = etcdops::base::hash::sha256_hex(salvage.name.as_bytes());
+        self.keep_database(data, sha256.clone());
         Ok(Manifest {
+            sha256,
             run: salvage.run.clone(),
             step: salvage.step.clone(),
             source: salvage.source.clone(),
             content,
-            salvaged: Some(Box::default()),
+            salvaged: (!salvage.replay).then(Box::default),
             verified: Some(Verified { at: self.bastion_time(), run: salvage.run.clone(), digest: None, boot: None }),
             ..self.manifest(&salvage.name, How::Cold)
         })
@@ -313,7 +332,7 @@ impl State {
             return Err((Fault::Missing, format!("{data_dir} is not there")));
         };
         let data = self.data_dirs[data].clone();
-        let text = format!("{:x}:{:?}", data.member, data.applied.writes);
+        let text = format!("{:x}:{}", data.member, data.applied.describe_keys());
         self.data_dirs.push(data);
         let mut file = FileEntry::file(&text, "root:root");
         file.data = Some(self.data_dirs.len() - 1);

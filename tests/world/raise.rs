@@ -26,7 +26,7 @@ impl State {
         }
         let data = self.current_data(host).ok_or_else(|| (Fault::Missing, "the database does not exist".to_owned()))?;
         let applied = &mut self.data_dirs[data].applied;
-        applied.bumped += to.saturating_sub(applied.revision());
+        applied.add_span(to.saturating_sub(applied.revision()), None);
         Ok(())
     }
 }

@@ -75,8 +75,8 @@ impl State {
         data.cluster = etcdops::etcd_files::restore::cluster_id(&members, &restore.token)
             .map_err(|reason| (Fault::Refused, reason))?;
         let writes = snapshot.writes.iter().copied().map(Change::Write);
-        let bump = snapshot.bumped + restore.bump;
-        for change in writes.chain((bump > 0).then_some(Change::Bump(bump))) {
+        let inherited = (snapshot.bumped > 0).then_some(Change::Inherit(snapshot.spans, snapshot.bumped));
+        for change in writes.chain(inherited).chain((restore.bump > 0).then_some(Change::Bump(restore.bump))) {
             data.entries.push(Entry { term: 1, change });
         }
         data.commit_to(data.entries.len());

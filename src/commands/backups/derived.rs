@@ -33,7 +33,7 @@ impl BackupCommands<'_> {
         let source = stored.map(|backup| backup.manifest.source.clone()).unwrap_or_default();
         let from =
             vec![DamagedData { host: None, data: data.clone(), wal_dir: log.map(|log| log.display().to_string()) }];
-        let salvage = Salvage { name, from, replay: false, source, run: None, step: None };
+        let salvage = Salvage { name, from, replay: false, etcd_hosts: Vec::new(), source, run: None, step: None };
         self.derive(BackupStoreOp::Salvage(salvage), &data).await
     }
 

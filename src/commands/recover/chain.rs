@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::from_backup::Chosen;
 use super::{RecoverArgs, Restorer};
+use crate::base::humanize::and_list;
 use crate::base::quote::join;
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
@@ -175,6 +176,16 @@ pub(super) fn stopped_between_runs(failure: Failure, done: &str, (then, after): 
     };
     let failure = Failure { exit: Exit::Stopped, ..failure };
     failure.cause(format!("the previous run is done: {done}")).hint(hint)
+}
+
+/// If the restore does not take place, says which members the plan of its backup has left stopped.
+pub(super) fn name_stopped_sources(failure: Failure, backup: &Plan) -> Failure {
+    let stops = backup.calls().filter(|(_, call)| call.takes_member_down);
+    let hosts: Vec<&str> = stops.filter_map(|(_, call)| call.host.as_deref()).collect();
+    if failure.exit != Exit::Stopped || hosts.is_empty() {
+        return failure;
+    }
+    failure.cause(format!("etcd on {} was stopped for the backup, and was not started again.", and_list(&hosts)))
 }
 
 #[cfg(test)]

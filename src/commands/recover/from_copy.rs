@@ -2,14 +2,14 @@
 
 use serde_json::json;
 
-use super::chain::{Agreement, Restore};
+use super::chain::{Agreement, Restore, name_stopped_sources};
 use super::disable_auth::STOPPED;
 use super::{RecoverArgs, Restorer, survey};
 use crate::engine::plan::types::Plan;
 use crate::etcd_files::StoredBackup;
 use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::MENU_HINT;
-use crate::procedures::recovery::assess::{Loss, LossLimit, ReplayBase, Restorable};
+use crate::procedures::recovery::assess::{Assessment, Loss, LossLimit, OtherLoss, ReplayBase, Restorable};
 use crate::procedures::recovery::planner::Findings;
 use crate::session::act::non_empty_parameters;
 use crate::session::act_options::Parameters;
@@ -20,27 +20,33 @@ use crate::session::{Exit, Failure};
 /// How the data of the host becomes a backup.
 enum Capture {
     Database,
-    /// The WAL is applied when the database is extracted from the archive.
+    /// For `--manual`, which has no commands for a replay. The restore applies the WAL in the archive.
     Archive,
     /// The data of `hosts` is read, and the WAL is replayed onto the database that `base` describes.
     Replay {
         hosts: Vec<String>,
         base: String,
+        etcd_hosts: Vec<String>,
     },
 }
 
 impl Capture {
-    fn of(host: &str, restorable: &Restorable) -> Self {
-        let Restorable { base, data } = restorable;
+    fn of(host: &str, restorable: &Restorable, assessment: &Assessment<'_>, is_manual: bool) -> Self {
         // Up to 3.4 an archive is a v2 backup, which is restored in another way.
-        let has_v2_archive = data.version.is_some_and(|version| version.series() < (3, 5));
-        let hosts = match base {
+        let has_v2_archive = restorable.data.version.is_some_and(|version| version.series() < (3, 5));
+        let hosts = match &restorable.base {
             _ if !restorable.replays_wal() => return Self::Database,
-            ReplayBase::Own if data.wal_span.is_none() && !has_v2_archive => return Self::Archive,
+            ReplayBase::Own if is_manual && restorable.data.wal_span.is_none() && !has_v2_archive => {
+                return Self::Archive;
+            }
             ReplayBase::Host(other) if other != host => vec![host.to_owned(), other.clone()],
             _ => vec![host.to_owned()],
         };
-        Self::Replay { hosts, base: restorable.describe_base() }
+        Self::Replay {
+            hosts,
+            base: restorable.describe_base(),
+            etcd_hosts: assessment.list_etcd_hosts(&restorable.data),
+        }
     }
 }
 
@@ -112,7 +118,11 @@ impl ChosenDataDir {
         Ok(Self {
             host: host.to_owned(),
             data_dir: data_dir.clone(),
-            capture: if is_complete { Capture::Database } else { Capture::of(host, &restorable) },
+            capture: if is_complete {
+                Capture::Database
+            } else {
+                Capture::of(host, &restorable, &assessment, restorer.options.manual)
+            },
             promised_revision: if data_dir.wal_span.is_some() { kept } else { 0 },
             members: data_dirs.voter_hosts(data_dir, &restorer.settings.cluster),
             with_data: alive(|data_dir| data_dir.has_unit && (data_dir.has_data || data_dir.running)),
@@ -154,20 +164,24 @@ impl ChosenDataDir {
 
     /// The runbook that backs up this data directory, and its parameters.
     pub(super) fn backup(&self, notice: &str) -> (&'static str, Parameters) {
-        let runbook = match &self.capture {
-            Capture::Database => "backup-database",
-            Capture::Archive => "backup-offline",
-            Capture::Replay { hosts, base } => {
-                let notice =
-                    format!("The WAL of {} is replayed onto {base}. Key history is not kept. {notice}", self.host);
-                let notice = json!(notice.trim_end());
-                return (
-                    "salvage",
-                    non_empty_parameters([("hosts", json!(hosts)), ("wal_of", json!(self.host)), ("notice", notice)]),
-                );
-            }
+        // A source that is started again could apply the writes of another history, or accept writes that the copy lacks.
+        let keep_stopped = ("keep_stopped", json!(true));
+        let Capture::Replay { hosts, base, etcd_hosts } = &self.capture else {
+            return (
+                if matches!(self.capture, Capture::Archive) { "backup-offline" } else { "backup-database" },
+                non_empty_parameters([("host", json!(self.host)), ("notice", json!(notice)), keep_stopped]),
+            );
         };
-        (runbook, non_empty_parameters([("host", json!(self.host)), ("notice", json!(notice))]))
+
+        let notice = format!("The WAL of {} is replayed onto {base}. {notice}", self.host);
+        let parameters = [
+            ("hosts", json!(hosts)),
+            ("wal_of", json!(self.host)),
+            ("etcd_hosts", json!(etcd_hosts)),
+            ("notice", json!(notice.trim_end())),
+            keep_stopped,
+        ];
+        ("salvage", non_empty_parameters(parameters))
     }
 
     /// Restores the backup that the run of `plan` has taken. If its WAL could not be replayed, the operator is asked again.
@@ -179,19 +193,24 @@ impl ChosenDataDir {
     ) -> Result<Exit, Failure> {
         let (args, manifest) = (restore.args, restore.backup_of(plan).await?.manifest);
         let name = &manifest.name;
-        let is_complete = !manifest.lacks_writes() && manifest.content.store_revision() >= self.promised_revision;
-        if args.act.yes && !is_complete {
-            let failure = Failure::new(
-                Exit::Stopped,
-                format!("backup {name} lacks WAL entries that could not be replayed"),
-            )
-            .cause(
-                "--yes does not cover a loss that was not in the plan. The backup was taken, and no data was replaced.",
-            )
-            .hint(restore.command(Some(name)));
-            return Err(if args.disable_auth { failure.cause(STOPPED) } else { failure });
+        let is_unplanned_estimate =
+            manifest.has_estimated_writes() && !self.loss.other.contains(&OtherLoss::EstimatedReplay);
+        let is_complete = !manifest.lacks_writes()
+            && !is_unplanned_estimate
+            && manifest.content.store_revision() >= self.promised_revision;
+        if let Some(reason) = manifest.salvaged.as_ref().and_then(|salvaged| salvaged.etcd_error.as_ref()) {
+            restore.restorer.context.ui.warn(&format!("no etcd could apply the WAL of {}: {reason}", self.host));
         }
+
+        if args.act.yes && !is_complete {
+            let failure = Failure::new(Exit::Stopped, format!("backup {name} may lack writes from the WAL"))
+                .cause("--yes does not cover a loss that was not in the plan. The backup was taken, and no data was replaced.")
+                .hint(restore.command(Some(name)));
+            return Err(if args.disable_auth { failure.cause(STOPPED) } else { name_stopped_sources(failure, plan) });
+        }
+
         let done = if args.disable_auth { STOPPED.to_owned() } else { format!("backup {name} was taken") };
-        restore.finish(name, (agreement.unless(!is_complete), limit), &done).await
+        let restored = restore.finish(name, (agreement.unless(!is_complete), limit), &done).await;
+        restored.map_err(|failure| name_stopped_sources(failure, plan))
     }
 }

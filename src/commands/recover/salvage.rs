@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use super::chain::{Agreement, Restore};
+use super::chain::{Agreement, Restore, name_stopped_sources};
 use super::{RecoverArgs, Restorer, survey};
 use crate::base::quote::quote;
 use crate::cluster::host::Host;
@@ -28,9 +28,13 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[Str
     let named = if from.is_empty() { Vec::new() } else { select_hosts(settings, from)? };
     let chosen = choose(restorer, &named).await?;
     let restore = Restore::new(restorer, args, &chosen.members)?;
-    let question = if args.act.yes { "" } else { " If data is missing, you confirm it separately." };
+    let question = if args.act.yes { "" } else { " If data may be missing, you confirm it separately." };
     let notice = format!("This run only takes a backup. The restore of all members follows.{question}");
-    let from = non_empty_parameters([("hosts", json!(chosen.hosts)), ("notice", json!(notice))]);
+    let from = non_empty_parameters([
+        ("hosts", json!(chosen.hosts)),
+        ("notice", json!(notice)),
+        ("keep_stopped", json!(true)),
+    ]);
     let plan = restore.begin(("salvage", &from), None).await?;
     if args.act.is_dry_run() {
         return Ok(restore.name_rest(&restore.command(None)));
@@ -38,9 +42,12 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[Str
     let backup = restore.backup_of(&plan).await?;
     context.ui.info(&backups_view::render_verified(&backup));
     let name = &backup.manifest.name;
-    let is_complete = backup.manifest.salvaged.as_ref().is_some_and(|salvaged| salvaged.is_complete());
+    let is_complete =
+        backup.manifest.salvaged.as_ref().is_some_and(|salvaged| salvaged.is_complete() && !salvaged.has_replay());
     let agreement = Agreement::ToAnnouncement.unless(!is_complete || chosen.has_other_data);
-    restore.finish(name, (agreement, chosen.limit), &format!("backup {name} has the salvaged data")).await
+    let outcome =
+        restore.finish(name, (agreement, chosen.limit), &format!("backup {name} has the salvaged data")).await;
+    outcome.map_err(|failure| name_stopped_sources(failure, &plan))
 }
 
 struct ChosenHosts {

@@ -95,7 +95,7 @@ impl Survey {
         let all = off_site::with_copies(restorer, stored).await;
         let record = last_record(&cluster.name);
         let mut backups = BackupFound::of(&all, cluster, &found.known(record.as_ref()), context.now());
-        found.read_backups((cluster, record.as_ref()), &all, &mut backups, transport).await;
+        found.read_backups(&all, &mut backups, transport).await;
         let attempts = FailedRecoveries::read(context, cluster, &runs, transport).await;
         found.failed_attempts = attempts.list_failures();
         found.has_unfinished_recovery = takeover::list_unfinished(&runs).next().is_some();

@@ -18,7 +18,7 @@ pub(super) struct Binaries {
 
 /// Finds an etcd on this machine. One that the operator names may have any version; otherwise it must have the cluster's minor version.
 pub(super) async fn find(settings: &Settings, args: &RehearseArgs, manifest: &Manifest) -> Result<Binaries, Failure> {
-    let wanted = version_of(manifest);
+    let wanted = manifest.etcd_version();
     if let Some(given) = &args.etcd {
         let named = find_in(Some(given)).await;
         return named.map_err(|error| Failure::usage(error.to_string()).hint(how_to_get(&settings.cluster, wanted)));
@@ -39,12 +39,6 @@ pub(super) async fn find(settings: &Settings, args: &RehearseArgs, manifest: &Ma
     );
     let failure = others.into_iter().fold(Failure::refused(what), Failure::cause);
     Err(failure.hint(how_to_get(&settings.cluster, wanted)))
-}
-
-/// The version of the member that the backup is from; of the data, if that is not known.
-fn version_of(manifest: &Manifest) -> Option<Version> {
-    let of_data = manifest.content.cluster_version.as_deref();
-    manifest.source.version.or_else(|| of_data?.parse().ok())
 }
 
 async fn find_in(place: Option<&Path>) -> Result<Binaries, crate::playground::PlaygroundError> {

@@ -12,6 +12,7 @@ mod overlay;
 mod page;
 #[cfg(not(etcdops_reader))]
 mod patch;
+mod reverse;
 mod walk;
 #[cfg(not(etcdops_reader))]
 mod writer;

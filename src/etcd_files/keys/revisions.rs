@@ -29,7 +29,7 @@ pub fn revisions<S: ReadAt + ?Sized>(source: &S) -> Result<RangeInclusive<u64>, 
 impl Manifest {
     /// Whether the file has only the last value of each key, although its compacted revision may be lower.
     pub fn lacks_history(&self) -> bool {
-        let is_rewritten = self.extracted.as_ref().is_some_and(|made| made.logical || made.applied_entries > 0);
+        let is_rewritten = self.extracted.as_ref().is_some_and(|made| made.logical || self.has_estimated_writes());
         is_rewritten || self.salvaged.is_some()
     }
 

@@ -93,7 +93,7 @@ fn extracted_backup_reports_wal_replay() {
     assert_eq!(backup.manifest.lacks(), None);
     backup.manifest.extracted = Some(Extracted { applied_entries: 101, ..extracted });
     let lacks = backup.manifest.lacks().unwrap();
-    assert!(lacks.contains("also from 101 entries that only the log of backup x had, but no history"), "{lacks}");
+    assert!(lacks.contains("estimated the effect of 101 entries in the WAL of backup x"), "{lacks}");
 }
 
 #[test]
@@ -104,4 +104,11 @@ fn the_age_of_an_added_file_is_a_minimum() {
     assert_eq!(backup.manifest.age(Timestamp::from_second(59).unwrap()), "less than 2 minutes");
     backup.manifest.how = How::Added;
     assert_eq!(backup.manifest.age(now), "at least 2 hours (by the time of its file)");
+}
+
+#[test]
+fn a_backup_may_be_ten_minutes_ahead_of_the_clock() {
+    let is_ahead =
+        |seconds| sample("b", Timestamp::from_second(seconds).unwrap()).manifest.is_ahead(Timestamp::UNIX_EPOCH);
+    assert_eq!([600, 601].map(is_ahead), [false, true]);
 }

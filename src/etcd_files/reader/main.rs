@@ -11,6 +11,8 @@ mod crc;
 mod damage;
 #[path = "../judge.rs"]
 mod judge;
+#[path = "../key_sample.rs"]
+mod key_sample;
 #[path = "../key_value.rs"]
 mod key_value;
 #[path = "../leased.rs"]
@@ -25,6 +27,10 @@ mod summary;
 mod wal;
 
 fn main() {
+    if let Some(lookup) = judge::Lookup::from_argv(std::env::args().skip(1)) {
+        return println!("{}", lookup.run());
+    }
+
     match judge::Task::from_argv(std::env::args().skip(1)) {
         Some(task) => println!("{}", task.run().json()),
         // This call only checks that the program runs here.

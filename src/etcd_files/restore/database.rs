@@ -21,11 +21,7 @@ pub(super) fn patch<S: ReadAt + ?Sized>(source: &S, members: &[NewMember], bump:
         let found = buckets.iter().find(|bucket| bucket.name == name.as_bytes());
         found.ok_or_else(|| Damage::file(format!("the database has no bucket `{name}`")))
     };
-    let mut meta = Entries::new();
-    database.each(find("meta")?, &mut visited, |_, key, value| {
-        meta.insert(key.to_vec(), value.to_vec());
-        Ok(())
-    })?;
+    let mut meta = database.read_bucket(b"meta")?;
     reset_raft_state(&mut meta, members);
 
     let mut edits: BTreeMap<&[u8], Edit> = BTreeMap::new();

@@ -5,9 +5,11 @@
 
 mod database;
 mod members;
+mod replay;
 
 use std::io;
 
+pub use self::replay::{WalReplay, write_empty_database};
 use super::source::ReadAt;
 use super::wal::Bootstrap;
 
@@ -54,13 +56,18 @@ pub fn cluster_id(members: &[(String, Vec<String>)], token: &str) -> Result<u64,
 fn build_tar(files: &[(String, Vec<u8>)]) -> io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     for (name, content) in files {
-        let mut header = tar::Header::new_gnu();
-        header.set_entry_type(tar::EntryType::Regular);
-        header.set_mode(0o600);
-        header.set_uid(0);
-        header.set_gid(0);
+        let mut header = file_header();
         header.set_size(content.len() as u64);
         archive.append_data(&mut header, format!("member/{name}"), content.as_slice())?;
     }
     archive.into_inner()
+}
+
+fn file_header() -> tar::Header {
+    let mut header = tar::Header::new_gnu();
+    header.set_entry_type(tar::EntryType::Regular);
+    header.set_mode(0o600);
+    header.set_uid(0);
+    header.set_gid(0);
+    header
 }

@@ -1,12 +1,13 @@
 //! Decides the comparisons of transactions, as far as the state of a key is known.
 
 use super::request::Compare;
-use super::state::{KeyState, UncertainEffect};
+use super::state::KeyState;
 
 /// Whether a comparison is true. Several are as true as the least one of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Holds {
     No,
+    ProbablyNot,
     Unknown,
     /// The client names what it has read, and nothing that is known contradicts it.
     Probably,
@@ -23,8 +24,18 @@ impl Holds {
     }
 }
 
+/// Like [`compared`], but assumes nothing about the revisions that clients name.
+pub(super) fn compare_strictly(state: &KeyState, compare: &Compare) -> Holds {
+    let is_certain = !state.is_doubtful() && by_state(state, compare).is_some();
+    match compared(state, compare) {
+        Holds::Yes if !is_certain => Holds::Probably,
+        Holds::No if !is_certain => Holds::ProbablyNot,
+        holds => holds,
+    }
+}
+
 pub(super) fn compared(state: &KeyState, compare: &Compare) -> Holds {
-    if !compare.end.is_empty() {
+    if !compare.end.is_empty() || compare.version.min(compare.created).min(compare.modified) < 0 {
         return Holds::Unknown;
     }
     // No number is less than 0.
@@ -37,14 +48,14 @@ pub(super) fn compared(state: &KeyState, compare: &Compare) -> Holds {
         2 if state.modified.is_none() => by_revision(state, compare.result, read),
         _ => Holds::of(by_state(state, compare)),
     };
-    if state.doubt != UncertainEffect::Condition {
+    if !state.is_doubtful() {
         return found;
     }
     // Whatever came of the uncertain request, the key has left this revision.
     let is_outdated = (compare.target, compare.result) == (2, 0) && read > 0 && state.earlier >= Some(read);
     match found {
         Holds::Yes => Holds::Probably,
-        Holds::No if !is_outdated => Holds::Unknown,
+        Holds::No if !is_outdated => Holds::ProbablyNot,
         found => found,
     }
 }

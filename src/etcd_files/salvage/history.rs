@@ -9,11 +9,11 @@ use prost::Message;
 use super::super::source::FileSource;
 use super::super::summary::{self, ReadingDepth, big_endian};
 use super::super::wal::Entries;
+use super::admission::Admission;
 use super::log::nothing_known;
-use super::replay::{Base, Replay};
+use super::replay::{Base, Replay, Stored};
 use super::replica::{AllEntries, Replica, digest};
 use super::request::{Put, RaftRequest, Txn};
-use super::state::UncertainEffect;
 
 /// The last entry that a database has applied. `None`: it is corrupt, or has an alarm, which may have made etcd refuse later entries.
 pub fn applied_index(database: &FileSource) -> Option<u64> {
@@ -43,7 +43,8 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
     };
     let mut has_newest = newest.is_none();
     let mut replay =
-        Replay::new(wal.has_whole_history(), Base { applied: u64::MAX, revision: None, known: &nothing_known });
+        Replay::new(wal.has_whole_history(), Base { applied: u64::MAX, revision: None, known: &nothing_known })
+            .with_state(wal, Stored { admission: Admission::read(&replica), ..Stored::default() });
     wal.each(begins, |index, request| {
         if index <= replica.applied {
             replay.apply(index, request);
@@ -51,10 +52,8 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
             has_newest |= has_put(put.as_ref(), txn.as_ref(), &is_newest);
         }
     });
-    // The WAL also has requests that etcd refused, for lack of a login or of their lease.
-    let has_auth = stored("auth", "authEnabled").is_some_and(|flag| *flag == [1]);
-    let mut certain = replay.keys.iter().filter(|(_, state)| !has_auth && state.doubt == UncertainEffect::None);
-    let differs = certain.any(|(key, state)| {
+    let mut certain = replay.keys.iter().filter(|(_, state)| !state.is_doubtful());
+    let differs = certain.clone().any(|(key, state)| {
         let latest = found.latest.get(key.as_slice());
         match (state.exists, &state.value, state.lease) {
             (Some(true), Some(value), Some(0)) => latest.is_none_or(|latest| latest.digest != digest(value, 0)),
@@ -62,11 +61,11 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
             _ => false,
         }
     });
-    let overlaps = replay.has_full_history || replay.keys.values().any(|state| state.value.is_some());
+    let overlaps = replay.has_full_history || certain.any(|(_, state)| state.value.is_some());
     !differs && (has_newest || !overlaps)
 }
 
 fn has_put(put: Option<&Put>, txn: Option<&Txn>, is_wanted: &dyn Fn(&Put) -> bool) -> bool {
-    let mut steps = txn.into_iter().flat_map(|txn| txn.success.iter().chain(&txn.failure));
+    let mut steps = txn.into_iter().flat_map(Txn::all_steps);
     put.is_some_and(is_wanted) || steps.any(|step| has_put(step.put.as_ref(), step.txn.as_ref(), is_wanted))
 }

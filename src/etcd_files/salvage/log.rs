@@ -6,11 +6,12 @@ use super::super::key_value::KeyValue;
 use super::super::source::FileSource;
 use super::super::voters::added_members;
 use super::super::wal::Entries;
-use super::replay::{Base, KeyLookup, Replay};
+use super::admission::Admission;
+use super::replay::{Base, KeyLookup, Replay, Stored};
 use super::replica::{AllEntries, AppliedIndex, Latest, Replica, digest};
 use super::request::Delete;
 use super::spans::{RevisionRange, merge};
-use super::state::{KeyState, UncertainEffect};
+use super::state::KeyState;
 
 /// A key that the log adds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,7 +39,9 @@ pub(super) struct FromLog {
     pub(super) has_gap: bool,
     /// Changes of users and roles that only the log has.
     pub(super) user_changes: u64,
-    /// The store's last revision and a deleted key, if the log ends with a deletion.
+    /// The number of requests whose effect was estimated.
+    pub(super) replayed: u64,
+    /// An upper bound of the store's last revision, and a key that does not exist.
     pub(super) end: Option<(u64, Vec<u8>)>,
     /// Granted leases, with their seconds.
     pub(super) granted: BTreeMap<i64, i64>,
@@ -106,6 +109,17 @@ impl<'a> CertainStates<'a> {
         })
     }
 
+    /// `applied`: the entry from which the log continues the databases, if it does.
+    fn describe_store(&self, applied: Option<u64>) -> Stored<'a> {
+        let keys = self.found.latest.iter().map(|(key, latest)| (&**key, latest.lease.cast_signed()));
+        let mut current = self.replicas.iter().filter(|replica| Some(replica.applied) == applied);
+        Stored {
+            keys: keys.collect(),
+            lists_all_keys: self.lost.is_empty(),
+            admission: current.find_map(Admission::read),
+        }
+    }
+
     /// Reads an entry again.
     fn read<T>(&self, latest: &Latest, read: impl Fn(&KeyValue<'_>) -> T) -> Option<T> {
         let mut found = None;
@@ -146,14 +160,24 @@ pub(super) fn from_log(
     databases.revision = databases.revision.filter(|_| !has_gap);
     let certain = CertainStates::at(databases, has_gap, replicas, lost, found);
     let known = |key: &[u8]| certain.of(key);
-    let mut replay = replayed(entries, databases, found.top.0.main, &known);
+    let mut replay = replayed(
+        entries,
+        databases,
+        found.top.0.main,
+        &known,
+        &certain.describe_store(databases.index.filter(|_| !has_gap)),
+    );
     let applied = replay.base.applied;
     let furthest = replicas.iter().map(|replica| replica.applied).max().unwrap_or_default();
     let furthest = if applied == u64::MAX { applied } else { furthest };
     let reaches = furthest <= entries.last.1;
     let mut result = FromLog { has_gap: has_gap && !replay.has_full_history, ..FromLog::default() };
     let mut gone = Vec::new();
-    let highest = found.top.0.main.max(1).saturating_add(entries.last.1 - begins + 1);
+    // Only the revision of these keys is uncertain, so they are listed last.
+    let mut renumbered = Vec::new();
+    // An entry raises the revision by one at most.
+    let unread = entries.last.1 - databases.index.unwrap_or_default().min(begins.saturating_sub(1));
+    let highest = found.top.0.main.max(1).saturating_add(unread).max(replay.ceiling.unwrap_or_default());
     for (key, state) in &replay.keys {
         let latest = found.latest.get(key.as_slice());
         let is_stored = latest.map_or(certain.lost.is_empty(), |latest| certain.is_last(latest));
@@ -164,7 +188,11 @@ pub(super) fn from_log(
         }
         match (state.exists, &state.value) {
             (Some(false), _) => gone.push(key.clone()),
-            (Some(true), Some(_)) if latest.is_some_and(|latest| is_same(latest, state)) => continue,
+            (Some(true), Some(_)) if latest.is_some_and(|latest| is_same(latest, state)) => {
+                if state.index <= applied {
+                    continue;
+                }
+            }
             (Some(true), Some(value)) => {
                 let mut added = added(key, value, state, certain.created_and_version(latest));
                 // A client can name any revision in a comparison.
@@ -180,13 +208,15 @@ pub(super) fn from_log(
                 continue;
             }
         }
-        if state.doubt != UncertainEffect::None {
+        if state.is_doubtful() {
             result.uncertain.push(key.clone());
+        } else if state.at_most.is_some() {
+            renumbered.push(key.clone());
         }
     }
     let (deleted, uncertain) = without_request(&replay, &certain);
     gone.extend(deleted);
-    result.uncertain.extend(uncertain);
+    result.uncertain.extend(uncertain.into_iter().chain(renumbered));
     if reaches {
         let before_log = databases.revision.map(|revision| revision.saturating_sub(replay.changes));
         result.covered_from = if replay.has_full_history { Some(0) } else { before_log };
@@ -194,9 +224,11 @@ pub(super) fn from_log(
     result.members = (replay.has_full_history && replicas.is_empty()).then(|| added_members(&entries.changes));
     result.added.sort_by_key(|(index, _)| *index);
     result.granted = std::mem::take(&mut replay.granted);
-    result.revoked = replay.revoked.keys().copied().collect();
+    result.revoked = replay.list_ended_leases();
     result.user_changes = replay.user_changes;
-    result.end = replay.revision.zip(gone.first().cloned());
+    result.replayed = replay.replayed;
+    let end = if reaches { replay.ceiling.or(Some(highest)) } else { replay.revision };
+    result.end = end.map(|end| (end, gone.first().cloned().unwrap_or_default()));
     drop(replay);
     for key in gone {
         found.latest.remove(key.as_slice());
@@ -229,6 +261,7 @@ fn replayed<'k>(
     databases: AppliedIndex,
     top: u64,
     known: KeyLookup<'k>,
+    stored: &Stored<'k>,
 ) -> Replay<'k> {
     let run = |whole: bool| {
         let base = match databases.index {
@@ -236,7 +269,8 @@ fn replayed<'k>(
             // A complete log needs no database. An incomplete one must not replace what is certain there.
             None => Base { applied: if whole { 0 } else { u64::MAX }, revision: None, known: &nothing_known },
         };
-        let mut replay = Replay::new(whole, base);
+        let mut replay = Replay::new(whole, base)
+            .with_state(entries, if databases.index.is_some() { stored.clone() } else { Stored::default() });
         entries.each(entries.begins().unwrap_or_default(), |index, request| replay.apply(index, request));
         if base.applied <= entries.last.1 {
             replay.pass_databases();
@@ -261,7 +295,7 @@ fn is_same(latest: &Latest, state: &KeyState) -> bool {
     let lease = state.lease.unwrap_or_default().cast_unsigned();
     let value = state.value.as_deref();
     // The same value may have been written again later.
-    let is_this = state.modified.is_none_or(|modified| modified == latest.revision.main);
+    let is_this = state.modified.or(state.at_most).is_none_or(|modified| modified == latest.revision.main);
     is_this && state.index > 0 && !latest.deleted && value.is_some_and(|value| digest(value, lease) == latest.digest)
 }
 
@@ -270,7 +304,7 @@ fn added(key: &[u8], value: &[u8], state: &KeyState, (created, version): (u64, u
         key: key.to_vec(),
         value: value.to_vec(),
         lease: state.lease.unwrap_or_default().cast_unsigned(),
-        modified: state.modified.unwrap_or_default(),
+        modified: state.modified.or(state.at_most).unwrap_or_default(),
         created: state.created.unwrap_or(created),
         version: state.version.unwrap_or(version + 1),
     }

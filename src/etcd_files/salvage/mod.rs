@@ -4,10 +4,12 @@
 //! fills gaps and adds entries that no database has applied yet. Keys whose latest value is uncertain are reported. The
 //! new database keeps only the latest value of each key, because the history would be incomplete.
 
+mod admission;
 mod compare;
 mod history;
 mod holes;
 mod log;
+pub(super) mod read_checks;
 mod replay;
 mod replica;
 mod report;
@@ -30,7 +32,7 @@ use super::source::FileSource;
 use super::wal::{Entries, SegmentName};
 use log::from_log;
 use replica::{AllEntries, Replica};
-use report::{MAX_LISTED, USER_CHANGES};
+use report::{MAX_LISTED, USER_CHANGES, list_names};
 use spans::{RevisionRange, intersect, merge, subtract};
 use unreferenced::add_unreferenced;
 
@@ -113,19 +115,18 @@ pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
     keys.sort();
     keys.dedup();
     let (counted, estimated) = count_lost_keys(&replicas, &lost, found.top.0.main);
-    let names = |keys: &[Vec<u8>]| {
-        keys.iter().take(MAX_LISTED).map(|key| String::from_utf8_lossy(key).into_owned()).collect::<Vec<String>>()
-    };
     let mut salvaged = Salvaged {
         from: inputs.iter().map(|input| input.name.clone()).collect(),
         pages: replicas.iter().map(|replica| replica.damaged).sum(),
         missing: counted.max(keys.len() as u64),
         estimated,
         revisions: lost.iter().take(MAX_LISTED).map(RevisionRange::ends).collect(),
-        keys: names(&keys),
+        keys: list_names(&keys),
         uncertain: replayed.uncertain.len() as u64,
-        uncertain_keys: names(&replayed.uncertain),
+        uncertain_keys: list_names(&replayed.uncertain),
         from_log: replayed.added.len() as u64,
+        replayed: replayed.replayed,
+        etcd_error: None,
         parts: if replayed.user_changes > 0 { vec![USER_CHANGES.to_owned()] } else { Vec::new() },
     };
     let file = write::write(&replicas, &found, &replayed, to, &mut salvaged.parts)?;

@@ -1,13 +1,19 @@
-//! Replays the requests of a log to find their effect on each key. The log has no results, and the result of a transaction depends on the state
-//! before it. If neither the log nor the database determines a result, it stays unknown, or the key is marked as uncertain.
+//! Estimates the effect of a WAL on each key, where no etcd can apply it.
+//!
+//! The WAL has no results. If neither the WAL nor the database determines one, the key is marked as uncertain, and so is
+//! every key that depends on it.
 
-use std::collections::{BTreeMap, HashMap};
+mod transaction;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use prost::Message;
 
 use super::super::proto::fields;
-use super::compare::{Holds, compared};
-use super::request::{Compare, Delete, Put, RaftRequest, Txn, TxnStep};
+use super::super::source::FileSource;
+use super::super::wal::Entries;
+use super::admission::{Admission, Verdict};
+use super::request::{Delete, Put, RaftRequest, Txn, TxnStep};
 use super::state::{KeyState, UncertainEffect};
 
 /// Returns the state of a key in the databases, if that is certain.
@@ -21,6 +27,15 @@ pub(super) struct Base<'k> {
     /// The store's revision after this entry, if that is certain.
     pub(super) revision: Option<u64>,
     pub(super) known: KeyLookup<'k>,
+}
+
+/// What the databases contain besides the state of single keys.
+#[derive(Clone, Default)]
+pub(super) struct Stored<'k> {
+    /// Each key with its lease.
+    pub(super) keys: BTreeMap<&'k [u8], i64>,
+    pub(super) lists_all_keys: bool,
+    pub(super) admission: Option<Admission>,
 }
 
 /// The effects of all requests so far.
@@ -47,8 +62,12 @@ pub(super) struct Replay<'k> {
     pub(super) changes: u64,
     /// Changes of users and roles that the databases have not applied. They are not replayed.
     pub(super) user_changes: u64,
-    /// The raised alarms, by kind. etcd refuses writes while one is raised.
-    alarms: [bool; 3],
+    /// The requests that the databases have not applied, and that may have changed a key.
+    pub(super) replayed: u64,
+    /// An upper bound of the store's revision, if it was known at any entry.
+    pub(super) ceiling: Option<u64>,
+    admission: Admission,
+    stored: Stored<'k>,
     /// About the request that is being replayed.
     doubt: UncertainEffect,
     /// The replay has passed the last entry that the databases have applied.
@@ -72,11 +91,22 @@ impl<'k> Replay<'k> {
             floor: 0,
             changes: 0,
             user_changes: 0,
-            alarms: [false; 3],
+            replayed: 0,
+            ceiling: has_full_history.then_some(1),
+            admission: Admission::at_bootstrap(),
+            stored: Stored::default(),
             doubt: UncertainEffect::None,
             is_past: false,
             contradicted: false,
         }
+    }
+
+    /// Adds what is known about the start of this WAL, and about the databases.
+    pub(super) fn with_state(mut self, wal: &Entries<'_, FileSource>, stored: Stored<'k>) -> Self {
+        if !self.has_full_history {
+            self.admission = Admission::before(wal, stored.admission.as_ref());
+        }
+        Self { stored, ..self }
     }
 
     /// Continues with the revision of the databases. Called after the last entry that they have applied.
@@ -87,7 +117,16 @@ impl<'k> Replay<'k> {
         if let Some(revision) = self.base.revision {
             self.contradicted = self.has_full_history && self.revision.is_some_and(|own| own != revision);
             self.revision = Some(revision);
+            self.ceiling = Some(revision);
             self.floor = revision;
+        }
+
+        if let Some(admission) = self.stored.admission.take() {
+            self.admission = admission;
+            self.granted.clear();
+        }
+        for (key, lease) in self.stored.keys.iter().filter(|(_, lease)| **lease != 0) {
+            self.attached.entry(*lease).or_default().push(key.to_vec());
         }
     }
 
@@ -100,40 +139,44 @@ impl<'k> Replay<'k> {
         if request.old.is_some() {
             return;
         }
-        self.user_changes += u64::from(!is_applied && changes_users(message));
-        let user = request.header.map(|header| header.user).unwrap_or_default();
-        self.doubt =
-            if user.is_empty() || user == b"root" { UncertainEffect::None } else { UncertainEffect::Permission };
-        if let Some(alarm) = request.alarm {
-            let kind = usize::try_from(alarm.kind).unwrap_or_default();
-            if let Some(raised) = self.alarms.get_mut(kind).filter(|_| alarm.action > 0) {
-                *raised = alarm.action == 1;
-            }
+
+        let verdict = self.admission.judge(&request);
+        let is_user_change = changes_users(message);
+        self.admission.track(&request, is_user_change);
+        self.user_changes += u64::from(!is_applied && is_user_change);
+        if verdict == Verdict::Refused {
+            return;
         }
-        if let Some(grant) = request.grant {
+
+        let changed = self.execute(index, request, verdict);
+        let may_have_changed = u64::from(changed != Some(false));
+        self.changes += u64::from(is_applied && changed == Some(true));
+        self.replayed += if is_applied { 0 } else { may_have_changed };
+        self.revision = self.revision.zip(changed).map(|(revision, changed)| revision + u64::from(changed));
+        self.ceiling = self.ceiling.map(|ceiling| ceiling + may_have_changed);
+        self.floor = self.floor.max(self.revision.unwrap_or_default());
+    }
+
+    /// Returns whether a key was changed, as do the functions for each kind of request. `None`: that is unknown.
+    fn execute(&mut self, index: u64, request: RaftRequest, verdict: Verdict) -> Option<bool> {
+        if let Some(grant) = request.grant
+            && self.admission.grant_lease(grant, verdict)
+        {
             self.granted.insert(grant.id, grant.seconds);
         }
-        let refused = self.alarms.contains(&true);
-        let next = self.revision.map(|revision| revision + 1);
-        let mut changed = Some(false);
-        if let Some(put) = request.put.filter(|_| !refused) {
-            changed = Some(self.put(index, put, next));
-        }
-        if let Some(delete) = request.delete {
-            changed = self.delete(index, delete);
-        }
-        if let Some(txn) = request.txn.filter(|txn| !refused || !writes(txn)) {
-            changed = self.txn(index, txn, next);
-        }
         if let Some(revoke) = request.revoke {
-            changed = self.revoke(index, revoke.id);
+            return self.revoke(index, revoke.id, verdict);
         }
-        self.changes += u64::from(is_applied && changed == Some(true) && self.doubt == UncertainEffect::None);
-        self.revision = match (self.revision, changed) {
-            (Some(revision), Some(changed)) => Some(revision + u64::from(changed)),
-            _ => None,
-        };
-        self.floor = self.floor.max(self.revision.unwrap_or_default());
+
+        let single = TxnStep { put: request.put, delete: request.delete, ..TxnStep::default() };
+        let txn = request.txn.unwrap_or(Txn { success: vec![single], ..Txn::default() });
+        self.run_transaction(index, txn, verdict)
+    }
+
+    /// The revoked leases, except those that the databases have from a later grant.
+    pub(super) fn list_ended_leases(&self) -> Vec<i64> {
+        let is_ended = |id: &i64| self.granted.contains_key(id) || self.admission.has_lease(*id) == Some(false);
+        self.revoked.keys().copied().filter(is_ended).collect()
     }
 
     /// The state of a key before the request `index`.
@@ -164,27 +207,31 @@ impl<'k> Replay<'k> {
         if revoked || has(&self.deletes) {
             return Some(KeyState { earlier: state.last(), ..KeyState::absent() });
         }
-        if has(&self.possible_deletes) {
-            return Some(KeyState::default());
+        if has(&self.possible_deletes) && state.exists != Some(false) {
+            return Some(KeyState { doubt: UncertainEffect::Condition, ..state });
         }
         // A client may still name a revision from before the key was deleted.
         Some(KeyState { earlier: state.earlier.or(self.base.revision), ..state })
     }
 
-    /// `true`: a key was changed. The same holds for the other requests; `None`: unknown.
-    fn put(&mut self, index: u64, put: Put, revision: Option<u64>) -> bool {
-        if put.lease != 0 && self.revoked.contains_key(&put.lease) {
-            return false;
-        }
+    fn put(&mut self, index: u64, put: Put) {
         let before = self.before(index, &put.key);
-        let fresh = before.exists == Some(false);
+        let revision = self.revision.map(|revision| revision + 1);
+        let (created, version) = match before.exists {
+            _ if before.is_doubtful() && self.doubt == UncertainEffect::None => (None, None),
+            Some(false) => (revision, Some(1)),
+            Some(true) => (before.created, before.version.map(|version| version + 1)),
+            None => (None, None),
+        };
+
         let state = KeyState {
             exists: Some(true),
             modified: revision,
+            at_most: self.ceiling.filter(|_| revision.is_none()).map(|ceiling| ceiling + 1),
             after: self.floor,
             earlier: self.earlier(&before),
-            created: if fresh { revision } else { before.created.filter(|_| before.exists.is_some()) },
-            version: if fresh { Some(1) } else { before.version.map(|version| version + 1) },
+            created,
+            version,
             value: if put.keep_value { before.value } else { Some(put.value) },
             lease: if put.keep_lease { before.lease } else { Some(put.lease) },
             index,
@@ -194,37 +241,46 @@ impl<'k> Replay<'k> {
             self.attached.entry(put.lease).or_default().push(put.key.clone());
         }
         self.keys.insert(put.key, state);
-        true
     }
 
     /// The bound for `KeyState::earlier` after a change.
     fn earlier(&self, before: &KeyState) -> Option<u64> {
-        let is_certain = before.doubt != UncertainEffect::Condition || self.doubt == UncertainEffect::Condition;
+        let is_certain = !before.is_doubtful() || self.doubt != UncertainEffect::None;
         before.last().filter(|_| is_certain)
     }
 
     fn delete(&mut self, index: u64, delete: Delete) -> Option<bool> {
-        let mut changed = Some(false);
-        let gone: Vec<Vec<u8>> = if delete.end.is_empty() {
-            vec![delete.key.clone()]
-        } else {
-            let inside = self.keys.range(delete.key.clone()..);
-            inside.map(|(key, _)| key).filter(|key| delete.has(key)).cloned().collect()
-        };
-        for key in gone {
-            changed = either(changed, self.before(index, &key).exists);
+        let is_range = !delete.end.is_empty();
+        // In doubt, the data is kept. The exception is one key that a client has probably just read.
+        if self.doubt == UncertainEffect::Refusal || is_range && self.doubt != UncertainEffect::None {
+            self.mark_deletion_doubtful(index, delete);
+            return None;
+        }
+
+        let mut changed = (!is_range || self.knows_all_keys()).then_some(false);
+        for key in self.list_keys_in(&delete) {
+            let before = self.before(index, &key);
+            changed = either(changed, before.exists.filter(|_| !before.is_doubtful()));
             self.remove(index, key);
         }
-        // The range may also have had keys that the log does not know, unless it is complete.
-        if !delete.end.is_empty() && !self.has_full_history {
-            changed = changed.filter(|changed| *changed);
-        }
-        if !delete.end.is_empty() {
-            let list =
-                if self.doubt == UncertainEffect::Condition { &mut self.possible_deletes } else { &mut self.deletes };
-            list.push((index, delete));
+        if is_range {
+            self.deletes.push((index, delete));
         }
         changed
+    }
+
+    fn knows_all_keys(&self) -> bool {
+        self.has_full_history || self.is_past && self.stored.lists_all_keys
+    }
+
+    fn list_keys_in(&self, delete: &Delete) -> BTreeSet<Vec<u8>> {
+        if delete.end.is_empty() {
+            return BTreeSet::from([delete.key.clone()]);
+        }
+        let logged =
+            self.keys.range(delete.key.clone()..).map(|(key, _)| key.as_slice()).take_while(|key| delete.has(key));
+        let stored = self.stored.keys.range(delete.key.as_slice()..).map(|(key, _)| *key);
+        logged.chain(stored.take_while(|key| self.is_past && delete.has(key))).map(<[u8]>::to_vec).collect()
     }
 
     fn remove(&mut self, index: u64, key: Vec<u8>) {
@@ -233,104 +289,55 @@ impl<'k> Replay<'k> {
         self.keys.insert(key, state);
     }
 
-    fn revoke(&mut self, index: u64, lease: i64) -> Option<bool> {
-        self.revoked.insert(lease, index);
-        self.granted.remove(&lease);
-        let is_still = |key: &Vec<u8>| {
-            let state = self.keys.get(key);
-            state.is_some_and(|state| state.lease == Some(lease) && state.exists == Some(true))
-        };
-        let mut attached = self.attached.get(&lease).cloned().unwrap_or_default();
-        attached.retain(is_still);
-        let changed = !attached.is_empty();
-        for key in attached {
-            self.remove(index, key);
-        }
-        if changed || self.has_full_history { Some(changed) } else { None }
+    /// Keeps the state of a key that the request may have changed.
+    fn mark_doubtful(&mut self, index: u64, key: Vec<u8>) {
+        let before = self.before(index, &key);
+        let state = KeyState { index, after: before.changed_after(), doubt: UncertainEffect::Condition, ..before };
+        self.keys.insert(key, state);
     }
 
-    fn txn(&mut self, index: u64, txn: Txn, revision: Option<u64>) -> Option<bool> {
-        let holds = txn.compare.iter().map(|compare| compared(&self.before(index, &compare.key), compare));
-        match holds.min().unwrap_or(Holds::Yes) {
-            Holds::Yes => {
-                self.learn(index, &txn.compare);
-                self.steps(index, txn.success, revision)
+    fn mark_deletion_doubtful(&mut self, index: u64, delete: Delete) {
+        for key in self.list_keys_in(&delete) {
+            if self.before(index, &key).exists != Some(false) {
+                self.mark_doubtful(index, key);
             }
-            Holds::No => self.steps(index, txn.failure, revision),
-            Holds::Unknown => {
-                self.mark_unknown(index, [txn.success, txn.failure].concat());
-                None
-            }
-            Holds::Probably => {
-                let outer = std::mem::replace(&mut self.doubt, UncertainEffect::Condition);
-                self.learn(index, &txn.compare);
-                self.mark_unknown(index, txn.failure);
-                self.steps(index, txn.success, revision);
-                self.doubt = outer;
-                None
-            }
+        }
+        if !delete.end.is_empty() {
+            self.possible_deletes.push((index, delete));
         }
     }
 
-    fn steps(&mut self, index: u64, steps: Vec<TxnStep>, revision: Option<u64>) -> Option<bool> {
-        let mut changed = Some(false);
-        for step in steps {
-            let done = match step {
-                TxnStep { put: Some(put), .. } => Some(self.put(index, put, revision)),
-                TxnStep { delete: Some(delete), .. } => self.delete(index, delete),
-                TxnStep { txn: Some(txn), .. } => self.txn(index, txn, revision),
-                _ => Some(false),
-            };
-            changed = either(changed, done);
+    fn revoke(&mut self, index: u64, lease: i64, verdict: Verdict) -> Option<bool> {
+        if self.admission.has_lease(lease) == Some(false) {
+            return Some(false);
+        }
+
+        let mut changed = self.knows_all_keys().then_some(false);
+        for key in self.attached.get(&lease).cloned().unwrap_or_default() {
+            let before = self.before(index, &key);
+            let is_attached = before.exists != Some(false) && before.lease.is_none_or(|own| own == lease);
+            if before.is_doubtful() || is_attached && (verdict != Verdict::Accepted || before.lease.is_none()) {
+                changed = either(changed, None);
+                self.doubt = UncertainEffect::Condition;
+            } else if is_attached {
+                changed = Some(true);
+                self.doubt = UncertainEffect::None;
+            }
+
+            match verdict {
+                _ if !is_attached => {}
+                Verdict::Accepted => self.remove(index, key),
+                Verdict::Doubtful | Verdict::Refused => self.mark_doubtful(index, key),
+            }
+        }
+
+        self.admission.revoke_lease(lease, verdict);
+        if verdict == Verdict::Accepted {
+            self.revoked.insert(lease, index);
+            self.granted.remove(&lease);
+            self.attached.remove(&lease);
         }
         changed
-    }
-
-    /// Learns from a successful comparison: the key has the revision or version that the client names.
-    fn learn(&mut self, index: u64, compares: &[Compare]) {
-        for compare in compares.iter().filter(|compare| compare.result == 0) {
-            let read = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
-            let before = self.before(index, &compare.key);
-            let mut state = before.clone();
-            match compare.target {
-                0 => state.version = state.version.or(read(compare.version)),
-                2 => {
-                    state.modified = state.modified.or(read(compare.modified));
-                    self.floor = self.floor.max(read(compare.modified).unwrap_or_default());
-                }
-                _ => continue,
-            }
-            if state != before {
-                state.exists = Some(true);
-                if self.doubt == UncertainEffect::Condition {
-                    state.doubt = UncertainEffect::Condition;
-                }
-                self.keys.insert(compare.key.clone(), state);
-            }
-        }
-    }
-
-    /// Marks the state of all keys as unknown that these requests may change.
-    fn mark_unknown(&mut self, index: u64, steps: Vec<TxnStep>) {
-        for step in steps {
-            if let Some(txn) = step.txn {
-                self.mark_unknown(index, [txn.success, txn.failure].concat());
-            }
-            let mut keys: Vec<Vec<u8>> = step.put.into_iter().map(|put| put.key).collect();
-            if let Some(delete) = step.delete {
-                keys.extend(self.keys.keys().filter(|key| delete.has(key)).cloned());
-                if delete.end.is_empty() {
-                    keys.push(delete.key);
-                } else {
-                    self.possible_deletes.push((index, delete));
-                }
-            }
-            for key in keys {
-                // It may not have changed.
-                let after = self.before(index, &key).changed_after();
-                self.keys.insert(key, KeyState { after, index, ..KeyState::default() });
-            }
-        }
     }
 }
 
@@ -349,11 +356,6 @@ fn either(one: Option<bool>, other: Option<bool>) -> Option<bool> {
         (Some(false), Some(false)) => Some(false),
         _ => None,
     }
-}
-
-fn writes(txn: &Txn) -> bool {
-    let mut steps = txn.success.iter().chain(&txn.failure);
-    steps.any(|step| step.put.is_some() || step.txn.as_ref().is_some_and(writes))
 }
 
 #[cfg(test)]

@@ -5,7 +5,9 @@ use serde::{Deserialize, Serialize};
 use crate::base::humanize::{format_count, format_thousands};
 use crate::base::printable::escape_line;
 
-/// The most ranges and names that are recorded.
+/// The space for each list of names. A manifest of more than 1 MiB cannot be read.
+const MAX_NAME_BYTES: usize = 400 << 10;
+/// The most ranges that are recorded.
 pub(super) const MAX_LISTED: usize = 200;
 /// The number of names in a sentence.
 const SHOWN: usize = 3;
@@ -35,6 +37,12 @@ pub struct Salvaged {
     pub uncertain_keys: Vec<String>,
     /// The number of keys from the write-ahead log.
     pub from_log: u64,
+    /// The number of WAL requests whose effect etcdops has estimated.
+    #[serde(default)]
+    pub replayed: u64,
+    /// Why no etcd has applied them, if that was tried.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_error: Option<String>,
     /// Other missing parts, such as `users`, `leases`, `members`.
     pub parts: Vec<String>,
 }
@@ -55,7 +63,11 @@ impl Salvaged {
         }
     }
 
-    /// Whether nothing is missing or uncertain.
+    pub fn has_replay(&self) -> bool {
+        self.replayed > 0 || self.from_log > 0
+    }
+
+    /// Whether nothing is known to be missing or uncertain.
     pub fn is_complete(&self) -> bool {
         (self.pages, self.missing, self.uncertain) == (0, 0, 0) && self.revisions.is_empty() && self.parts.is_empty()
     }
@@ -73,11 +85,14 @@ impl Salvaged {
             text.push_str(&format!("; unreadable: {}", ranges.join(", ")));
             text.push_str(&more(self.revisions.len()));
         }
-        for (what, keys) in [("missing or outdated", &self.keys), ("uncertain", &self.uncertain_keys)] {
+        let uncertain = usize::try_from(self.uncertain).unwrap_or(usize::MAX);
+        for (what, keys, count) in
+            [("missing or outdated", &self.keys, self.keys.len()), ("uncertain", &self.uncertain_keys, uncertain)]
+        {
             let names: Vec<String> = keys.iter().take(SHOWN).map(|key| escape_line(key)).collect();
             if !names.is_empty() {
                 text.push_str(&format!("; {what}: {}", names.join(", ")));
-                text.push_str(&more(keys.len()));
+                text.push_str(&more(count));
             }
         }
         if !self.parts.is_empty() {
@@ -86,8 +101,24 @@ impl Salvaged {
         if self.parts.iter().any(|part| part == "users") {
             text.push_str(", so that the new cluster needs no log-in until you set users up again");
         }
+        if self.has_replay() {
+            text.push_str(". The WAL was replayed without etcd, so the latest writes are an estimate");
+        }
         text
     }
+}
+
+/// As many names as fit into a manifest.
+pub(super) fn list_names(keys: &[Vec<u8>]) -> Vec<String> {
+    const INDENT_AND_SEPARATOR: usize = 8;
+    let mut size = 0;
+    let names = keys.iter().map(|key| String::from_utf8_lossy(key).into_owned());
+    names
+        .take_while(|name| {
+            size += serde_json::Value::from(name.as_str()).to_string().len() + INDENT_AND_SEPARATOR;
+            size <= MAX_NAME_BYTES
+        })
+        .collect()
 }
 
 fn range((first, last): &(u64, Option<u64>)) -> String {
@@ -108,6 +139,14 @@ fn more(all: usize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn names_are_listed_until_their_space_is_used() {
+        let fitting = MAX_NAME_BYTES / 20;
+        for count in [fitting, fitting + 1] {
+            assert_eq!(list_names(&vec![b"0123456789".to_vec(); count]).len(), fitting);
+        }
+    }
 
     /// Backups of earlier versions.
     #[test]

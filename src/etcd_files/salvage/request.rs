@@ -20,13 +20,24 @@ pub(super) struct RaftRequest {
     pub(super) alarm: Option<AlarmRequest>,
     #[prost(message, optional, tag = "100")]
     pub(super) header: Option<RequestHeader>,
+    #[prost(bytes = "vec", optional, tag = "1000")]
+    pub(super) enable_auth: Option<Vec<u8>>,
+    #[prost(bytes = "vec", optional, tag = "1011")]
+    pub(super) disable_auth: Option<Vec<u8>>,
+    #[prost(bytes = "vec", optional, tag = "1012")]
+    pub(super) login: Option<Vec<u8>>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct RequestHeader {
+    /// Its first 16 bits are the last 16 bits of the member that received the request.
+    #[prost(uint64, tag = "1")]
+    pub(super) id: u64,
     /// Empty if no user was logged in.
     #[prost(bytes = "vec", tag = "2")]
     pub(super) user: Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    pub(super) auth_revision: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -72,9 +83,29 @@ pub(super) struct Txn {
     pub(super) failure: Vec<TxnStep>,
 }
 
-/// One request of a transaction. If it only reads, no field is set.
+impl Txn {
+    /// The steps of both branches.
+    pub(super) fn all_steps(&self) -> impl Iterator<Item = &TxnStep> {
+        self.success.iter().chain(&self.failure)
+    }
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct Range {
+    #[prost(bytes = "vec", tag = "1")]
+    pub(super) key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub(super) end: Vec<u8>,
+    /// 0: the current one.
+    #[prost(int64, tag = "4")]
+    pub(super) revision: i64,
+}
+
+/// One request of a transaction.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct TxnStep {
+    #[prost(message, optional, tag = "1")]
+    pub(super) range: Option<Range>,
     #[prost(message, optional, tag = "2")]
     pub(super) put: Option<Put>,
     #[prost(message, optional, tag = "3")]
@@ -126,9 +157,11 @@ pub(super) struct AlarmRequest {
     /// 1: raised, 2: disarmed.
     #[prost(int32, tag = "1")]
     pub(super) action: i32,
+    #[prost(uint64, tag = "2")]
+    pub(super) member: u64,
     /// 1: no space, 2: corrupt.
-    #[prost(int32, tag = "3")]
-    pub(super) kind: i32,
+    #[prost(uint64, tag = "3")]
+    pub(super) kind: u64,
 }
 
 /// A lease in the bucket `lease` (`leasepb`).

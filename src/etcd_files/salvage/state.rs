@@ -5,10 +5,10 @@
 pub(super) enum UncertainEffect {
     #[default]
     None,
-    /// etcd refuses requests of users without the permission, and the log has them nevertheless.
-    Permission,
     /// It depends on a state that is not known for certain.
     Condition,
+    /// etcd may have refused it.
+    Refusal,
 }
 
 /// The state of a key after the last request. `None`: unknown.
@@ -17,6 +17,8 @@ pub(super) struct KeyState {
     pub(super) exists: Option<bool>,
     /// The revision of its last change.
     pub(super) modified: Option<u64>,
+    /// An upper bound of `modified`, if that is unknown.
+    pub(super) at_most: Option<u64>,
     /// The last change came after this revision.
     pub(super) after: u64,
     /// The changes before the last one came at this revision or earlier.
@@ -35,6 +37,10 @@ impl KeyState {
         Self { exists: Some(false), modified: Some(0), created: Some(0), version: Some(0), ..Self::default() }
     }
 
+    pub(super) fn is_doubtful(&self) -> bool {
+        self.doubt != UncertainEffect::None
+    }
+
     /// The revision after which there was certainly no change.
     pub(super) fn last(&self) -> Option<u64> {
         match self.modified {
@@ -46,7 +52,7 @@ impl KeyState {
     /// A revision after which there was certainly a change.
     pub(super) fn changed_after(&self) -> u64 {
         match self.modified {
-            _ if self.doubt == UncertainEffect::Condition => self.earlier.unwrap_or_default().saturating_sub(1),
+            _ if self.is_doubtful() => self.earlier.unwrap_or_default().saturating_sub(1),
             Some(modified) if modified > 0 => modified - 1,
             _ => self.after,
         }

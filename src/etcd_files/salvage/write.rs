@@ -98,7 +98,8 @@ fn entries<'a>(found: &'a AllEntries, log: &'a FromLog) -> BTreeMap<(Revision, b
     let end = log.end.as_ref().map(|(revision, key)| (Revision::first_of(*revision), key));
     let (end, key) = end.filter(|(end, _)| top < end).unwrap_or((*top, key));
     if last < end.main {
-        entries.insert((end, true), EntryToWrite::Deleted(key));
+        // Without a key, this is the empty entry with which a restore raises the revision.
+        entries.insert((end, !key.is_empty()), EntryToWrite::Deleted(key));
     }
     entries
 }

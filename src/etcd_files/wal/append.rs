@@ -1,8 +1,11 @@
 //! Encodes records that continue the WAL of a stopped member. etcd applies them at its next start, before it serves clients.
 
+use std::io::{self, Write};
+
 use prost::Message;
 
 use super::super::crc;
+use super::bootstrap::{Bootstrap, FIRST_TERM};
 use super::message::{ENTRY_CONF_CHANGE, HardState, kind};
 
 /// `raftpb.ConfChangeRemoveNode`.
@@ -33,6 +36,36 @@ impl Appendix {
             push_frame(&mut frames, &mut crc, kind, data);
         }
         frames
+    }
+}
+
+/// Streams the WAL of a restored member, followed by any number of requests.
+pub struct SegmentWriter<'w> {
+    out: &'w mut dyn Write,
+    crc: u32,
+    last_index: u64,
+}
+
+impl<'w> SegmentWriter<'w> {
+    pub fn begin(raft: &Bootstrap<'_>, out: &'w mut dyn Write) -> io::Result<Self> {
+        let (frames, crc) = raft.segment_with_checksum();
+        out.write_all(&frames)?;
+        Ok(Self { out, crc, last_index: raft.index() })
+    }
+
+    pub fn push_request(&mut self, request: &[u8]) -> io::Result<()> {
+        self.last_index += 1;
+        let mut frame = Vec::new();
+        push_frame(&mut frame, &mut self.crc, kind::ENTRY, fields(0, FIRST_TERM, self.last_index, request.to_vec()));
+        self.out.write_all(&frame)
+    }
+
+    /// Adds the removal of a member, and commits all entries.
+    pub fn finish_with_removal(self, member: u64) -> io::Result<()> {
+        let index = self.last_index + 1;
+        let state = HardState { term: FIRST_TERM, vote: 0, commit: index };
+        let end = Appendix { first: index, removed: vec![member], requests: Vec::new(), state };
+        self.out.write_all(&end.frames(self.crc))
     }
 }
 

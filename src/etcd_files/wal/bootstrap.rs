@@ -30,6 +30,10 @@ impl Bootstrap<'_> {
 
     /// The segment without its preallocated space.
     pub fn segment(&self) -> Vec<u8> {
+        self.segment_with_checksum().0
+    }
+
+    pub(super) fn segment_with_checksum(&self) -> (Vec<u8>, u32) {
         let (mut frames, mut crc) = (Vec::new(), 0);
         let mut record = |kind: u64, data: Proto| push_frame(&mut frames, &mut crc, kind, data.0);
         record(kind::CRC, Proto::default());
@@ -44,7 +48,7 @@ impl Bootstrap<'_> {
         record(kind::STATE, Proto::default().number(1, FIRST_TERM).number(2, vote).number(3, self.index()));
         let snapshot = Proto::default().number(1, self.index()).number(2, FIRST_TERM);
         record(kind::SNAPSHOT, snapshot.bytes(3, &self.conf_state().0));
-        frames
+        (frames, crc)
     }
 
     /// The `.snap` file with this v2 store.

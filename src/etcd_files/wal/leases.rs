@@ -1,6 +1,8 @@
 //! Reads what a request to the v3 store says about leases.
 
-use super::super::leased::rule_prefix;
+use std::collections::BTreeSet;
+
+use super::super::leased::{may_be_lock, rule_prefix};
 use super::super::proto::{FieldValue, fields, first_bytes, number};
 
 /// The deepest nesting of transactions that is followed.
@@ -11,9 +13,9 @@ pub(super) fn request_id(request: &[u8]) -> u64 {
     first_bytes(request, 100).and_then(|header| number(header, 1)).unwrap_or(0)
 }
 
-/// Adds each key that the request may attach to a lease, and an empty key for a lease that it grants. A key that
-/// may limit Patroni's candidates is added with the lease 0.
-pub(super) fn collect(request: &[u8], found: &mut Vec<(String, u64)>) {
+/// Adds each lease that the request grants or uses, with the key if that may be a lock, or else with an empty key. A key
+/// that may limit Patroni's candidates is added with the lease 0.
+pub(super) fn collect(request: &[u8], found: &mut BTreeSet<(String, u64)>) {
     for (field, message) in messages(request) {
         match field {
             4 => put(message, found),
@@ -31,15 +33,17 @@ pub(super) fn messages(message: &[u8]) -> impl Iterator<Item = (u64, &[u8])> {
     })
 }
 
-fn put(message: &[u8], found: &mut Vec<(String, u64)>) {
+fn put(message: &[u8], found: &mut BTreeSet<(String, u64)>) {
     let lease = number(message, 3).unwrap_or(0);
     if let Some(key) = first_bytes(message, 1).filter(|key| lease != 0 || rule_prefix(key).is_some()) {
-        found.push((String::from_utf8_lossy(key).into_owned(), lease));
+        let key = String::from_utf8_lossy(key);
+        let is_needed = lease == 0 || may_be_lock(&key, lease);
+        found.insert((if is_needed { key.into_owned() } else { String::new() }, lease));
     }
 }
 
 /// Both branches count, because the outcome is not known.
-fn transaction(message: &[u8], depth: u8, found: &mut Vec<(String, u64)>) {
+fn transaction(message: &[u8], depth: u8, found: &mut BTreeSet<(String, u64)>) {
     let operations = messages(message).filter(|(field, _)| matches!(field, 2 | 3));
     for (field, inner) in operations.flat_map(|(_, operation)| messages(operation)) {
         match field {
@@ -59,12 +63,12 @@ mod tests {
             b"\x42\x04\x08\x1e\x10\x07",
             b"\x22\x05\x0a\x01a\x18\x07",
             b"\x22\x03\x0a\x01b",
-            b"\x32\x09\x12\x07\x12\x05\x0a\x01c\x18\x08",
+            b"\x32\x0b\x12\x09\x12\x07\x0a\x03c/8\x18\x08",
         ];
-        let mut found = Vec::new();
+        let mut found = super::BTreeSet::new();
         for request in requests {
             super::collect(request, &mut found);
         }
-        assert_eq!(found, [("/sync".to_owned(), 0), (String::new(), 7), ("a".to_owned(), 7), ("c".to_owned(), 8)]);
+        assert_eq!(found, [("/sync".to_owned(), 0), (String::new(), 7), ("c/8".to_owned(), 8)].into());
     }
 }

@@ -26,7 +26,7 @@ mod v2_names;
 pub(super) mod tests;
 
 #[cfg(not(etcdops_reader))]
-pub use append::Appendix;
+pub use append::{Appendix, SegmentWriter};
 #[cfg(not(etcdops_reader))]
 pub use bootstrap::{Bootstrap, FIRST_TERM};
 #[cfg(not(etcdops_reader))]
@@ -34,6 +34,8 @@ pub use entries::Entries;
 pub use message::{HardState, MemberChange};
 pub use name::{SegmentName, SnapName, needed};
 pub use reader::{Broken, Demand, SegmentReader};
+#[cfg(not(etcdops_reader))]
+pub use replay::is_store_request;
 pub use replay::{Position, ReplayedLog, Unapplied};
 #[cfg(not(etcdops_reader))]
 pub use snap::{Snap, read_snap};

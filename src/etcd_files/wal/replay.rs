@@ -1,13 +1,12 @@
 //! Collects the results of a log's records.
 
+use std::collections::BTreeSet;
+
 use super::super::proto::numbers;
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 use super::span::WalSpan;
 use super::v2_keys::{V2Change, V2Requests};
-
-/// The number of unapplied leased keys after which no more are collected. A database lacks only a moment's writes.
-const MAX_LEASED: usize = 1000;
 
 /// A position in raft's log. Like in raft, the term is compared first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +37,8 @@ pub struct ReplayedLog {
     pub last: Option<Position>,
     /// Index of the first entry that was read.
     pub first: Option<u64>,
+    /// The first entry that was read of each term, since the last gap.
+    pub term_starts: Vec<Position>,
     /// The last raft snapshot that the log mentions.
     pub snapshot: Option<Position>,
     /// The effect of the v2 requests after the raft snapshot.
@@ -61,8 +62,8 @@ pub struct ReplayedLog {
     pub applied: u64,
     /// The indices of these requests.
     pub requests: Vec<u64>,
-    /// The keys that these requests attach to leases, with those leases. A grant has an empty key.
-    pub leased: Vec<(String, u64)>,
+    /// The leases of these requests, each with its key if that may be a lock.
+    pub leased: BTreeSet<(String, u64)>,
     /// The request ID of the last entry, or 0.
     pub last_request: u64,
     /// The last segment, and the offset after its last valid record.
@@ -123,6 +124,7 @@ impl ReplayedLog {
                 }
                 if is_ahead {
                     self.last = Some(found);
+                    self.term_starts = vec![found];
                 }
             }
             other => return Err(format!("a record of unknown kind {other}")),
@@ -163,7 +165,14 @@ impl ReplayedLog {
         if entry.index < next {
             self.v2_requests.truncate(entry.index);
         }
-        self.last = Some(Position { term: entry.term, index: entry.index });
+        if entry.index != next {
+            self.term_starts.retain(|start| start.index < entry.index && entry.index < next);
+        }
+        let position = Position { term: entry.term, index: entry.index };
+        if self.term_starts.last().is_none_or(|start| start.term != entry.term) {
+            self.term_starts.push(position);
+        }
+        self.last = Some(position);
         self.last_request = leases::request_id(entry.data);
         if entry.kind == ENTRY_CONF_CHANGE {
             let change = MemberChange::read(entry.index, entry.data).ok_or("a change of membership cannot be read")?;
@@ -176,9 +185,7 @@ impl ReplayedLog {
         }
         if entry.index > self.applied && is_v3_request(entry.data) && !is_read_only_transaction(entry.data) {
             self.requests.push(entry.index);
-            if self.leased.len() < MAX_LEASED {
-                leases::collect(entry.data, &mut self.leased);
-            }
+            leases::collect(entry.data, &mut self.leased);
         }
         Ok(())
     }
@@ -188,6 +195,11 @@ impl ReplayedLog {
 /// entry of a new leader.
 fn is_v3_request(data: &[u8]) -> bool {
     !data.is_empty() && OldRequest::within(data).is_ok_and(|old| old.is_none())
+}
+
+/// Whether the entry concerns keys, leases, alarms, users or roles, as opposed to members, versions or the v2 store.
+pub fn is_store_request(data: &[u8]) -> bool {
+    is_v3_request(data) && leases::messages(data).any(|(field, _)| matches!(field, 4..=11 | 1000..1300))
 }
 
 /// Whether the entry is a put, a deletion, a transaction that writes, or the revocation of a lease.

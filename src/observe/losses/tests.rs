@@ -133,6 +133,8 @@ fn only_mass_deletion_is_a_key_loss() {
         next_record(Some(&intact), &observed(7, &[1, 2, 3], 102), now, false).findings.len()
     };
     assert_eq!([of(100, 0), of(100, 50), of(3, 0)], [1, 0, 0]);
+    assert_eq!([of(10, 0), of(50, 5), of(100, 10)], [1, 1, 1]);
+    assert_eq!([of(9, 0), of(49, 1), of(100, 11)], [0, 0, 0]);
 }
 
 #[test]

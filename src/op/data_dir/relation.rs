@@ -1,145 +1,106 @@
-//! Compares the writes in two data directories.
+//! Decides whether one copy of the data has all writes of another.
 //!
 //! A restore, a rollback and `force-new-cluster` each start a new history, often under the same cluster ID. The same
-//! revision then names different writes, so the writes themselves and the membership are compared first.
+//! revision then names different writes, so a higher revision proves nothing.
 
-use super::{DataDirState, MemberRole};
-use crate::etcd_files::summary::WriteDigest;
+#[cfg(test)]
+mod tests;
 
-/// The minimum revision bump of a recovery, unless the operator specifies one.
-pub const MIN_BUMP: u64 = 1_000_000_000;
+use super::DataDirState;
+use super::key_evidence::KeyEvidence;
 
 /// How a data directory relates to the data that is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
-    /// The kept data has all of its writes.
-    Contained,
-    /// It has later writes of the same history.
+    Contained(Proof),
+    /// It has a higher revision, and nothing shows a fork.
     Ahead,
     /// It has writes of another history.
     Diverged,
-    /// It has no higher revision, and its last write cannot be compared.
+    /// It may have writes that the kept data lacks.
     Unknown,
 }
 
+/// The kept data has every write of a data directory. Only [`DataDirState::relation_to`] constructs this.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Proof(Basis);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Basis {
+    NoWrites,
+    SameData,
+    SameLastWrite,
+    SameRaftEntry,
+    Overwritten,
+}
+
+impl Proof {
+    /// Whether it holds only for a member that has fallen behind, and not for a quorum that was rolled back.
+    pub fn assumes_lagging_member(self) -> bool {
+        matches!(self.0, Basis::Overwritten | Basis::SameRaftEntry)
+    }
+}
+
+impl Relation {
+    pub fn proof(self) -> Option<Proof> {
+        match self {
+            Self::Contained(proof) => Some(proof),
+            Self::Ahead | Self::Diverged | Self::Unknown => None,
+        }
+    }
+}
+
 impl DataDirState {
+    /// The result is `Unknown` more often if the newer side lacks the samples of [`Self::plan_lookup`].
     pub fn relation_to(&self, kept: &Self) -> Relation {
-        if !self.has_data || self.revision + self.unapplied <= 1 {
-            return Relation::Contained;
+        let is_readable = self.store_revision().is_some() || self.unread_reason.is_some();
+        if !self.has_data || is_readable && self.revision <= 1 && self.unapplied == 0 {
+            return Relation::Contained(Proof(Basis::NoWrites));
+        }
+
+        let keys = if self.revision <= kept.revision { self.compare_keys(kept) } else { kept.compare_keys(self) };
+        if keys == KeyEvidence::Forked {
+            return Relation::Diverged;
+        }
+        if let Some(basis) = self.find_basis(kept, keys) {
+            return Relation::Contained(Proof(basis));
         }
         if self.revision <= 1 || kept.store_revision().is_none() {
             return Relation::Unknown;
         }
-        if self.contradicts(kept) {
-            return Relation::Diverged;
-        }
-        let is_separate = self.is_separate_from(kept);
-        if self.last_write_is_in(kept) {
-            let may_have_more_in_wal = is_separate && !self.running && self.unapplied > 0;
-            return if may_have_more_in_wal { Relation::Unknown } else { Relation::Contained };
-        }
-        match (self.revision > kept.revision_after_replay(), is_separate) {
+
+        match (self.revision > kept.revision_after_replay(), self.is_separate_from(kept)) {
+            (true, true) => Relation::Diverged,
             (true, false) => Relation::Ahead,
-            (false, false) => Relation::Unknown,
-            // This is also what an ordinary removal leaves behind.
-            (false, true) if kept.has_removed(self) && self.committed() <= kept.last_index => Relation::Unknown,
-            (_, true) => Relation::Diverged,
+            (false, _) => Relation::Unknown,
         }
     }
 
-    /// Whether its data must be saved before the host joins the history of `kept`.
-    pub fn may_have_own_writes(&self, kept: &Self) -> bool {
-        match self.relation_to(kept) {
-            Relation::Contained => false,
-            Relation::Ahead | Relation::Diverged => true,
-            // `force-new-cluster` keeps only one voter.
-            Relation::Unknown => {
-                let common = self.voters.iter().filter(|id| kept.voters.contains(id)).count();
-                self.is_separate_from(kept) && self.role != MemberRole::Removed && common < 2
-            }
+    fn find_basis(&self, kept: &Self, keys: KeyEvidence) -> Option<Basis> {
+        if keys == KeyEvidence::OneValueDiffers {
+            return None;
         }
-    }
-
-    /// Whether the two members can never again be in one cluster.
-    pub fn is_separate_from(&self, other: &Self) -> bool {
-        self.cluster.zip(other.cluster).is_some_and(|(own, other)| own != other)
-            || self.has_removed(other)
-            || other.has_removed(self)
-    }
-
-    pub fn has_removed(&self, other: &Self) -> bool {
-        self.cluster == other.cluster && other.member.is_some_and(|id| self.removed.contains(&id))
-    }
-
-    /// Whether the histories have forked. A fork changes all later writes, so a single older mismatch is only a corrupt
-    /// value.
-    fn contradicts(&self, other: &Self) -> bool {
-        let common = self.recent_writes.iter().rev().filter_map(|own| Some(other.find_write_at_revision(own)? != own));
-        let differs: Vec<bool> = common.collect();
-        differs.first() == Some(&true) || differs.iter().filter(|differs| **differs).count() > 1
-    }
-
-    fn last_write_is_in(&self, other: &Self) -> bool {
-        self.recent_writes.last().is_some_and(|last| {
-            // A compaction may have dropped later deletions.
-            let is_last = !(1..MIN_BUMP).contains(&self.revision.saturating_sub(last.0));
-            is_last && other.find_write_at_revision(last) == Some(last)
-        })
-    }
-
-    fn find_write_at_revision(&self, write: &WriteDigest) -> Option<&WriteDigest> {
-        let found = self.recent_writes.binary_search_by_key(&(write.0, write.1), |own| (own.0, own.1));
-        found.ok().map(|at| &self.recent_writes[at])
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Relation::{Ahead, Contained, Diverged, Unknown};
-    use super::*;
-    use crate::cluster::member::Id;
-
-    /// Each letter is a write, from revision 2 on. A dot is one that is compacted or too old.
-    fn data(member: u64, writes: &str) -> DataDirState {
-        let revision = 1 + writes.len() as u64;
-        let known = (2..).zip(writes.chars()).filter(|(_, letter)| *letter != '.');
-        DataDirState {
-            has_data: true,
-            member: Some(Id(member)),
-            cluster: Some(Id(7)),
-            voters: vec![Id(1), Id(2), Id(3)],
-            revision,
-            commit: revision,
-            last_index: revision,
-            recent_writes: known.map(|(revision, letter)| (revision, 0, letter.into())).collect(),
-            ..DataDirState::default()
+        if self.is_source_of(kept) {
+            return Some(Basis::SameData);
         }
-    }
-
-    #[test]
-    fn writes_decide_before_revisions() {
-        for (own, kept, expected) in [
-            ("", "abc", Contained),
-            ("ab", "abc", Contained),
-            ("abc", "ab", Ahead),
-            ("ax", "abc", Diverged),
-            ("axyz", "ab", Diverged),
-            ("xyc", "abc", Diverged),
-            ("xbc", "abc", Contained),
-            ("ab", "..cd", Unknown),
-            ("ab.", "abcd", Unknown),
-        ] {
-            assert_eq!(data(1, own).relation_to(&data(2, kept)), expected, "{own} and {kept}");
+        if self.may_have_more_in_wal(kept) {
+            return None;
         }
-    }
 
-    #[test]
-    fn membership_decides_if_the_writes_are_too_far_apart() {
-        let forced = |writes| DataDirState { voters: vec![Id(3)], removed: vec![Id(1), Id(2)], ..data(3, writes) };
-        assert_eq!(data(1, "...de").relation_to(&forced("ax")), Diverged);
-        assert_eq!(forced("ax").relation_to(&data(1, "...de")), Diverged);
-        assert!(data(1, "ab").may_have_own_writes(&forced("...yz")));
-        let shrunk = DataDirState { voters: vec![Id(2), Id(3)], removed: vec![Id(1)], ..data(3, "...de") };
-        assert!(!data(1, "ab").may_have_own_writes(&shrunk));
+        let is_older = self.revision <= kept.revision;
+        if is_older && keys == KeyEvidence::SameLastWrite || !is_older && self.is_raised_copy_of(kept) {
+            return Some(Basis::SameLastWrite);
+        }
+        if is_older && keys == KeyEvidence::Overwritten && self.may_be_peer_of(kept) {
+            return Some(Basis::Overwritten);
+        }
+
+        // Raft decides only about writes that are not in two readable databases.
+        let is_only_in_wal = self.revision <= 1 || !is_older && keys == KeyEvidence::SameLastWrite;
+        let may_fit = self.revision <= kept.revision.max(1) + kept.unapplied;
+        if (is_only_in_wal || keys == KeyEvidence::NotSampled) && may_fit && self.has_last_entry_in(kept) {
+            return Some(Basis::SameRaftEntry);
+        }
+        None
     }
 }

@@ -1,6 +1,7 @@
 //! Reads the WAL, the Raft snapshots and some database pages, even while etcd is running.
 
 use super::{HostQuery, Op};
+use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::wal::V2OnDisk;
 use crate::op::DataDirState;
 
@@ -59,4 +60,21 @@ impl Op for ReadV2Names {
 
 impl HostQuery for ReadV2Names {
     type Response = V2OnDisk;
+}
+
+/// Samples the database of a data directory at earlier revisions.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SampleKeys {
+    pub data_dir: String,
+    pub revisions: Vec<u64>,
+}
+
+impl Op for SampleKeys {
+    fn description(&self) -> String {
+        format!("look up earlier revisions in {}", self.data_dir)
+    }
+}
+
+impl HostQuery for SampleKeys {
+    type Response = Vec<KeySample>;
 }

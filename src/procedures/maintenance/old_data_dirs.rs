@@ -1,6 +1,8 @@
 //! Decides which data directories and files that earlier runs left on hosts can be deleted.
 
+mod covers;
 mod history;
+mod save;
 #[cfg(test)]
 mod tests;
 
@@ -9,16 +11,18 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 
-use self::history::History;
+use self::covers::Coverage;
+pub use self::covers::Covers;
+pub use self::save::save_as_backup;
 use crate::base::duration::Span;
 use crate::base::hint::etcdops;
 use crate::base::size;
 use crate::cluster::host::Host;
 use crate::cluster::observed::{MemberHealth, Observed};
-use crate::etcd_files::{BackupList, Manifest};
+use crate::etcd_files::BackupList;
 use crate::findings::problem::{Code, Problem, notice};
 use crate::observe::query_hosts;
-use crate::op::data_dir::{DataDirState, Relation};
+use crate::op::data_dir::DataDirState;
 use crate::op::host::{OldDataDir, OldDataDirList};
 use crate::op::{self, CallError};
 use crate::transport::{Transport, query_host};
@@ -64,92 +68,59 @@ pub struct CleanupDecision {
     pub data_dir: OldDataDir,
     pub is_removable: bool,
     pub reason: String,
+    /// It may be deleted only after it was saved as a backup.
+    pub needs_backup: bool,
     /// `recover --put-back` could use it now.
     pub put_back: bool,
 }
 
-/// A member, backup or data directory that may make an old data directory redundant.
-struct Cover {
-    history: History,
-    /// When a backup was taken.
-    taken: Option<i64>,
-    /// It would also have data of the v2 API, as every data directory.
-    v2_data: bool,
-    name: String,
-}
-
-impl Cover {
-    fn has_all_of(&self, data_dir: &OldDataDir, history: &History) -> bool {
-        // If etcd began again without its data, it has the same IDs and low indexes, and what was written then is in no earlier backup.
-        let may_include = self.taken.is_none_or(|taken| data_dir.modified <= taken);
-        let needs_v2_data = data_dir.contents.as_ref().is_some_and(|held| held.v2_data);
-        (self.v2_data || !needs_v2_data)
-            && (self.history.is_same(history) || may_include && self.history.includes(history))
-    }
-}
-
 /// An old data directory is removable only if all its entries are certainly in a healthy member, a verified backup, or
 /// another directory that is kept.
-pub fn decide(found: &[OldDataOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<CleanupDecision> {
+pub fn decide(
+    found: &[OldDataOnHost],
+    mut covers: Covers,
+    observed: &Observed,
+    backup_list: &BackupList,
+) -> Vec<CleanupDecision> {
     let states = found.iter().filter_map(|(host, state)| Some((host, &state.as_ref().ok()?.entries)));
     let mut data_dirs: Vec<(&String, &OldDataDir)> =
         states.flat_map(|(host, data_dirs)| data_dirs.iter().map(move |data_dir| (host, data_dir))).collect();
     // The newest first: it may cover the others.
     let last = |data_dir: &OldDataDir| data_dir.contents.as_ref().map(|held| (held.last_index, held.last_term));
     data_dirs.sort_by_key(|(host, data_dir)| (Reverse(last(data_dir)), *host, &data_dir.path));
-    let mut covers = member_covers(observed);
-    covers.extend(backup_covers(backup_list));
+
     let mut decisions: Vec<CleanupDecision> = Vec::new();
     for (host, data_dir) in data_dirs {
-        let history = History::from_data_dir(data_dir);
-        let covering = history.as_ref().and_then(|own| covers.iter().find(|cover| cover.has_all_of(data_dir, own)));
-        let covering = covering.map(|cover| cover.name.clone());
+        let coverage = covers.find(data_dir);
         let judged = if data_dir.is_binary && !data_dir.in_use {
             judge_binaries(host, data_dir, observed)
         } else {
-            judge(data_dir, covering.as_deref(), backup_list)
+            judge(data_dir, &coverage, backup_list)
         };
-        // Coverage is transitive, which matters if members were replaced one after another.
-        let name = covering.or_else(|| judged.is_err().then(|| format!("{} on {host}, which stays,", data_dir.path)));
-        covers.extend(history.zip(name).map(|(history, name)| Cover { history, taken: None, v2_data: true, name }));
         let is_removable = judged.is_ok();
+        let needs_backup = is_removable && matches!(coverage, Coverage::Likely(_));
+
+        // Coverage is transitive, which matters if members were replaced one after another.
+        match coverage {
+            Coverage::Verified(name, _) => covers.add(data_dir, name),
+            _ if needs_backup => covers.add(data_dir, format!("the backup of {} on {host}", data_dir.path)),
+            _ if !is_removable => covers.add(data_dir, format!("{} on {host}, which stays,", data_dir.path)),
+            _ => {}
+        }
+
         let (Ok(reason) | Err(reason)) = judged;
         decisions.push(CleanupDecision {
             host: host.clone(),
             data_dir: data_dir.clone(),
             is_removable,
             reason,
+            needs_backup,
             put_back: false,
         });
     }
     keep_logs_with_their_data(&mut decisions);
     decisions.sort_by(|one, other| (&one.host, &one.data_dir.path).cmp(&(&other.host, &other.data_dir.path)));
     decisions
-}
-
-/// Marks the data whose writes differ from those of the serving cluster. After a rollback or a manual restore, the IDs
-/// and the Raft indexes do not show that.
-pub async fn mark_other_histories(
-    found: &mut [OldDataOnHost],
-    observed: &Observed,
-    transport: &dyn Transport,
-    timeout: Span,
-) {
-    let serving =
-        found.iter().find(|(host, state)| state.is_ok() && healthy_on(observed, host)).map(|(host, _)| host.clone());
-    let data_dirs = found.iter_mut().filter_map(|(_, state)| state.as_mut().ok()).flat_map(|state| &mut state.entries);
-    let data_dirs: Vec<&mut OldDataDir> = data_dirs
-        .filter(|data_dir| data_dir.contents.as_ref().is_some_and(|held| held.cluster == observed.cluster_id))
-        .collect();
-    let Some(host) = serving.filter(|_| !data_dirs.is_empty()) else { return };
-    let kept = query_host(&host, op::ReadDataDir, transport, timeout).await;
-    for data_dir in data_dirs {
-        data_dir.is_superseded |= data_dir
-            .contents
-            .as_ref()
-            .zip(kept.as_ref().ok())
-            .is_none_or(|(held, kept)| held.relation_to(kept) == Relation::Diverged);
-    }
 }
 
 /// Marks data directories with which etcd could start again, on hosts without a healthy member. Those on hosts that do
@@ -175,30 +146,6 @@ pub async fn find_put_back(
     }
 }
 
-fn member_covers(observed: &Observed) -> Vec<Cover> {
-    let healthy = observed.members.iter().filter(|state| state.standing == MemberHealth::Healthy);
-    let covers = healthy.filter_map(|state| {
-        let name = format!("the member {}", state.member.as_ref()?.name);
-        Some(Cover { history: History::of_member(state, observed)?, taken: None, v2_data: true, name })
-    });
-    covers.filter(|_| observed.quorum_verified).collect()
-}
-
-fn backup_covers(backup_list: &BackupList) -> Vec<Cover> {
-    let manifests = backup_list.backups.iter().map(|backup| &backup.manifest);
-    // What was made from damaged data or from another backup may lack keys, or their history.
-    let is_original = |manifest: &&Manifest| manifest.salvaged.is_none() && manifest.extracted.is_none();
-    let covers = manifests.filter(|manifest| manifest.is_good()).filter(is_original).filter_map(|manifest| {
-        Some(Cover {
-            history: History::of_backup(manifest)?,
-            taken: Some(manifest.taken.as_second()),
-            v2_data: manifest.form.is_archive(),
-            name: format!("backup {}", manifest.name),
-        })
-    });
-    covers.collect()
-}
-
 /// Like `judge`, for binaries. They can be downloaded again, but those that an upgrade replaced allow the quickest
 /// rollback.
 fn judge_binaries(host: &str, data_dir: &OldDataDir, observed: &Observed) -> Result<String, String> {
@@ -216,9 +163,8 @@ fn healthy_on(observed: &Observed, host: &str) -> bool {
     members.any(|state| state.standing == MemberHealth::Healthy && state.host.as_deref() == Some(host))
 }
 
-/// Returns the reason to delete the directory (`Ok`) or to keep it (`Err`). `covering` names a source that has all its
-/// entries.
-fn judge(data_dir: &OldDataDir, covering: Option<&str>, backup_list: &BackupList) -> Result<String, String> {
+/// Returns the reason to delete the directory (`Ok`) or to keep it (`Err`).
+fn judge(data_dir: &OldDataDir, coverage: &Coverage, backup_list: &BackupList) -> Result<String, String> {
     if data_dir.in_use {
         let run = data_dir.run.as_deref().unwrap_or("a run");
         return Err(format!("{run} is unfinished: etcdops runs list"));
@@ -247,13 +193,15 @@ fn judge(data_dir: &OldDataDir, covering: Option<&str>, backup_list: &BackupList
     if held.is_blank() {
         return Ok("contains no writes".to_owned());
     }
-    covering.map(|name| format!("{name} has all of its data")).ok_or_else(|| {
-        format!(
+    match coverage {
+        Coverage::Verified(name, _) => Ok(format!("{name} has all of its data")),
+        Coverage::Likely(name) => Ok(format!("cannot be compared with {name}, so it is saved as a backup first")),
+        Coverage::None => Err(format!(
             "may be the only copy of its data (cluster {cluster}, revision {}), kept until you import \
              it (etcdops backups add)",
             held.revision
-        )
-    })
+        )),
+    }
 }
 
 /// A log that was moved aside with a data directory goes or stays with it.

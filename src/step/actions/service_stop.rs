@@ -27,7 +27,7 @@ pub struct ServiceStop {
     /// With `fence`, stop this member after the others. A leader that stops together with its followers waits up to 7
     /// s for them.
     pub last: bool,
-    /// Neither the end of the hold nor `start_again_after` starts etcd again. Use it for an etcd that would fail to start.
+    /// Neither the end of the hold nor `start_again_after` starts etcd again. Use it if etcd cannot or must not start.
     pub keep_stopped: bool,
 }
 
@@ -159,7 +159,7 @@ impl Action for ServiceStop {
 
     fn release_action(&self) -> Option<(ReleaseWhen, Invocation)> {
         let (name, with) = if self.keep_stopped {
-            ("note", json!({ "text": "etcd is left stopped, because it would fail to start" }))
+            ("note", json!({ "text": "etcd is left stopped" }))
         } else {
             ("service.start", json!({ "unfence": self.fence }))
         };

@@ -1,5 +1,6 @@
 //! Runs operations on hosts, through ssh or the local shell.
 
+pub mod apply_wal;
 mod binaries;
 mod data_dir;
 mod forwarder;
@@ -131,16 +132,8 @@ impl Hosts {
         let description = op.description();
         let state = self.host_state(host, &description)?;
         let queued = AtomicU64::new(0);
-        let request = HostCall {
-            state: &state,
-            cluster: &self.cluster,
-            sudo_password: self.sudo_password.as_ref(),
-            description,
-            is_change: op.is_change(),
-            deadline: Instant::now() + timeout,
-            queued_ms: &queued,
-            watch,
-        };
+        let request =
+            HostCall { is_change: op.is_change(), ..self.new_call(&state, description, timeout, &queued, watch) };
         match op {
             HostOp::InspectService(_) => {
                 request.inspect().await.map(|service| HostResponse::Service(Box::new(service)))
@@ -154,6 +147,7 @@ impl Hosts {
                 let (bytes, size) = request.read_range(path, *offset, *length).await?;
                 Ok(HostResponse::Part(FilePart { bytes, size }))
             }
+            HostOp::SampleKeys(op) => Box::pin(request.sample_keys(op)).await.map(Into::into),
             HostOp::UpgradeBackups(op) => request.upgrade_backups(&op.prefix).await.map(Into::into),
             HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::VerifyDataDir(_) | HostOp::ReadV2Names(_) => {
                 // An unreachable host must not delay the others for the full read timeout.
@@ -205,6 +199,26 @@ impl Hosts {
                 old_data_dirs::with_content(&request, op).await
             }
             _ => request.perform(op, tag).await,
+        }
+    }
+
+    fn new_call<'a>(
+        &'a self,
+        state: &'a HostState,
+        description: String,
+        timeout: Duration,
+        queued_ms: &'a AtomicU64,
+        watch: &'a dyn ProgressSink,
+    ) -> HostCall<'a> {
+        HostCall {
+            state,
+            cluster: &self.cluster,
+            sudo_password: self.sudo_password.as_ref(),
+            description,
+            is_change: false,
+            deadline: Instant::now() + timeout,
+            queued_ms,
+            watch,
         }
     }
 

@@ -48,6 +48,7 @@ pub(super) enum Flow {
     In(Mutex<mpsc::Receiver<Vec<u8>>>),
     /// The script writes it, and first says how many bytes there are.
     Out(mpsc::Sender<Portion>),
+    Both(Mutex<mpsc::Receiver<Vec<u8>>>, mpsc::Sender<Portion>),
 }
 
 /// Bytes of a flow, and the uncompressed length of the whole flow.
@@ -239,7 +240,7 @@ impl Exchange<'_> {
         if is_gone || self.script.feed == Feed::Lifeline || !self.is_last() {
             return Ok(());
         }
-        if let Flow::In(portions) = self.flow {
+        if let Flow::In(portions) | Flow::Both(portions, _) = self.flow {
             let mut portions = portions.lock().await;
             while let Some(portion) = portions.recv().await {
                 // A shell that stops reading says why in its reply, so the exchange must continue.
@@ -303,7 +304,7 @@ impl Exchange<'_> {
                 begun = true;
                 stages.send_replace(WireStage::Begun);
             }
-            if let (Flow::Out(to), Some(start)) = (self.flow, start) {
+            if let (Flow::Out(to) | Flow::Both(_, to), Some(start)) = (self.flow, start) {
                 stream.extract(&mut output, start, to).await?;
             }
             if matches!(stream, Outflow::Open { .. }) {

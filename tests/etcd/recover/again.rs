@@ -41,7 +41,7 @@ fn a_recovery_that_is_given_up_leaves_a_way_back_that_loses_nothing() {
     for words in ["unfinished run {}", "etcdops resume {}", "etcdops runs abandon {}"] {
         assert!(message.contains(&words.replace("{}", &run)), "{words}: {message}");
     }
-    assert!(told.stdout.contains("(recommended)\n     loses: nothing\n"), "{}", told.stdout);
+    assert!(told.stdout.contains("loses: nothing\n") && !told.stdout.contains("(recommended)"), "{}", told.stdout);
     let _ = play.run(&["runs", "abandon", &run, "--yes"]).code(0).stderr_contains(&[
         "stopped and fenced on etcd-1, etcd-2, etcd-3",
         "etcdops recover --start",

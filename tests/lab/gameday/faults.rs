@@ -8,6 +8,8 @@ use super::catalog::{self, Fault, MEMBER, host};
 use super::for_each_seed;
 use crate::support::dice::Dice;
 use crate::support::lab::{Finished, Lab};
+use crate::support::past::Past;
+use crate::support::sequence::Store;
 use crate::support::wait_until;
 
 /// Problems that remain because of dead hosts, the cluster's size, or its etcd version.
@@ -20,11 +22,12 @@ pub struct Trial {
     faults: Vec<Fault>,
     /// The seconds between the faults and the operator's command.
     reaction: u64,
+    past: Past,
 }
 
 impl Trial {
     pub fn of(version: &'static str, faults: &[Fault]) -> Self {
-        Self { version, tls: false, faults: faults.to_vec(), reaction: 5 }
+        Self { version, tls: false, faults: faults.to_vec(), reaction: 5, past: Past::NONE }
     }
 
     fn draw(seed: u64) -> Self {
@@ -36,6 +39,7 @@ impl Trial {
             version: dice.pick(&["3.4", "3.5", "3.6"]),
             tls: dice.pick(&[false, false, true]),
             reaction: dice.pick(&[3, 8, 15]),
+            past: Past::draw(&mut dice),
         }
     }
 
@@ -48,8 +52,9 @@ impl Trial {
         let (size, gone) = (self.faults.len(), self.hosts(|fault| fault == Fault::Gone));
         let spares = self.hosts(Fault::needs_spare).len();
         let options = ["--members", &size.to_string(), "--spare", &spares.to_string(), "--etcd", self.version];
-        let lab = Lab::up(&[&options[..], if self.tls { &["--tls"] } else { &[] }].concat());
+        let lab = Lab::up(&[&options[..], &self.past.lab_options(), if self.tls { &["--tls"] } else { &[] }].concat());
         let mut required = self.prepare(&lab);
+        let acknowledged = read_store(&lab, &self.hosts(|_| true));
         catalog::cause(&lab, &self.faults);
         std::thread::sleep(Duration::from_secs(self.reaction));
         // A majority without faults keeps serving, so every write that it acknowledges counts.
@@ -71,6 +76,9 @@ impl Trial {
         assert_eq!(voters.len(), size, "{voters:?}\n{output}");
         let keys = lab.keys_of_voters(&voters);
         assert!(keys.is_superset(&required), "lost: {:?}\n{output}", required.difference(&keys));
+        if self.faults.iter().any(|fault| fault.keeps_writes()) {
+            assert_eq!(read_store(&lab, &voters).check_against(&acknowledged), Ok(()), "{output}");
+        }
         let mut problems = lab.problem_codes();
         problems.retain(|code| !EXPECTED.contains(&code.as_str()));
         assert!(problems.is_empty(), "{output}\n{problems:?}\n{}", lab.etcdops(&["health"]).stdout);
@@ -89,6 +97,7 @@ impl Trial {
             wait_until("all members have the keys", || lab.keys_of_voters(&hosts).contains(&keys[9]));
             keys
         };
+        lab.send_traffic(&hosts[0], self.past).good();
         let granted = lab.etcdctl(&["lease", "grant", "3600"]);
         let mut required = write("early", &["--lease", granted.split(' ').nth(1).unwrap()]);
         lab.etcdops(&["backup", "--yes"]).good();
@@ -98,6 +107,7 @@ impl Trial {
             lab.thaw(&host);
         }
         wait_until("all members are healthy", || lab.etcdctl_at(&hosts, &["endpoint", "health"]).code == Some(0));
+        lab.send_traffic(&hosts[0], self.past).good();
         let late = write("late", &[]);
         lab.etcdops(&["health", "--timeout", "30s"]);
         if self.faults.iter().any(|fault| fault.keeps_writes()) {
@@ -105,6 +115,10 @@ impl Trial {
         }
         required.into_iter().collect()
     }
+}
+
+fn read_store(lab: &Lab, hosts: &[String]) -> Store {
+    Store::parse(&lab.etcdctl_at(hosts, &["get", "--prefix", "", "-w", "json"]).good()).unwrap()
 }
 
 /// Follows the recommendation of `recover`, and once more if that run fails. Returns the commands with their results.

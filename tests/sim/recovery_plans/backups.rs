@@ -95,7 +95,7 @@ fn a_backup_that_was_just_made_from_a_stopped_member_loses_nothing() {
 }
 
 #[test]
-fn a_copy_whose_wal_was_replayed_loses_no_writes() {
+fn only_a_copy_whose_wal_etcd_has_applied_loses_no_writes() {
     let (world, cluster) = backed_up(V35);
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
         world.stop_etcd(host);
@@ -104,9 +104,12 @@ fn a_copy_whose_wal_was_replayed_loses_no_writes() {
         world.change_backups(|all| all[0].manifest.extracted = Some(extracted));
         Asked { parameters: json!({"copy_of": "etcd-1"}), ..Asked::default() }.planned(&world, &cluster)
     };
-    let replayed = planned(Extracted { applied_entries: 3, ..Extracted::default() });
-    assert_eq!(replayed.summary.data_loss, None);
-    assert!(loss(&replayed).contains("no history"), "{}", loss(&replayed));
+    let applied = planned(Extracted { applied_entries: 3, applied_by_etcd: true, ..Extracted::default() });
+    assert_eq!(applied.summary.data_loss, None);
+
+    let estimated = planned(Extracted { applied_entries: 3, ..Extracted::default() });
+    assert_eq!(estimated.summary.data_loss.as_deref(), Some("possibly writes that are only in the WAL"));
+    assert!(loss(&estimated).contains("no key history"), "{}", loss(&estimated));
     assert!(planned(Extracted { missing_entries: 3, ..Extracted::default() }).summary.data_loss.is_some());
 }
 

@@ -53,7 +53,7 @@ impl Case<'_> {
         let known = findings.evidence.observed.or_last_known(&self.remembered());
         let mut backups = BackupFound::of(&store, self.cluster, &known, run().reference_time());
         let world = self.world.fork();
-        world.drive(findings.read_backups((self.cluster, self.record.as_ref()), &store, &mut backups, &world)).unwrap();
+        world.drive(findings.read_backups(&store, &mut backups, &world)).unwrap();
         let (cluster, record) = (self.cluster, self.record.as_ref());
         Planner { cluster, findings, backups: &backups, record, goal: &Goal::default() }.list_choices().all
     }

@@ -14,7 +14,7 @@ use etcdops::transport::{FutureReply, Transport};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
 use crate::sim::hints::bastion::{ACCOUNT_STATE, Bastion, RUNTIME};
-use crate::support::sequence::{Change, Outcome, Setup, Testbed, Truth, Writes, host};
+use crate::support::sequence::{Change, Outcome, Setup, Store, Testbed, Truth, Writes, host};
 use crate::world::World;
 
 pub struct Simulation {
@@ -48,6 +48,10 @@ impl Simulation {
         let version = [Version::new(3, 4, 23), Version::new(3, 5, 35), Version::new(3, 6, 16)];
         let (world, _) = World::of(version[usize::from(setup.minor - 4)], setup.members).spare(2).build();
         world.leap();
+        world.make_dir(&host(setup.members + 1), "/var/tmp");
+        if setup.past.has_auth {
+            world.enable_auth();
+        }
         assert!((0..3).all(|_| world.write()));
         world.take_backup("nightly");
         let neighbor = host(setup.neighbor());
@@ -139,6 +143,20 @@ impl Testbed for Simulation {
         hosts.into_iter().filter_map(|number| self.world.write_on_leader(&host(number))).collect()
     }
 
+    fn send_traffic(&mut self) {
+        for number in self.setup.own_hosts() {
+            self.world.send_traffic(&host(number), self.setup.past);
+        }
+    }
+
+    fn read_stores(&mut self) -> Vec<Store> {
+        self.setup.own_hosts().into_iter().filter_map(|number| self.world.read_store(&host(number))).collect()
+    }
+
+    fn list_saved_writes(&mut self) -> Writes {
+        self.world.list_saved_writes()
+    }
+
     fn mistype(&mut self, mistyped: Option<usize>) {
         self.mistyped = mistyped;
         let endpoints: Vec<String> =
@@ -199,6 +217,7 @@ impl Transport for Connection {
             let target = match &mut call.to {
                 CallTarget::Host { host, .. } => Some(host),
                 CallTarget::BackupStore(BackupStoreOp::Fetch(fetch)) => Some(&mut fetch.host),
+                CallTarget::BackupStore(BackupStoreOp::Salvage(salvage)) => salvage.from[0].host.as_mut(),
                 _ => None,
             };
             if let Some((target, (from, to))) = target.zip(self.detour.as_ref())

@@ -5,16 +5,21 @@ use std::fs::{self, File};
 use std::process::Child;
 use std::time::{Duration, Instant};
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use rustix::process::Signal;
 use tempfile::NamedTempFile;
 
 use crate::support::lab::{Bastion, Finished, Lab};
 use crate::support::runs::{journal, signal};
-use crate::support::sequence::{Change, Outcome, Setup, Testbed, Truth, Writes, host};
+use crate::support::sequence::{Change, Outcome, Record, Setup, Store, Testbed, Truth, Writes, host};
 use crate::support::wait_until;
 
 const DATA: &str = "/var/lib/etcd/default";
 const LAYOUT: &str = "ls /var/lib/etcd /etc/systemd/system/etcd.service.d 2>&1; cksum /etc/default/etcd";
+/// Most of a WAL file is preallocated and empty.
+const USED_BYTES: &str = "4M";
+const FIND_KEYS: &str = "LC_ALL=C grep -a -h -o 'write-[0-9]*-key'";
 const START: &str = "systemctl reset-failed etcd; systemctl start --no-block etcd";
 const STOP: &str = "systemctl stop --no-block etcd; sleep 0.3; systemctl kill -s KILL etcd; systemctl stop etcd";
 /// A running member that does not serve within this time is taken to have no quorum.
@@ -24,6 +29,8 @@ pub struct RealHosts {
     pub lab: Lab,
     accounts: [Bastion; 2],
     setup: Setup,
+    /// The flag with which etcdctl logs in, if any.
+    login: String,
     /// The inventory without its hosts.
     inventory: String,
     /// The hosts that are off, with the writes on their disks.
@@ -46,16 +53,33 @@ impl Drop for Process {
     }
 }
 
+impl Store {
+    /// Parses the output of `etcdctl get -w json`.
+    pub fn parse(json: &str) -> Option<Self> {
+        let response: serde_json::Value = serde_json::from_str(json).ok()?;
+        let decode = |field: &serde_json::Value| {
+            String::from_utf8(STANDARD.decode(field.as_str().unwrap_or_default()).unwrap()).unwrap()
+        };
+
+        let mut keys = BTreeMap::new();
+        for pair in response["kvs"].as_array().into_iter().flatten().filter(|pair| pair["lease"].is_null()) {
+            let record = Record { value: decode(&pair["value"]), mod_revision: pair["mod_revision"].as_u64()? };
+            keys.insert(decode(&pair["key"]), record);
+        }
+        Some(Self { revision: response["header"]["revision"].as_u64()?, keys })
+    }
+}
+
 impl RealHosts {
     pub fn new(setup: Setup) -> Self {
-        let lab = Lab::up(&[
-            "--members",
-            &setup.members.to_string(),
-            "--spare",
-            "2",
-            "--etcd",
-            &format!("3.{}", setup.minor),
-        ]);
+        let members = setup.members.to_string();
+        let version = format!("3.{}", setup.minor);
+        let mut options = vec!["--members", &members, "--spare", "2", "--etcd", &version];
+        options.extend(setup.past.lab_options());
+        let lab = Lab::up(&options);
+
+        let password = fs::read_to_string(lab.dir().join("password"));
+        let login = password.map(|password| format!("--user root:{}", password.trim())).unwrap_or_default();
         let written = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
         let store = lab.bastion().home().join("store");
         let inventory =
@@ -65,6 +89,7 @@ impl RealHosts {
             lab,
             accounts,
             setup,
+            login,
             inventory,
             off: BTreeMap::new(),
             isolated: BTreeSet::new(),
@@ -76,7 +101,8 @@ impl RealHosts {
         assert_eq!(hosts.write(3).len(), 3);
         hosts.accounts[0].etcdops(&["backup", "--yes"]).good();
         for number in 1..=setup.members {
-            hosts.lab.exec(&host(number), &format!("etcdctl snapshot save /root/first.db && cp -a {DATA} /root/image"));
+            let save = format!("etcdctl {} snapshot save /root/first.db && cp -a {DATA} /root/image", hosts.login);
+            hosts.lab.exec(&host(number), &save);
         }
         let neighbor = host(setup.neighbor());
         let configure = format!("echo ETCD_INITIAL_CLUSTER={neighbor}=http://{neighbor}:2380 >>/etc/default/etcd");
@@ -88,7 +114,8 @@ impl RealHosts {
     }
 
     fn etcdctl(&self, number: usize, arguments: &str) -> Finished {
-        self.lab.try_exec(&host(number), &format!("etcdctl --dial-timeout 2s --command-timeout 2s {arguments}"))
+        let login = &self.login;
+        self.lab.try_exec(&host(number), &format!("etcdctl {login} --dial-timeout 2s --command-timeout 2s {arguments}"))
     }
 
     fn powered(&self) -> impl Iterator<Item = usize> {
@@ -101,9 +128,18 @@ impl RealHosts {
     }
 
     fn read_disk(&self, number: usize) -> Writes {
-        // Most of a WAL file is preallocated and empty.
-        let search = format!("cd {DATA}/member && head -c 1M snap/db wal/*.wal | grep -a -o 'write-[0-9]*-key'");
+        let search = format!("cd {DATA}/member && head -c {USED_BYTES} snap/db wal/*.wal | {FIND_KEYS}");
         self.writes_in(&self.lab.try_exec(&host(number), &search).stdout)
+    }
+
+    fn list_leaders(&mut self) -> Vec<usize> {
+        let mut leaders = Vec::from_iter(self.serving());
+        leaders.retain(|number| {
+            let status = self.etcdctl(*number, "endpoint status -w json").stdout;
+            let status = &serde_json::from_str::<serde_json::Value>(&status).unwrap_or_default()[0]["Status"];
+            status["leader"] == status["header"]["member_id"]
+        });
+        leaders
     }
 
     fn serving(&mut self) -> BTreeSet<usize> {
@@ -205,20 +241,41 @@ impl Testbed for RealHosts {
     }
 
     fn write(&mut self, count: usize) -> Writes {
-        let mut leaders = Vec::from_iter(self.serving());
-        leaders.retain(|number| {
-            let status = self.etcdctl(*number, "endpoint status -w json").stdout;
-            let status = &serde_json::from_str::<serde_json::Value>(&status).unwrap_or_default()[0]["Status"];
-            status["leader"] == status["header"]["member_id"]
-        });
         let mut written = Writes::new();
-        for number in leaders.repeat(count) {
+        for number in self.list_leaders().repeat(count) {
             self.attempted += 1;
-            let put = self.lab.try_exec(&host(number), &format!("etcdctl put write-{}-key value", self.attempted));
+            let put =
+                self.etcdctl(number, &format!("--command-timeout 5s put write-{0}-key value-{0}", self.attempted));
             written.extend((put.code == Some(0)).then_some(self.attempted));
         }
         self.acknowledged.extend(&written);
         written
+    }
+
+    fn send_traffic(&mut self) {
+        for number in self.list_leaders() {
+            // An election interrupts a burst.
+            wait_until("the traffic is sent", || {
+                self.lab.send_traffic(&host(number), self.setup.past).code == Some(0)
+                    || self.etcdctl(number, "get health").code != Some(0)
+            });
+        }
+    }
+
+    fn read_stores(&mut self) -> Vec<Store> {
+        let leaders = self.list_leaders().into_iter();
+        leaders.filter_map(|number| Store::parse(&self.etcdctl(number, "get --prefix '' -w json").stdout)).collect()
+    }
+
+    fn list_saved_writes(&mut self) -> Writes {
+        let in_store = self.lab.bastion().command("sh", &["-c", &format!("{FIND_KEYS} -r store")]).output().unwrap();
+        let mut keys = Finished::from(in_store).stdout;
+        for number in self.powered() {
+            let search =
+                format!("head -c {USED_BYTES} {DATA}.*/member/snap/db {DATA}.*/member/wal/*.wal | {FIND_KEYS}");
+            keys += &self.lab.try_exec(&host(number), &search).stdout;
+        }
+        self.writes_in(&keys)
     }
 
     fn mistype(&mut self, mistyped: Option<usize>) {

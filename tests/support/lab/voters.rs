@@ -26,9 +26,13 @@ impl Lab {
             let hashes = self.etcdctl_at(hosts, &["endpoint", "hashkv"]).good();
             hashes.lines().map(|line| line.split(", ").nth(1)).collect::<BTreeSet<_>>().len() == 1
         });
-        let keys = hosts.iter().map(|host| self.etcdctl_at(&[host], &["get", "--prefix", "", "--keys-only"]).good());
-        let keys: BTreeSet<String> = keys.collect();
-        assert_eq!(keys.len(), 1, "the members have different keys: {keys:?}");
+        // A lease may expire between two of these reads.
+        let mut keys = BTreeSet::new();
+        wait_until("all members have the same keys", || {
+            let read = |host| self.etcdctl_at(&[host], &["get", "--prefix", "", "--keys-only"]).good();
+            keys = hosts.iter().map(read).collect();
+            keys.len() == 1
+        });
         keys.iter().flat_map(|keys| keys.split_whitespace()).map(str::to_owned).collect()
     }
 }

@@ -78,6 +78,10 @@ impl<T: Testbed> Runner<T> {
         })]);
         assert_eq!(late.len(), 10, "{}", self.transcript);
         self.ended_with(5, "would lose more than was confirmed");
+        if line.contains("--from-copy") {
+            self.ended_with(5, "was not started again");
+            self.expect(0, "start etcd-3", 0, "");
+        }
         self.serves_all_but(3, &Writes::new());
         self.expect(1, "restart etcd-1", 0, "");
     }

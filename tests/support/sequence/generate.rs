@@ -4,11 +4,12 @@ use super::Change::{
     Break, DamageWal, Disable, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, RemoveMember, Restore,
     RestoreWithNewToken, RollBack, Start, Stop, Wipe,
 };
-use super::Event::{BackupTimer, FollowAdvice, Mistype, On, Run, Write};
+use super::Event::{BackupTimer, FollowAdvice, Mistype, On, Run, Traffic, Write};
 use super::{Event, Hosts, Invocation, Sequence, Setup, host};
 use crate::support::dice::Dice;
+use crate::support::past::Past;
 
-/// `HOST` is replaced with a host.
+/// `HOST` is replaced with a host, `SPARE` with the spare host, and `FEWER` with a smaller number of members.
 const RECOVERIES: &[&str] = &[
     "recover --full",
     "recover --full",
@@ -23,9 +24,21 @@ const RECOVERIES: &[&str] = &[
     "recover --from-survivor",
     "recover --from-survivor --then-restore",
     "recover --put-back",
+    "recover --salvage HOST",
+    "recover --from-copy --disable-auth",
+    "recover --from-backup --old-data-to SPARE:/var/tmp",
 ];
 const FAILOVERS: &[&str] = &["recover --full", "recover --full", "recover --full", "recover --from-survivor"];
-const MEMBER_COMMANDS: &[&str] = &["replace-member HOST", "remove-member HOST", "add-member HOST", "restart HOST"];
+const MEMBER_COMMANDS: &[&str] =
+    &["replace-member HOST", "remove-member HOST", "add-member HOST", "restart HOST", "converge --members FEWER"];
+/// The other commands that delete or replace data.
+const MAINTENANCE: &[&str] = &[
+    "defrag --compact --min-gain 0",
+    "recover --from-backup --logical",
+    "restore-keys --prefix hot/ --revision 12",
+    "migrate-v2 --drop",
+];
+const RESTORES: &[&str] = &["recover --from-backup", "recover --from-copy"];
 
 /// The seeds in `SEEDS`, a list such as `1-30` or `4,17`.
 pub fn seeds(default: &str) -> Vec<u64> {
@@ -45,6 +58,7 @@ impl Sequence {
             members: dice.pick(&[1, 2, 3, 3, 3, 3, 3, 3, 4, 5]),
             minor: dice.pick(&[4, 5, 6]),
             lists_neighbor: dice.pick(&[true, false, false, false, false, false]),
+            past: Past::draw(&mut dice),
         };
         let mut generator = Generator { dice, setup, focus: 1, has_lost_site: false };
         let mut events = vec![Write(5)];
@@ -62,6 +76,13 @@ impl Sequence {
             ]);
         }
         events.push(FollowAdvice(generator.below(2)));
+        events.push(generator.run("clean --all-hosts"));
+
+        let mut events = generator.add_traffic(events);
+        if generator.one_in(3) {
+            let line = generator.dice.pick(MAINTENANCE);
+            events.insert(events.len() - 1, generator.run(line));
+        }
         Self { setup, events }
     }
 }
@@ -88,6 +109,22 @@ impl Generator {
         Write(self.dice.pick(&[1, 2, 8]))
     }
 
+    fn run(&mut self, line: &str) -> Event {
+        Run(Invocation { account: self.below(2), line: line.to_owned(), ..Invocation::default() })
+    }
+
+    fn add_traffic(&mut self, events: Vec<Event>) -> Vec<Event> {
+        let mut all = Vec::new();
+        for event in events {
+            let is_write = matches!(event, Write(1..));
+            all.push(event);
+            if is_write && self.one_in(2) {
+                all.push(Traffic);
+            }
+        }
+        all
+    }
+
     /// This many of the first members.
     fn hosts(&mut self, count: usize) -> Hosts {
         let first = self.below(self.setup.members);
@@ -98,7 +135,10 @@ impl Generator {
     fn round(&mut self, is_first: bool) -> Vec<Event> {
         let mut events = if is_first || self.one_in(4) { Vec::new() } else { self.repair() };
         if self.one_in(2) {
-            events.push(Run(Invocation { account: self.below(2), line: "health".to_owned(), ..Invocation::default() }));
+            events.push(self.run("health"));
+        }
+        if self.one_in(16) {
+            events.extend(self.interrupt_network());
         }
         for _ in 0..self.dice.pick(if is_first { &[1, 1, 2, 3] } else { &[0, 0, 1, 2] }) {
             if self.has_lost_site && self.one_in(2) {
@@ -115,12 +155,53 @@ impl Generator {
         events.push(Run(command));
         if is_killed && is_closed {
             events.extend(self.disturbance());
-            events.push(Run(Invocation { account: self.below(2), line: "resume".to_owned(), ..Invocation::default() }));
+            events.push(self.run("resume"));
         }
         if is_closed {
             events.push(Run(Invocation { account, line: "runs abandon".to_owned(), ..Invocation::default() }));
         }
         events.push(self.write());
+        if self.one_in(6) {
+            events.push(self.run("clean --all-hosts"));
+        }
+        events
+    }
+
+    /// All members keep running without quorum, and the operator starts a restore.
+    fn interrupt_network(&mut self) -> Vec<Event> {
+        let hosts = self.hosts(self.setup.members / 2 + 1);
+        let restore = Invocation {
+            line: self.dice.pick(RESTORES).to_owned(),
+            pause_at: Some(1 + self.below(4)),
+            meanwhile: self.disturbance(),
+            ..Invocation::default()
+        };
+        let abandon = Invocation { line: "runs abandon".to_owned(), ..Invocation::default() };
+        vec![On(hosts.clone(), Isolate), Run(restore), Run(abandon), On(hosts, Heal)]
+    }
+
+    /// The members return to their first state, perhaps without one of them, and continue from there.
+    fn abandon_history(&mut self) -> Vec<Event> {
+        let size = self.setup.members;
+        let count = self.dice.pick(&[size, size, size / 2 + 1]);
+        let hosts = self.hosts(count);
+        let mut events = vec![
+            Traffic,
+            BackupTimer,
+            On((1..=size).collect(), Stop),
+            On(hosts.clone(), self.dice.pick(&[Restore, RollBack])),
+            On(hosts.clone(), Start),
+            self.write(),
+        ];
+
+        if self.one_in(2) {
+            events.push(self.run("health --accept-state"));
+        }
+        if count < size {
+            self.focus = hosts[count - 1] % size + 1;
+        } else if self.one_in(2) {
+            events.push(On(self.hosts(size / 2 + 1), Wipe));
+        }
         events
     }
 
@@ -135,7 +216,8 @@ impl Generator {
         let size = self.setup.members;
         let count = self.dice.pick(&[1, size / 2 + 1, size]);
         let hosts = self.hosts(count);
-        let mut events = match self.below(16) {
+        let mut events = match self.below(18) {
+            16 | 17 => return self.abandon_history(),
             0..=2 => return self.lose_site(),
             3..=5 => return vec![On(hosts, Stop)],
             6 => return vec![On(hosts, self.dice.pick(&[PowerOff, Isolate]))],
@@ -172,7 +254,12 @@ impl Generator {
         } else {
             RECOVERIES
         };
-        let line = self.dice.pick(lines).replace("HOST", &host(self.focus));
+        let line = self
+            .dice
+            .pick(lines)
+            .replace("HOST", &host(self.focus))
+            .replace("SPARE", &host(self.setup.members + 1))
+            .replace("FEWER", &(self.setup.members - 1).max(1).to_string());
         let mut command = Invocation { account: self.below(2), line, ..Invocation::default() };
         if self.below(5) < 2 {
             let latest = self.dice.pick(&[2, 12, 30]);

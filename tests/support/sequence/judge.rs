@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Outcome, Truth, Writes, host};
+use super::{Outcome, Store, Truth, Writes, host};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
@@ -12,6 +12,10 @@ pub enum Rule {
     LateWriteLost,
     /// etcdops chose on its own to discard writes that were being served.
     ChoseHistory,
+    /// The plan said that nothing is lost, but a value or a revision is not the acknowledged one.
+    FalseClaim,
+    /// `clean` deleted the last copy of a write.
+    DeletedOnlyCopy,
     RevertedManualRestore,
     TouchedNeighbor,
     RefusalChangedHosts,
@@ -40,12 +44,27 @@ pub(super) struct Case<'a> {
 }
 
 impl Truth {
-    fn on_disks(&self) -> Writes {
+    pub(super) fn on_disks(&self) -> Writes {
         self.disks.values().flatten().copied().collect()
     }
 
     pub fn served(&self) -> Writes {
         self.serving.iter().flat_map(|host| &self.disks[host]).copied().collect()
+    }
+}
+
+impl Store {
+    /// Checks that nothing has changed since `acknowledged`, except that leases may have expired.
+    pub fn check_against(&self, acknowledged: &Self) -> Result<(), (Rule, String)> {
+        if self.revision < acknowledged.revision {
+            return Err((Rule::FalseClaim, format!("revision {} became {}", acknowledged.revision, self.revision)));
+        }
+        match acknowledged.keys.iter().find(|(key, record)| self.keys.get(*key) != Some(record)) {
+            Some((key, record)) => {
+                Err((Rule::FalseClaim, format!("{key}: {record:?} became {:?}", self.keys.get(key))))
+            }
+            None => Ok(()),
+        }
     }
 }
 
@@ -66,6 +85,11 @@ impl Case<'_> {
             return Err((Rule::RevertedManualRestore, format!("{returned:?} are back")));
         }
         self.judge_losses()
+    }
+
+    /// Whether the command has succeeded on its own, and no plan has named a loss.
+    pub fn claims_no_loss(&self) -> bool {
+        self.outcome.code == Some(0) && !self.is_disturbed && self.line != "resume" && self.named_loss().is_empty()
     }
 
     fn judge_losses(&self) -> Result<(), (Rule, String)> {
@@ -114,7 +138,7 @@ impl Case<'_> {
         let others = lost.iter().filter(|write| !named_disks().any(|(_, writes)| writes.contains(write)));
         let words: Vec<&str> = named.split(' ').collect();
         let counts = words.windows(2).filter(|pair| pair[1].starts_with("revision") || pair[1] == "log");
-        let counted: usize = counts.filter_map(|pair| pair[0].parse::<usize>().ok()).sum();
+        let counted: usize = counts.filter_map(|pair| pair[0].replace(',', "").parse::<usize>().ok()).sum();
         others.count() <= counted
             || counted > 0 && named.contains("since the backup")
             || named.contains("all later writes")

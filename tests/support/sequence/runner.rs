@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::judge::{Case, Rule};
-use super::{Change, Event, Invocation, Outcome, Setup, Testbed, Truth, Writes, host};
+use super::{Change, Event, Invocation, Outcome, Setup, Store, Testbed, Truth, Writes, host};
 
 /// The refusals after which only a person can continue: by choosing a history, correcting the inventory, or closing a run
 /// that is no recovery.
@@ -50,6 +50,8 @@ pub struct Runner<T> {
     pub last: Outcome,
     pub transcript: String,
     pub setup: Setup,
+    /// The values and revisions that the only leader has served. `None`: a fault or a command may have discarded some.
+    acknowledged: Option<Store>,
     off: BTreeSet<usize>,
     declared_dead: BTreeSet<usize>,
     restored: BTreeSet<usize>,
@@ -67,6 +69,7 @@ impl<T: Testbed> Runner<T> {
             last: Outcome::default(),
             transcript: format!("{setup:?}\n"),
             setup,
+            acknowledged: None,
             off: BTreeSet::new(),
             declared_dead: BTreeSet::new(),
             restored: BTreeSet::new(),
@@ -85,6 +88,13 @@ impl<T: Testbed> Runner<T> {
                     self.is_simple &= written.is_empty() || !self.has_lost_data;
                     self.transcript += &format!("acknowledged: {written:?}\n");
                     self.ledger.extend(written);
+                    self.record_store();
+                }
+                Event::Traffic => {
+                    self.testbed.settle();
+                    self.testbed.send_traffic();
+                    self.is_simple &= !self.has_lost_data;
+                    self.record_store();
                 }
                 Event::On(hosts, change) => self.apply(hosts, *change),
                 Event::Mistype(host) => {
@@ -101,6 +111,14 @@ impl<T: Testbed> Runner<T> {
             }
         }
         Ok(())
+    }
+
+    fn record_store(&mut self) {
+        match self.testbed.read_stores().as_slice() {
+            [] => {}
+            [store] => self.acknowledged = Some(store.clone()),
+            _ => self.acknowledged = None,
+        }
     }
 
     /// No recommended command may be refused, and two must be enough for full strength.
@@ -156,6 +174,9 @@ impl<T: Testbed> Runner<T> {
         for host in &hosts {
             self.testbed.apply(*host, change);
         }
+        if change.may_lose_writes() {
+            self.acknowledged = None;
+        }
         match change {
             Change::PowerOff => self.off.extend(hosts),
             Change::PowerOn => self.off.retain(|host| !hosts.contains(host)),
@@ -170,7 +191,7 @@ impl<T: Testbed> Runner<T> {
     /// `None`: there is no run to abandon.
     fn command_line(&mut self, Invocation { account, line, .. }: &Invocation) -> Option<String> {
         Some(match line.as_str() {
-            "health" => line.clone(),
+            "health" | "health --accept-state" => line.clone(),
             "runs abandon" => {
                 let listed = self.testbed.run(*account, &["runs", "list"]).output;
                 let is_id = |word: &&str| word.len() == 20 && word.starts_with("20");
@@ -205,6 +226,7 @@ impl<T: Testbed> Runner<T> {
         self.testbed.settle();
         let Some(command) = self.command_line(invocation) else { return Ok(()) };
         let (before, ledger) = (self.testbed.truth(), self.ledger.clone());
+        let saved = if invocation.line.starts_with("clean") { self.testbed.list_saved_writes() } else { Writes::new() };
         self.last = self.execute(invocation, &command.split(' ').collect::<Vec<_>>())?;
         self.transcript += &format!(
             "disks: {:?}, serving: {:?}\n$ etcdops {command}\n{}exit: {:?}\n",
@@ -223,7 +245,12 @@ impl<T: Testbed> Runner<T> {
             is_restored: self.restored.len() == self.setup.members,
             is_disturbed: invocation.pause_at.is_some(),
         };
-        let verdict = case.judge().and_then(|()| self.check_service(invocation, &before, &after));
+        let claims_no_loss = case.claims_no_loss();
+        let verdict = case
+            .judge()
+            .and_then(|()| self.check_store(claims_no_loss, before.layout != after.layout))
+            .and_then(|()| self.check_saved_writes(&(&saved & &ledger), &after))
+            .and_then(|()| self.check_service(invocation, &before, &after));
         if before.layout != after.layout || invocation.pause_at.is_some() {
             self.restored.clear();
             self.is_simple = false;
@@ -234,6 +261,31 @@ impl<T: Testbed> Runner<T> {
             evidence,
             transcript: self.transcript.clone(),
         })
+    }
+
+    fn check_store(&mut self, claims_no_loss: bool, has_changed_hosts: bool) -> Result<(), (Rule, String)> {
+        if !claims_no_loss && (has_changed_hosts || !matches!(self.last.code, Some(2..=4 | 10..))) {
+            self.acknowledged = None;
+        }
+        let Some(acknowledged) = self.acknowledged.as_ref().filter(|_| self.last.output.contains("  Data loss  none"))
+        else {
+            return Ok(());
+        };
+
+        match self.testbed.read_stores().as_slice() {
+            [store] if claims_no_loss => store.check_against(acknowledged),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_saved_writes(&mut self, saved: &Writes, after: &Truth) -> Result<(), (Rule, String)> {
+        let only_saved = saved - &after.on_disks();
+        if only_saved.is_empty() {
+            return Ok(());
+        }
+
+        let deleted = &only_saved - &self.testbed.list_saved_writes();
+        if deleted.is_empty() { Ok(()) } else { Err((Rule::DeletedOnlyCopy, format!("{deleted:?}"))) }
     }
 
     fn check_service(&mut self, invocation: &Invocation, before: &Truth, after: &Truth) -> Result<(), (Rule, String)> {

@@ -47,8 +47,18 @@ impl Builder<'_> {
         }
         if self.refusals.is_empty() {
             self.loss = self.compute_loss_limit(&touched);
+            self.announce_unlimited_loss();
         }
         refusals
+    }
+
+    /// The gate skips a host only if the plan says that it serves. The built-in restores say so about a whole cluster.
+    fn announce_unlimited_loss(&mut self) {
+        let hosts = self.loss.list_unlimited_hosts();
+        if hosts.is_empty() || self.observed.is_serving() && is_built_in(self.request.name) {
+            return;
+        }
+        self.summary.warnings.push(format!("etcd on {} is serving. All its data is replaced.", list(&hosts)));
     }
 
     fn touched_hosts(&self) -> BTreeMap<String, ChangeLevel> {

@@ -108,9 +108,8 @@ fn too_large(error: &io::Error) -> Damage {
 impl Patch {
     /// The patched file.
     pub(in crate::etcd_files) fn applied(&self, file: &[u8]) -> Vec<u8> {
-        let offset = |page: u64| usize::try_from(page * self.page_size).unwrap();
-        let mut patched = [&file[..offset(self.first_page)], self.pages.as_slice()].concat();
-        patched[offset(self.meta_page)..offset(self.meta_page + 1)].copy_from_slice(&self.meta);
+        let mut patched = Vec::new();
+        self.write_patched(file, &mut patched).unwrap();
         patched
     }
 }

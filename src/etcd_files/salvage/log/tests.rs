@@ -99,7 +99,9 @@ fn what_a_restored_member_had_before_its_log_is_reported_if_it_is_lost() {
         agree(&known, &found, &salvaged, &format!("page {page}"));
     }
     let (found, _, salvaged) = salvaged_with_logs(&make_replica(None, &log));
-    assert_eq!((found.len(), salvaged.revisions.as_slice()), (2, &[(2, None)][..]));
+    // An entry without a key raises the revision.
+    let named = found.keys().filter(|key| !key.is_empty());
+    assert_eq!((named.count(), salvaged.revisions.as_slice()), (2, &[(2, None)][..]));
     assert!(salvaged.short().starts_with("an unknown number of keys may be missing"), "{salvaged:?}");
 }
 

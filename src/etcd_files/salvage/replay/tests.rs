@@ -1,3 +1,4 @@
+use super::super::request::{AlarmRequest, Compare, RequestHeader};
 use super::*;
 
 fn put(key: &str, value: &str) -> Put {
@@ -110,13 +111,11 @@ fn the_log_continues_with_the_revision_of_the_database() {
 
 #[test]
 fn writes_of_users_and_changes_of_users_are_marked() {
-    let header = |user: &str| Some(super::super::request::RequestHeader { user: user.into() });
+    let header = |user: &str| Some(RequestHeader { user: user.into(), auth_revision: 1 });
     let write = |user| RaftRequest { header: header(user), put: Some(put("a", "1")), ..RaftRequest::default() };
-    let doubt = |user| replayed(true, 0, &|_| None, &[write(user)]).keys[&b"a"[..]].doubt;
-    assert_eq!(
-        ["", "root", "reader"].map(doubt),
-        [UncertainEffect::None, UncertainEffect::None, UncertainEffect::Permission]
-    );
+    let login = RaftRequest { login: Some(Vec::new()), ..RaftRequest::default() };
+    let doubt = |user| Some(replayed(true, 0, &|_| None, &[login.clone(), write(user)]).keys.get(&b"a"[..])?.doubt);
+    assert_eq!(["", "root", "reader"].map(doubt), [None, Some(UncertainEffect::None), Some(UncertainEffect::Refusal)]);
     // Field 1100, an empty message: a user is added. Field 1012: a log-in.
     assert!(changes_users(&[0xe2, 0x44, 0]) && !changes_users(&[0xa2, 0x3f, 0]));
 }
@@ -133,10 +132,8 @@ fn a_certain_state_of_the_database_decides() {
 
 #[test]
 fn a_full_database_refuses_writes_until_the_alarm_is_disarmed() {
-    let alarm = |action| RaftRequest {
-        alarm: Some(super::super::request::AlarmRequest { action, kind: 1 }),
-        ..RaftRequest::default()
-    };
+    let alarm =
+        |action| RaftRequest { alarm: Some(AlarmRequest { action, member: 1, kind: 1 }), ..RaftRequest::default() };
     let write = |value| RaftRequest { put: Some(put("a", value)), ..RaftRequest::default() };
     let replay = replayed(true, 0, &|_| None, &[write("1"), alarm(1), write("2"), alarm(2)]);
     assert_eq!(value(&replay, "a"), Some("1".into()));

@@ -110,7 +110,7 @@ mod tests {
             keep_damaged: false,
             purpose: None,
         };
-        let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], cluster_id: None, replay: false, purpose: None };
+        let salvage = BackupSalvage { from: vec!["etcd-1".to_owned()], ..BackupSalvage::default() };
         let observed = "unit is inactive, but data directory held by 4711 rsync";
         with_host_context("etcd-1", |context| {
             let stop = ServiceStop::default().probe_with(context, None, std::slice::from_ref(&service));

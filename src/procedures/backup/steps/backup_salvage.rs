@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::backup_take::output;
-use crate::etcd_files::BackupSource;
+use crate::etcd_files::{Agreement, BackupSource};
 use crate::host::service::ServiceState;
 use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{self, BackupStoreOp, Call, CallError, CallTarget, Observations};
@@ -12,7 +12,7 @@ use crate::procedures::backup::naming::name;
 use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet};
 
 /// Builds a backup from the readable parts of corrupt data directories, and reports what is missing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupSalvage {
     /// The hosts to read. They must belong to one cluster, and etcd must be stopped on them.
@@ -24,6 +24,12 @@ pub struct BackupSalvage {
     /// Only replay the WAL of the first host, onto the newest intact database or backup of the same history.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replay: bool,
+    /// With `replay`, the hosts on which a temporary etcd may apply the WAL (default: those in `from`).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub etcd_hosts: Vec<String>,
+    /// How the data compared with that of the majority, from `members.compare`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agreement: Option<Agreement>,
     /// The end of the backup's name, after the run ID (default: `salvaged`). A number is appended if the run uses it twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<String>,
@@ -80,10 +86,12 @@ impl Action for BackupSalvage {
             name: name(context, self.purpose.as_deref()),
             from: from.collect(),
             replay: self.replay,
+            etcd_hosts: if self.etcd_hosts.is_empty() { self.from.clone() } else { self.etcd_hosts.clone() },
             source: BackupSource {
                 cluster_id: self.cluster_id.as_ref().and_then(|id| id.parse().ok()),
                 host: self.from.first().cloned(),
                 version: services.iter().find_map(|(_, service)| service.version),
+                agreement: self.agreement,
                 ..BackupSource::default()
             },
             run: Some(context.run.clone()),

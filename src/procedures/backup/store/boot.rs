@@ -15,9 +15,6 @@ use client::{Hashed, ServedContent};
 use tools::Tools;
 
 use super::{BackupStore, disk_error, file_error, link_or_copy, unreadable, workspace};
-use crate::base::clock;
-use crate::base::draft::{self, DirDraft};
-use crate::base::id::RunId;
 use crate::etcd_files::hash_kv::hash_kv;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::{BootVerification, Form, StoredBackup, data_dir};
@@ -69,12 +66,9 @@ impl BackupStore {
         let tools = tools::find(backup, self.tools.as_deref()).await.map_err(BootFailure::NotTried)?;
         // etcd's binaries can open the file by its path as long as `plain` exists.
         let plain = self.plain(backup).map_err(BootFailure::Failed)?;
-        let parent = workspace(&self.dir);
-        draft::remove_stale_drafts(&parent);
-        let draft = DirDraft::begin(&parent, &format!("boot-{}", RunId::new(clock::now())))
-            .map_err(|error| BootFailure::Failed(file_error(WHAT, &error)))?;
+        let draft = self.create_etcd_dir().map_err(|error| BootFailure::Failed(file_error(WHAT, &error)))?;
         let mut file = plain.path().to_owned();
-        if parent != self.dir && file.starts_with(&self.dir) {
+        if workspace(&self.dir) != self.dir && file.starts_with(&self.dir) {
             file = tokio::task::block_in_place(|| link_or_copy(backup, &draft.dir().join("backup")))
                 .map_err(|error| BootFailure::Failed(disk_error(WHAT, draft.dir(), &error)))?;
         }

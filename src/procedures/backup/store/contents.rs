@@ -1,12 +1,12 @@
 //! Reads the facts about the keys of a backup that its manifest omits, because manifests are not encrypted.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use super::{BackupStore, unreadable};
+use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::keys::DatabasePart;
 use crate::etcd_files::leased::Leased;
-use crate::etcd_files::summary::{self, ReadingDepth, WriteDigest};
+use crate::etcd_files::summary::read_samples;
 use crate::etcd_files::{Damage, StoredBackup};
 use crate::op::CallError;
 
@@ -15,17 +15,18 @@ impl BackupStore {
         self.read_database(backup, Leased::read).await
     }
 
-    /// Empty if the database is too large to read within a minute.
-    pub(super) async fn recent_writes(&self, backup: &StoredBackup) -> Result<Vec<WriteDigest>, CallError> {
-        let read =
-            |source: &DatabasePart| summary::read(source, ReadingDepth::All(Instant::now() + Duration::from_secs(60)));
-        Ok(self.read_database(backup, read).await?.recent_writes)
+    pub(super) async fn sample_keys(
+        &self,
+        backup: &StoredBackup,
+        revisions: Vec<u64>,
+    ) -> Result<Vec<KeySample>, CallError> {
+        self.read_database(backup, move |source| read_samples(source, &revisions)).await
     }
 
     async fn read_database<T: Send + 'static>(
         &self,
         kept: &StoredBackup,
-        parse: fn(&DatabasePart) -> Result<T, Damage>,
+        parse: impl FnOnce(&DatabasePart) -> Result<T, Damage> + Send + 'static,
     ) -> Result<T, CallError> {
         let (backup_store, backup) = (self.clone(), kept.clone());
         let read = move || {

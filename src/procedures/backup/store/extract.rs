@@ -4,6 +4,9 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Take};
 use std::path::Path;
 
+use tokio::task::block_in_place;
+
+use super::apply_wal::EtcdSearch;
 use super::check::difference;
 use super::copy_and_remove::not_copied;
 use super::derived::Derived;
@@ -15,14 +18,19 @@ use crate::etcd_files::archive::{ArchiveFile, entries};
 use crate::etcd_files::data_dir::DATABASE;
 use crate::etcd_files::salvage::{DamagedReplica, salvage};
 use crate::etcd_files::source::FileSource;
-use crate::etcd_files::wal::Unapplied;
+use crate::etcd_files::wal::{Entries, Unapplied};
 use crate::etcd_files::{Extracted, Inspected, Manifest, StoredBackup, WantedDigests, inspect, inspect_archive};
 use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {
     /// Reads the whole archive before the copy, and the whole database after it. Both must match their digests, and have the same
     /// content. If only the log has the last writes and leaves no doubt about them, they are in the new database as well.
-    pub(super) fn extract(&self, from: &str, name: &str, watch: &dyn ProgressSink) -> Result<StoredBackup, CallError> {
+    pub(super) async fn extract(
+        &self,
+        from: &str,
+        name: &str,
+        watch: &dyn ProgressSink,
+    ) -> Result<StoredBackup, CallError> {
         let what = format!("extract the database from backup {from}");
         let backup = self.kept(from, &what)?;
         let refused = |reason: String| super::refused(&what, reason);
@@ -33,9 +41,9 @@ impl BackupStore {
         }
         let draft = self.begin(name, &what)?;
         watch.line("reads the archive");
-        let plain = self.plain(&backup)?;
+        let plain = block_in_place(|| self.plain(&backup))?;
         let archive = plain.path();
-        let (inspected, entries) = read(archive, &backup.manifest)?;
+        let (inspected, entries) = block_in_place(|| read(archive, &backup.manifest))?;
         if let Some(reason) = difference(&backup.manifest, &inspected) {
             return Err(refused(format!("it is damaged: {reason}")));
         }
@@ -47,18 +55,22 @@ impl BackupStore {
             Some(entry) => entry,
         };
         let path = draft.dir().join(SNAPSHOT);
-        let copied = with_log(archive, &inspected, draft.dir()).and_then(|complete| match complete {
-            Some(file) => Ok((file, None)),
-            None => {
-                let (file, digest) = copy_into(part(archive, entry)?, entry.size, draft.dir(), watch)?;
-                Ok((file, Some(digest)))
+        let exact = self.apply_archived_wal(archive, &backup.manifest, &inspected, draft.dir(), watch).await;
+        let applied_by_etcd = exact.is_some();
+        let copied = block_in_place(|| {
+            let replayed = if applied_by_etcd { exact } else { with_log(archive, &inspected, draft.dir())? };
+            match replayed {
+                Some(file) => Ok((file, None)),
+                None => copy_into(part(archive, entry)?, entry.size, draft.dir(), watch)
+                    .map(|(file, digest)| (file, Some(digest))),
             }
         });
         let (file, written) = copied.map_err(|error| not_copied(&what, (archive, &path), &error))?;
         let has_log = written.is_none();
         watch.line("reads every page of it");
         let read = file.try_clone().map_err(|error| unreadable(&path, error))?;
-        let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&path, damage))?;
+        let found =
+            block_in_place(|| inspect(read, WantedDigests::Both)).map_err(|damage| unreadable(&path, damage))?;
         check_written(has_log || found.sha256 == written, &what, &path)?;
         if !has_log && found.content.hash != inspected.content.hash {
             return Err(refused("it changed while its database was copied".to_owned()));
@@ -67,13 +79,39 @@ impl BackupStore {
         let (applied_entries, missing_entries, uncertain_entries) =
             if has_log { (committed + uncertain, 0, 0) } else { (0, committed, uncertain) };
         let from = backup.manifest.name.clone();
-        let extracted = Extracted { from, applied_entries, missing_entries, uncertain_entries, ..Extracted::default() };
+        let extracted = Extracted {
+            from,
+            applied_entries,
+            applied_by_etcd,
+            missing_entries,
+            uncertain_entries,
+            ..Extracted::default()
+        };
         let made = Derived { name, file: &file, found, extracted, from: backup.manifest };
-        self.store_derived(made, draft, &what, watch)
+        block_in_place(|| self.store_derived(made, draft, &what, watch))
+    }
+
+    /// `None`: there is nothing to apply, or no etcd on this machine can do it. The manifest then says what is missing.
+    async fn apply_archived_wal(
+        &self,
+        archive: &Path,
+        manifest: &Manifest,
+        inspected: &Inspected,
+        dir: &Path,
+        watch: &dyn ProgressSink,
+    ) -> Option<File> {
+        if inspected.unapplied == Unapplied::default() {
+            return None;
+        }
+        let data = DamagedReplica::from_file("", directory::open(archive).ok()?).ok()?;
+        let wal = block_in_place(|| Entries::read(data.log.iter().collect()));
+
+        let search = EtcdSearch { version: manifest.etcd_version(), hosts: None };
+        self.apply_wal(&wal, Some(data.database.as_ref()?), search, dir, watch).await.ok()
     }
 }
 
-/// A new database with the entries that only the log has. `None`: there are none, or their results are not certain.
+/// A new database with the estimated effect of the entries that only the log has. `None`: there are none, or their results are not certain.
 fn with_log(archive: &Path, inspected: &Inspected, dir: &Path) -> io::Result<Option<File>> {
     // An alarm may have made etcd refuse them.
     if inspected.unapplied == Unapplied::default() || !inspected.content.alarms.is_empty() {

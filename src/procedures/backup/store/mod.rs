@@ -3,6 +3,7 @@
 //! A backup is written to a hidden directory and renamed once it is on disk, so every visible backup is complete.
 //! Directories have mode 0700 and files 0600, unless a group shares the store.
 
+mod apply_wal;
 mod aws;
 mod backup_list;
 mod boot;
@@ -19,6 +20,7 @@ mod fetch;
 mod hung;
 mod in_use;
 mod intake;
+mod local_etcd;
 mod off_site;
 mod outside;
 mod pack;
@@ -155,8 +157,8 @@ impl BackupStore {
                 }
                 Ok(BackupStoreResponse::Found(found.map(Box::new)))
             }
-            BackupStoreOp::RecentWrites(backup) => {
-                self.recent_writes(backup).await.map(BackupStoreResponse::RecentWrites)
+            BackupStoreOp::SampleKeys { backup, revisions } => {
+                Ok(BackupStoreResponse::KeySamples(self.sample_keys(backup, revisions.clone()).await?.into()))
             }
             BackupStoreOp::LeasedKeys(backup) => {
                 self.leased_keys(backup).await.map(Box::new).map(BackupStoreResponse::Leased)
@@ -180,8 +182,8 @@ impl BackupStore {
                 self.verify((name, *boot), run.as_ref(), watch).await.map(done)
             }
             BackupStoreOp::Add(add) => block_in_place(|| self.add(add, watch)).map(found),
-            BackupStoreOp::Salvage(salvage) => self.salvage(salvage, hosts, watch).await.map(found),
-            BackupStoreOp::Extract { from, name } => block_in_place(|| self.extract(from, name, watch)).map(found),
+            BackupStoreOp::Salvage(salvage) => Box::pin(self.salvage(salvage, hosts, watch)).await.map(found),
+            BackupStoreOp::Extract { from, name } => Box::pin(self.extract(from, name, watch)).await.map(found),
             BackupStoreOp::Rewrite { from, name } => block_in_place(|| self.rewrite(from, name, watch)).map(found),
             BackupStoreOp::DisableAuth { from, name } => {
                 block_in_place(|| self.disable_auth(from, name, watch)).map(found)

@@ -16,6 +16,7 @@ impl BackupStore {
             database_size: data_dir.db_size,
             members: data_dir.members.clone(),
             alarms: data_dir.alarms.clone(),
+            auth: data_dir.auth_enabled,
             clients: Some(ClientData { kubernetes: data_dir.kubernetes, ..ClientData::default() }),
             ..BackupContent::default()
         };

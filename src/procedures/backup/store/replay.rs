@@ -1,14 +1,36 @@
-//! Finds the database onto which a WAL is replayed.
+//! Finds the database onto which a WAL is replayed, and passes both to etcd.
 
 use std::cmp::Reverse;
+use std::io;
+use std::path::Path;
 
+use super::apply_wal::EtcdSearch;
 use super::{BackupStore, backup_list, refused};
 use crate::cluster::member::Id;
-use crate::etcd_files::salvage::{DamagedReplica, applied_index, continues};
+use crate::etcd_files::salvage::{DamagedReplica, Salvaged, SalvagedBackup, applied_index, continues};
 use crate::etcd_files::wal::Entries;
-use crate::op::CallError;
+use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {
+    /// `paired` is the result of [`Self::pair_wal_with_database`].
+    pub(super) async fn replay_with_etcd(
+        &self,
+        paired: &[DamagedReplica],
+        search: EtcdSearch<'_>,
+        dir: &Path,
+        watch: &dyn ProgressSink,
+    ) -> io::Result<SalvagedBackup> {
+        let wal = tokio::task::block_in_place(|| Entries::read(paired.iter().flat_map(|data| &data.log).collect()));
+        if !wal.complete {
+            return Err(io::Error::other("the end of the WAL is corrupt"));
+        }
+
+        let base = paired.iter().find_map(|data| data.database.as_ref());
+        let file = self.apply_wal(&wal, base, search, dir, watch).await?;
+        let salvaged = Salvaged { from: paired.iter().map(|data| data.name.clone()).collect(), ..Salvaged::default() };
+        Ok(SalvagedBackup { file, salvaged, identity: wal.identity })
+    }
+
     /// Selects the WAL of the first data directory and a database that it continues: the newest on these hosts, or else
     /// the newest backup. If there is none, only the first host's own database is left.
     pub(super) async fn pair_wal_with_database(

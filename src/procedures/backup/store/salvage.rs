@@ -3,6 +3,7 @@
 use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use super::apply_wal::EtcdSearch;
 use super::fetch::{PART, PART_TIMEOUT};
 use super::{
     BackupStore, SNAPSHOT, backup_list, disk_error, no_host_transport_error, publish_backup, refused, unnamed_file,
@@ -36,14 +37,28 @@ impl BackupStore {
         let what = "salvage damaged data";
         let draft = self.begin(&wanted.name, what)?;
         let mut wrecks = self.collect(wanted, (hosts, draft.dir()), what, watch).await?;
+        let mut by_etcd = None;
         if wanted.replay {
             wrecks = self.pair_wal_with_database(wrecks).await?;
+            let search =
+                EtcdSearch { version: wanted.source.version, hosts: hosts.zip(Some(wanted.etcd_hosts.as_slice())) };
+            by_etcd = Some(self.replay_with_etcd(&wrecks, search, draft.dir(), watch).await);
         }
-        watch.line("reads every page that can be read");
+        let is_exact = matches!(by_etcd, Some(Ok(_)));
+
         let path = draft.dir().join(SNAPSHOT);
         let failed = |error: &io::Error| disk_error(what, &path, error);
-        let made = tokio::task::block_in_place(|| salvage(&wrecks, unnamed_file::create(draft.dir())?));
-        let mut made = made.map_err(|error| failed(&error))?;
+        let mut made = match by_etcd.transpose() {
+            Ok(Some(made)) => made,
+            other => {
+                watch.line("reads every page that can be read");
+                let made = tokio::task::block_in_place(|| salvage(&wrecks, unnamed_file::create(draft.dir())?));
+                let mut made = made.map_err(|error| failed(&error))?;
+                made.salvaged.etcd_error = other.err().map(|error| error.to_string());
+                made
+            }
+        };
+
         let copy = made.file.try_clone().map_err(|error| failed(&error))?;
         let found = tokio::task::block_in_place(|| inspect(copy, WantedDigests::Both));
         let found = found.map_err(|damage| unreadable(&path, damage))?;
@@ -59,7 +74,7 @@ impl BackupStore {
         let mut manifest = Manifest {
             step: wanted.step.clone(),
             source: source(wanted, &made),
-            salvaged: Some(Box::new(made.salvaged)),
+            salvaged: (!is_exact || !made.salvaged.is_complete()).then(|| Box::new(made.salvaged)),
             ..self.new_manifest(&wanted.name, How::Cold, wanted.run.as_ref(), (SNAPSHOT, found))
         };
         tokio::task::block_in_place(|| self.store((&made.file, draft.dir(), &[]), &mut manifest, what, watch))?;

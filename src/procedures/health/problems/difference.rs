@@ -178,7 +178,8 @@ fn difference(found: &Comparison) -> (String, Hint) {
     let restore = etcdops("recover").arg("--from-copy").args(more.first());
     (
         format!("{text} The majority lacks keys that the minority has."),
-        Hint::text("Back up the minority first. It may have the only copy of these keys.")
+        Hint::text("Stop and back up the minority first. It may have the only copy of these keys.")
+            .line(each(&etcdops("stop"), &more))
             .line(each(&cold_backup, more))
             .line(Hint::when("To keep the data of the minority", restore))
             .line(Hint::when("To keep the data of the majority instead", replace)),

@@ -1,14 +1,13 @@
-//! Decides whether one member, backup or data directory certainly has all Raft entries of another.
+//! Compares the Raft positions of members, backups and data directories.
+//!
+//! Users, leases and v2 data have no revisions, so equal keys are not enough to delete a data directory.
 
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberState, Observed};
 use crate::etcd_files::Manifest;
 use crate::etcd_files::wal::Position;
+use crate::op::data_dir::{MIN_COMMON_VOTERS, is_one_store};
 use crate::op::host::OldDataDir;
-
-/// This many common voters rule out a `--force-new-cluster` in between. That keeps only one voter, and then reuses
-/// indexes for different entries under the same cluster ID.
-const MIN_COMMON_VOTERS: usize = 2;
 
 /// The entries of a member, a backup or a data directory.
 pub(super) struct History {
@@ -18,6 +17,8 @@ pub(super) struct History {
     last: Position,
     /// An index that the store has applied, and its revision there.
     store: (u64, u64),
+    /// Its WAL has requests that its store lacks.
+    has_unapplied: bool,
     members: Vec<Id>,
     /// The run that put older data back in its place. If etcd had begun again without its data, both have the same IDs.
     ended_by: Option<String>,
@@ -32,6 +33,7 @@ impl History {
             member: held.member,
             last: Position { term: held.last_term, index: held.last_index },
             store: (held.consistent_index, held.revision.max(1)),
+            has_unapplied: held.unapplied > 0,
             members: held.voters.clone(),
             ended_by: data_dir.run.clone().filter(|_| data_dir.is_superseded),
         })
@@ -45,6 +47,7 @@ impl History {
             member: None,
             last: Position { term: state.raft_term?, index },
             store: (index, state.revision?),
+            has_unapplied: false,
             members: members.map(|member| member.id).collect(),
             ended_by: None,
         })
@@ -60,6 +63,7 @@ impl History {
             member: manifest.source.member_id,
             last: content.log_end.unwrap_or(applied),
             store: (content.applied_index, content.store_revision()),
+            has_unapplied: false,
             members: content.members.iter().map(|member| member.id).collect(),
             ended_by: None,
         })
@@ -67,11 +71,11 @@ impl History {
 
     /// Whether both are the same data of one member.
     pub(super) fn is_same(&self, other: &Self) -> bool {
-        let place = |history: &Self| (history.cluster, history.member, history.last, history.store);
-        self.member.is_some() && place(self) == place(other)
+        let place = |history: &Self| (history.cluster, history.member, history.store);
+        self.member.is_some() && place(self) == place(other) && (self.last == other.last || !other.has_unapplied)
     }
 
-    /// Whether this surely has every committed entry of the other one. In doubt it has not.
+    /// Whether this has every committed entry of the other one, provided that both have the same history.
     pub(super) fn includes(&self, other: &Self) -> bool {
         let common = other.members.iter().filter(|id| self.members.contains(id)).count();
         // A longer log is not enough: a leader that is cut off keeps writing entries in a lower term, and they are never committed.
@@ -81,11 +85,4 @@ impl History {
             && reaches
             && is_one_store(self.store, other.store)
     }
-}
-
-/// Whether a store can come from one of these states to the other: an entry raises the revision by one at most. With the settings of the old
-/// cluster, a restore by hand gives the new one the same IDs; its log begins again, and its revision does not.
-fn is_one_store(one: (u64, u64), other: (u64, u64)) -> bool {
-    let (earlier, later) = (one.min(other), one.max(other));
-    later.1.checked_sub(earlier.1).is_some_and(|writes| writes <= later.0 - earlier.0)
 }

@@ -7,7 +7,7 @@ use crate::cluster::member::Id;
 use crate::cluster::observed::MemberState;
 use crate::etcd_files::manifest::tests::sample;
 use crate::etcd_files::wal::Position;
-use crate::etcd_files::{BackupContent, BackupSource, Extracted, Form, StoredBackup};
+use crate::etcd_files::{BackupContent, BackupSource, Extracted, Form, Manifest, StoredBackup};
 use crate::observe::sample::member;
 
 const OLD: Id = Id(0xa);
@@ -81,7 +81,7 @@ fn backup_list(manifest: Manifest) -> BackupList {
 }
 
 fn removable_paths(found: &[OldDataOnHost], observed: &Observed, backup_list: &BackupList) -> Vec<String> {
-    let fates = decide(found, observed, backup_list);
+    let fates = decide(found, Covers::new(observed, backup_list), observed, backup_list);
     fates.into_iter().filter(|fate| fate.is_removable).map(|fate| fate.data_dir.path).collect()
 }
 
@@ -247,4 +247,19 @@ fn what_is_in_use_or_cannot_be_read_stays_and_a_log_goes_with_its_data() {
     let found = [on("etcd-1", data_dirs)];
     let going = removable_paths(&found, &serving(OLD, 50), &BackupList::default());
     assert_eq!(going, ["/data.etcdops-1.old", "/srv/.etcdops-x", "/wal.etcdops-1.old"]);
+}
+
+#[test]
+fn raft_positions_alone_do_not_allow_a_deletion_without_a_backup() {
+    let decide_one = |data_dir, store: &BackupList| {
+        let observed = serving(OLD, 9000);
+        let decision =
+            decide(&[on("etcd-1", vec![data_dir])], Covers::new(&observed, store), &observed, store).remove(0);
+        (decision.is_removable, decision.needs_backup)
+    };
+    let old = old_data_dir("/a.old", OLD, 50);
+
+    assert_eq!(decide_one(old.clone(), &BackupList::default()), (true, true));
+    assert_eq!(decide_one(old.clone(), &backup_list(backup(OLD, 49))), (true, false));
+    assert_eq!(decide_one(with(old, |held| held.v2_data = true), &BackupList::default()), (false, false));
 }

@@ -7,7 +7,9 @@ use jiff::Timestamp;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::LastKnownState;
+use crate::etcd_files::leased::Leased;
 use crate::etcd_files::{BackupList, Lineage, StoredBackup};
+use crate::op::DataDirState;
 use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 
 /// How a backup relates to the present cluster.
@@ -15,8 +17,8 @@ use crate::procedures::backup::choice::{ClusterIdentity, doubt};
 pub enum BackupStanding {
     /// It is the newest backup of the present cluster.
     Current,
-    /// It was taken before the cluster was bootstrapped again under the same ID. Its revision does not count as seen, because the operator may
-    /// have accepted that loss.
+    /// It was taken before the cluster was bootstrapped again or rolled back under the same ID. Its revision does not count as seen, because the
+    /// operator may have accepted that loss.
     Earlier,
     /// It is an older backup, is from before a restore, or may belong to another cluster.
     Other,
@@ -28,24 +30,69 @@ pub struct BackupRevision {
     pub cluster: Option<Id>,
     pub revision: u64,
     pub standing: BackupStanding,
-    /// The raft index from which a WAL can be replayed onto it.
-    pub replay_index: Option<u64>,
+    /// Set if a WAL can be replayed onto it.
+    pub base: Option<BackupBase>,
+}
+
+/// What the preview of a replay needs to know about a backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BackupBase {
+    index: u64,
+    size: u64,
+    has_auth: bool,
+    has_kubernetes: bool,
+    has_leases: bool,
 }
 
 impl BackupRevision {
     /// A backup that is not among the candidates.
-    pub fn other(backup: &StoredBackup) -> Self {
+    pub fn other(backup: &StoredBackup, known: &LastKnownState) -> Self {
+        let manifest = &backup.manifest;
+        let revision = manifest.content.store_revision();
+        let is_abandoned =
+            known.accepted.is_some_and(|state| state.abandons(manifest.source.cluster_id, manifest.taken, revision));
+
         Self {
-            cluster: backup.manifest.source.cluster_id,
-            revision: backup.manifest.content.store_revision(),
-            standing: BackupStanding::Other,
-            replay_index: backup.manifest.replay_index(),
+            cluster: manifest.source.cluster_id,
+            revision,
+            standing: if is_abandoned { BackupStanding::Earlier } else { BackupStanding::Other },
+            base: manifest.replay_index().map(|index| BackupBase {
+                index,
+                size: manifest.content.database_size,
+                has_auth: manifest.content.auth,
+                has_kubernetes: manifest.client_data().kubernetes,
+                has_leases: manifest.client_data().leased,
+            }),
         }
     }
 
-    pub(super) fn newest_of_each_cluster(store: &BackupList, now: Timestamp) -> Vec<Self> {
+    /// If no WAL can be replayed onto the newest, such as the result of a replay, this includes the last one that allows it.
+    pub(super) fn newest_of_each_cluster(store: &BackupList, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
         let ids: BTreeSet<Id> = store.backups.iter().filter_map(|backup| backup.manifest.source.cluster_id).collect();
-        ids.into_iter().filter_map(|id| store.newest_of_any_form(Some(id), now)).map(Self::other).collect()
+        let newest = ids.into_iter().filter_map(|id| store.newest_of_any_form(Some(id), now));
+
+        let mut found = Vec::new();
+        for newest in newest.map(|backup| Self::other(backup, known)) {
+            found.push(newest);
+            if newest.base.is_none() {
+                found.extend(store.backups.iter().map(|backup| Self::other(backup, known)).find(|earlier| {
+                    earlier.base.is_some() && earlier.cluster == newest.cluster && earlier.revision <= newest.revision
+                }));
+            }
+        }
+        found
+    }
+
+    pub(super) fn to_replay_base(self) -> Option<DataDirState> {
+        let base = self.base?;
+        Some(DataDirState {
+            consistent_index: base.index,
+            db_size: base.size,
+            auth_enabled: base.has_auth,
+            kubernetes: base.has_kubernetes,
+            leased: Leased { unread: base.has_leases, ..Leased::default() },
+            ..DataDirState::from_database(self.cluster, self.revision, Vec::new())
+        })
     }
 }
 
@@ -55,7 +102,7 @@ pub struct BackupCandidate<'a> {
     pub kept: &'a StoredBackup,
     /// Why it may belong to another cluster.
     pub doubt: Option<String>,
-    pub standing: BackupStanding,
+    revision: BackupRevision,
 }
 
 impl<'a> BackupCandidate<'a> {
@@ -77,14 +124,18 @@ impl<'a> BackupCandidate<'a> {
         let candidate = |kept: &'a StoredBackup| {
             // The revision of a backup from before a restore says nothing about the present cluster.
             let is_present = doubt(&kept.manifest, cluster, ClusterIdentity { lineage: None, ..identity }).is_none();
-            let standing = if is_present { BackupStanding::Current } else { BackupStanding::Other };
-            let standing = if earlier == Some(kept) { BackupStanding::Earlier } else { standing };
-            Self { kept, doubt: doubt(&kept.manifest, cluster, identity), standing }
+            let mut revision = BackupRevision::other(kept, known);
+            if earlier == Some(kept) {
+                revision.standing = BackupStanding::Earlier;
+            } else if is_present && revision.standing == BackupStanding::Other {
+                revision.standing = BackupStanding::Current;
+            }
+            Self { kept, doubt: doubt(&kept.manifest, cluster, identity), revision }
         };
         [store.newest_v2(&lineage, now), newest, earlier].into_iter().flatten().map(candidate).collect()
     }
 
     pub fn revision(&self) -> BackupRevision {
-        BackupRevision { standing: self.standing, ..BackupRevision::other(self.kept) }
+        self.revision
     }
 }

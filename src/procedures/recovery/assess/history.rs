@@ -7,8 +7,9 @@ use jiff::Timestamp;
 use super::backups::{BackupCandidate, BackupRevision, BackupStanding};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::LastKnownState;
+use crate::cluster::observed::{AcceptedState, LastKnownState};
 use crate::etcd_files::BackupList;
+use crate::op::data_dir::SetAsideData;
 
 /// The last observed state of a cluster, and its backups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +22,7 @@ pub struct History {
     pub(super) backups: Vec<BackupRevision>,
     /// The hosts that runs have left behind, with their members at that time.
     pub(super) retired: BTreeMap<String, Vec<Id>>,
+    accepted: Option<AcceptedState>,
 }
 
 impl History {
@@ -30,6 +32,7 @@ impl History {
             last_cluster: known.cluster_id,
             last_revision: known.revision,
             retired: known.placement.retired.clone(),
+            accepted: known.accepted,
             ..Self::default()
         }
     }
@@ -37,7 +40,7 @@ impl History {
     /// Uses the last observed state and the backup store.
     pub fn with_store(cluster: &ClusterConfig, known: &LastKnownState, store: &BackupList, now: Timestamp) -> Self {
         let candidates = BackupCandidate::all(store, cluster, known, now);
-        let others = BackupRevision::newest_of_each_cluster(store, now);
+        let others = BackupRevision::newest_of_each_cluster(store, known, now);
         Self::of(known).with_backups(candidates.iter().map(BackupCandidate::revision).chain(others))
     }
 
@@ -57,6 +60,12 @@ impl History {
     pub(super) fn current_revision(&self) -> u64 {
         let current = self.backups.iter().filter(|backup| backup.standing == BackupStanding::Current);
         current.map(|backup| backup.revision).fold(self.reached, u64::max)
+    }
+
+    /// Whether the operator has given up the writes of this directory.
+    pub(super) fn has_abandoned(&self, old: &SetAsideData) -> bool {
+        let modified = Timestamp::from_second(old.modified).unwrap_or(Timestamp::MAX);
+        self.accepted.is_some_and(|state| state.abandons(old.cluster, modified, old.revision))
     }
 
     /// The revision of the newest backup with this cluster ID.

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::Id;
-use crate::cluster::model::quorum_size;
 use crate::cluster::observed::Observed;
 use crate::etcd_files::wal::Position;
 use crate::op::DataDirState;
@@ -96,9 +95,8 @@ impl DataMark {
 impl LossLimit {
     /// Marks these hosts, each with its data if that is readable. `if_serving` applies to members of a serving cluster.
     pub fn of(data_dirs: &[(&str, Option<&DataDirState>)], observed: &Observed, if_serving: UpTo) -> Self {
-        let is_hidden = serves_behind_login(data_dirs.iter().filter_map(|(_, data_dir)| *data_dir));
         let mark = |&(host, data_dir): &(&str, Option<&DataDirState>)| {
-            let up_to = if is_hidden || is_in_serving_cluster(host, observed) { if_serving } else { UpTo::LastEntry };
+            let up_to = if is_in_serving_cluster(host, observed) { if_serving } else { UpTo::LastEntry };
             (host.to_owned(), DataMark { up_to, ..data_dir.map(DataMark::of).unwrap_or_default() })
         };
         Self(data_dirs.iter().map(mark).collect())
@@ -106,6 +104,12 @@ impl LossLimit {
 
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// The hosts whose writes the run does not check.
+    pub fn list_unlimited_hosts(&self) -> Vec<&String> {
+        let unlimited = self.0.iter().filter(|(_, mark)| mark.up_to == UpTo::Stop && mark.cluster.is_some());
+        unlimited.map(|(host, _)| host).collect()
     }
 
     /// What a later plan gives up beyond this limit.
@@ -120,18 +124,10 @@ impl LossLimit {
 
 /// Whether the member on this host receives new writes, now or as soon as it runs.
 pub fn is_in_serving_cluster(host: &str, observed: &Observed) -> bool {
-    let has_quorum = observed.quorum_verified || observed.model().has_quorum();
-    has_quorum && observed.on_host(host).is_some_and(|row| row.member.is_some())
+    // Without a valid login, `/health` confirms the quorum, but no member list says who belongs to it.
+    let is_member = !observed.member_list_known || observed.on_host(host).is_some_and(|row| row.member.is_some());
+    observed.is_serving() && is_member
         || observed.sides.iter().any(|side| side.places.iter().any(|place| place == host))
-}
-
-/// Without a valid login the quorum cannot be seen, but members that run with authentication may serve other clients.
-pub fn serves_behind_login<'c>(data_dirs: impl Iterator<Item = &'c DataDirState>) -> bool {
-    let sizes: Vec<usize> = data_dirs
-        .filter(|data_dir| data_dir.running && data_dir.auth_enabled)
-        .map(|data_dir| data_dir.voters.len())
-        .collect();
-    sizes.iter().max().is_some_and(|voters| sizes.len() >= quorum_size(*voters))
 }
 
 #[cfg(test)]

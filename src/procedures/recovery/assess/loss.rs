@@ -24,6 +24,8 @@ pub enum OtherLoss {
     OnEmptyHosts(Vec<String>),
     /// Part of the survivor's database was not read, and may be damaged.
     UnverifiedPages,
+    /// etcdops replays the WAL itself, unless this machine has a suitable etcd.
+    EstimatedReplay,
     /// Pages that no host can read.
     UnreadablePages,
     /// These hosts were not read, and may have intact data.
@@ -34,6 +36,10 @@ pub enum OtherLoss {
     SinceRollback(Vec<String>),
     /// Writes of another history on these hosts. No record shows which history counts.
     OtherHistory(Vec<String>),
+    /// Nothing shows whether the kept data has all writes of these hosts.
+    NotCompared(Vec<String>),
+    /// The same, but the recovery saves their data as a backup.
+    SavedUncompared(Vec<String>),
     /// Somebody has taken these hosts back to an earlier state, and the recovery reverts that.
     StepBack(Vec<String>),
     /// Writes on these hosts that a recorded recovery has already given up.
@@ -56,7 +62,14 @@ pub enum OtherLoss {
 
 impl OtherLoss {
     pub fn is_history(&self) -> bool {
-        matches!(self, Self::OtherHistory(_) | Self::StepBack(_) | Self::Superseded(_))
+        matches!(
+            self,
+            Self::OtherHistory(_)
+                | Self::NotCompared(_)
+                | Self::SavedUncompared(_)
+                | Self::StepBack(_)
+                | Self::Superseded(_)
+        )
     }
 }
 
@@ -67,7 +80,7 @@ pub enum BackupGap {
     Unknown,
     /// [`Loss::revisions`] counts the known ones.
     Counted,
-    /// The cluster was bootstrapped again after the backup, so all its present data is replaced.
+    /// The cluster was bootstrapped again or rolled back after the backup, so all its present data is replaced.
     AllData,
 }
 
@@ -106,9 +119,12 @@ impl Loss {
 
     /// The key that orders losses from the smallest. What is known to be lost counts before what may be lost.
     pub fn size(&self) -> (u64, bool) {
-        // Every option loses what an earlier recovery has given up.
-        let is_uncertain =
-            self.entries > 0 || self.other.iter().any(|other| !matches!(other, OtherLoss::Superseded(_)));
+        // Every option loses what an earlier recovery has given up, and saved data is not lost.
+        let is_uncertain = self.entries > 0
+            || self
+                .other
+                .iter()
+                .any(|other| !matches!(other, OtherLoss::Superseded(_) | OtherLoss::SavedUncompared(_)));
         (self.revisions, is_uncertain)
     }
 }

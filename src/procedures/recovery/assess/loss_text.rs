@@ -26,13 +26,19 @@ impl Loss {
 
     /// The warnings that go with the summary.
     pub fn warnings(&self) -> Vec<String> {
-        let warning = |other: &OtherLoss| match other {
+        let warning = |other: &OtherLoss| {
+            match other {
             // A disk that is mounted later would hide the recovered data.
             OtherLoss::OnEmptyHosts(hosts) => {
                 Some(format!("No data was found on {}. Check for unmounted disks.", list(hosts)))
             }
+            OtherLoss::EstimatedReplay => Some(
+                "An exact replay of the WAL needs an etcd binary of the cluster's version, on a host or on this machine. \
+                 Otherwise etcdops estimates the result, and key history is not kept.".to_owned(),
+            ),
             OtherLoss::IncompleteBackup(what) => Some(format!("Check the backup: {what}.")),
             _ => None,
+        }
         };
         self.other.iter().filter_map(warning).collect()
     }
@@ -77,6 +83,7 @@ impl Loss {
             OtherLoss::InDamagedDataDir { host, entries } => {
                 format!("{} in the corrupt data on {host}", format_count(*entries, "log entry", "log entries"))
             }
+            OtherLoss::EstimatedReplay => "possibly writes that are only in the WAL".to_owned(),
             OtherLoss::UnreadablePages => "keys on pages that no host can read (counted before the restore)".to_owned(),
             OtherLoss::OnUnreachableHosts(hosts) => format!("any intact data on {} (unreachable)", list(hosts)),
             OtherLoss::SinceBootstrap { revisions } => {
@@ -87,6 +94,12 @@ impl Loss {
             }
             OtherLoss::SinceRollback(hosts) => format!("any writes to {} since they lost data", list(hosts)),
             OtherLoss::OtherHistory(hosts) => format!("the writes of another history on {}", list(hosts)),
+            OtherLoss::NotCompared(hosts) => {
+                format!("any writes that exist only on {} (cannot be compared)", list(hosts))
+            }
+            OtherLoss::SavedUncompared(hosts) => {
+                format!("any writes that exist only on {} (saved as a backup)", list(hosts))
+            }
             OtherLoss::StepBack(hosts) => format!("the earlier state that was restored on {}", list(hosts)),
             OtherLoss::Superseded(hosts) => format!("writes from before the last recovery on {}", list(hosts)),
             OtherLoss::UnlessInWal { stored } => format!("any writes after revision {stored} that the old WAL lacks"),
@@ -97,9 +110,11 @@ impl Loss {
                 )
             }
             OtherLoss::SinceBackup { age, gap } => match gap {
-                BackupGap::AllData => format!("all writes since the cluster restarted empty (the backup is {age} old)"),
+                BackupGap::AllData => {
+                    format!("all writes since the cluster restarted empty or was rolled back (the backup is {age} old)")
+                }
                 BackupGap::Unknown => format!("writes since the backup taken {age} ago"),
-                BackupGap::Counted if self.revisions == 0 && self.needs_choice() => {
+                BackupGap::Counted if self.revisions == 0 && self.other.iter().any(OtherLoss::is_history) => {
                     format!("writes since the backup taken {age} ago")
                 }
                 BackupGap::Counted if self.revisions == 0 => {

@@ -25,7 +25,7 @@ pub use self::backups::{BackupCandidate, BackupRevision, BackupStanding};
 pub use self::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread};
 pub use self::history::History;
 pub use self::host_fault::{Basis, HostFault};
-pub use self::limit::{DataMark, LossLimit, UpTo, is_in_serving_cluster, serves_behind_login};
+pub use self::limit::{DataMark, LossLimit, UpTo, is_in_serving_cluster};
 pub use self::loss::{BackupGap, Loss, OtherLoss};
 pub use self::replay::{ReplayBase, Restorable};
 pub use self::restore::{RestoreReason, RestoredBackup, RevisionsLost};
@@ -38,6 +38,7 @@ pub use crate::op::data_dir::MIN_BUMP;
 
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
+use crate::etcd_files::key_sample::KeySample;
 use crate::op::data_dir::DataDirState;
 use crate::op::{self, CallError, Observations, Query, QueryResult};
 
@@ -87,6 +88,21 @@ impl<'a> Assessment<'a> {
         history: History,
     ) -> Self {
         Self::new(cluster, hosts.iter().map(|host| (host.as_str(), read_data_dir(observations, host))), history)
+            .with_lookups(observations)
+    }
+
+    /// Adds the samples that make the data directories comparable with each other.
+    #[must_use]
+    pub fn with_lookups(mut self, observations: &Observations) -> Self {
+        for at in 0..self.hosts.len() {
+            let (host, Ok(data_dir)) = &self.hosts[at] else { continue };
+            let others = self.data_dirs().read.into_iter().map(|(_, other)| other);
+            let samples = look_up(observations, host, data_dir, others.chain(self.superseded().map(|(_, old)| old)));
+            if let (_, Ok(data_dir)) = &mut self.hosts[at] {
+                data_dir.samples.extend_from_slice(samples);
+            }
+        }
+        self
     }
 
     /// All data directories. Discounted and superseded ones appear to have no data.
@@ -141,7 +157,10 @@ impl<'a> Assessment<'a> {
         };
         let in_place =
             data_dirs.read.iter().filter(|(_, data_dir)| !is_left_out(data_dir)).map(|(_, data_dir)| data_dir.revision);
-        let set_aside = data_dirs.old_data().filter(|old| !self.is_superseded(old.cluster)).map(|old| old.revision);
+        let set_aside = data_dirs
+            .old_data()
+            .filter(|old| !self.is_superseded(old.cluster) && !self.history.has_abandoned(old))
+            .map(|old| old.revision);
         in_place.chain(set_aside).fold(self.recorded_revision(), u64::max)
     }
 
@@ -160,7 +179,10 @@ impl<'a> Assessment<'a> {
             .iter()
             .filter(|(_, data_dir)| data_dir.cluster == cluster)
             .map(|(_, data_dir)| data_dir.revision);
-        let set_aside = data_dirs.old_data().filter(|old| old.cluster == cluster).map(|old| old.revision);
+        let set_aside = data_dirs
+            .old_data()
+            .filter(|old| old.cluster == cluster && !self.history.has_abandoned(old))
+            .map(|old| old.revision);
         in_place.chain(set_aside).fold(self.history.backup_revision(id), u64::max)
     }
 
@@ -190,6 +212,17 @@ pub fn read_data_dir<'a>(observations: &'a Observations, host: &str) -> QueryRes
     observations
         .peek(&Query::on_host(host, op::VerifyDataDir))
         .map_or_else(|| observations.query_host(host, op::ReadDataDir), Ok)
+}
+
+/// The samples that `data_dir` needs to be compared with older data. After a failed lookup, that comparison gives no proof.
+pub fn look_up<'o, 'd>(
+    observations: &'o Observations,
+    host: &str,
+    data_dir: &DataDirState,
+    others: impl IntoIterator<Item = &'d DataDirState>,
+) -> &'o [KeySample] {
+    let samples = data_dir.plan_lookup(others).and_then(|lookup| observations.query_host(host, lookup).ok());
+    samples.map_or(&[], Vec::as_slice)
 }
 
 fn to_strings(hosts: &[&str]) -> Vec<String> {

@@ -1,6 +1,7 @@
 //! Chooses the database onto which a WAL is replayed. The backup store compares their writes before it does so.
 
 use super::{Assessment, BackupStanding};
+use crate::cluster::version::Version;
 use crate::op::data_dir::DataDirState;
 
 /// The database from which a restore of one host's data starts.
@@ -55,18 +56,19 @@ impl Assessment<'_> {
 
     fn replay_onto_other(&self, data_dir: &DataDirState) -> Option<Restorable> {
         let span = data_dir.wal_span.as_ref()?;
-        let database = |consistent_index, revision| DataDirState { consistent_index, revision, ..data_dir.clone() };
         let backups = self
             .history
             .backups
             .iter()
             .filter(|backup| backup.cluster == data_dir.cluster && backup.standing != BackupStanding::Earlier);
-        let backups =
-            backups.filter_map(|backup| Some((ReplayBase::Backup, database(backup.replay_index?, backup.revision))));
+        let backups = backups.filter_map(|backup| Some((ReplayBase::Backup, backup.to_replay_base()?)));
         let peers = self.databases_related_to(data_dir);
         let hosts = peers.iter().map(|(host, other)| (ReplayBase::Host((*host).to_owned()), (*other).clone()));
         // Of equal ones the last is chosen, and a backup needs no other host.
-        let bases = hosts.chain(backups).chain([(ReplayBase::Empty, database(0, 1))]);
+        let bases = hosts.chain(backups).chain([(
+            ReplayBase::Empty,
+            DataDirState { revision: 1, db_size: data_dir.db_size, ..DataDirState::default() },
+        )]);
         let bases = bases.filter(|(_, base)| base.alarms.is_empty() && data_dir.wal_continues(base.consistent_index));
         let (base, database) = bases.max_by_key(|(_, base)| base.consistent_index)?;
         let mut lists = [data_dir, &database].into_iter().chain(peers.iter().map(|(_, other)| *other));
@@ -80,10 +82,22 @@ impl Assessment<'_> {
             auth_enabled: database.auth_enabled,
             kubernetes: database.kubernetes,
             leased: database.leased.clone(),
-            recent_writes: database.recent_writes.clone(),
+            samples: database.samples.clone(),
             ..data_dir.clone()
         };
         Some(Restorable { base, data })
+    }
+
+    /// The hosts whose etcd binary can apply the WAL of this data directory, its own host first.
+    pub fn list_etcd_hosts(&self, data_dir: &DataDirState) -> Vec<String> {
+        let mut hosts = self.data_dirs().read;
+        hosts.retain(|(_, other)| {
+            let is_same_series =
+                data_dir.version.is_none_or(|own| other.version.map(Version::series) == Some(own.series()));
+            other.has_etcd_binary && is_same_series
+        });
+        hosts.sort_by_key(|(_, other)| other.member != data_dir.member);
+        hosts.into_iter().map(|(host, _)| host.to_owned()).collect()
     }
 
     /// The intact databases that nothing shows to be of another history.

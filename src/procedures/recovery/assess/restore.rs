@@ -65,11 +65,6 @@ impl Assessment<'_> {
         Loss { revisions, entries: 0, other }
     }
 
-    /// Whether a host has keys that the revision of a backup seems to include. Only the writes can confirm that.
-    pub fn has_data_up_to(&self, revision: u64) -> bool {
-        self.data_dirs().read.iter().any(|(_, data_dir)| (2..=revision).contains(&data_dir.revision))
-    }
-
     /// The revisions that are lost if this backup is restored.
     pub fn revisions_lost_by(&self, backup: BackupRevision) -> RevisionsLost {
         let highest = self.highest_revision_for(backup.cluster);
@@ -171,10 +166,14 @@ impl Assessment<'_> {
     pub fn restore_loss(&self, data_dir: &DataDirState) -> Loss {
         let kept = self.restorable_revision(data_dir).or(data_dir.store_revision()).unwrap_or_default();
         let restorable = self.restorable(data_dir);
-        let dropped = if restorable.as_ref().is_some_and(Restorable::replays_wal) { 0 } else { data_dir.unapplied };
+        let replays_wal = restorable.as_ref().is_some_and(Restorable::replays_wal);
+        let dropped = if replays_wal { 0 } else { data_dir.unapplied };
         let data_dir = restorable.as_ref().map_or(data_dir, |restorable| &restorable.data);
         let revisions = self.highest_revision_for(data_dir.cluster).saturating_sub(kept);
-        let other = [self.lost_with_other_voters(data_dir), self.lost_histories(data_dir, |_, _| true)].concat();
+        let mut other = [self.lost_with_other_voters(data_dir), self.lost_histories(data_dir, |_, _| true)].concat();
+        if replays_wal && self.list_etcd_hosts(data_dir).is_empty() {
+            other.push(OtherLoss::EstimatedReplay);
+        }
         // Entries that are known to have become revisions are counted only once.
         Loss { revisions, entries: dropped.saturating_sub(revisions), other }
     }

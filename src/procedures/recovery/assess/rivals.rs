@@ -6,7 +6,7 @@ use super::text::{Explanation, dead_flags, list};
 use super::{Assessment, OtherLoss};
 use crate::base::quote::quote;
 use crate::cluster::model::quorum_size;
-use crate::op::data_dir::{DataDirState, Relation};
+use crate::op::data_dir::{DataDirState, Proof, Relation};
 
 /// The data directories of one history.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,6 +37,19 @@ impl Rival {
     pub(super) fn loss(self) -> OtherLoss {
         if self.has_own_writes { OtherLoss::OtherHistory(self.hosts) } else { OtherLoss::StepBack(self.hosts) }
     }
+}
+
+/// What it means to replace a data directory with the kept data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Replacement {
+    Lossless(Proof),
+    /// [`super::Loss::revisions`] counts them.
+    LosesRevisions,
+    /// It is unreadable, or looks like a member that has fallen behind. The plan must name it.
+    Unverified,
+    /// Only the operator may decide this.
+    EndsHistory,
+    RevertsStepBack,
 }
 
 /// Asks the operator to choose. Each option is the label of a history and the command that keeps it.
@@ -100,19 +113,44 @@ impl<'a> Assessment<'a> {
         data_dirs.sort_by_key(|(_, data_dir)| Reverse(data_dir.revision));
         let mut rivals: Vec<(Rival, &DataDirState)> = Vec::new();
         for (host, data_dir) in data_dirs {
-            let is_deliberate = data_dir.restored || data_dir.has_removed(kept);
-            let has_own_writes = match data_dir.relation_to(kept) {
-                Relation::Diverged => true,
-                Relation::Unknown if self.is_in_quorum_behind(data_dir, kept) => true,
-                Relation::Contained if is_deliberate && self.is_in_quorum_behind(data_dir, kept) => false,
-                _ => continue,
+            let has_own_writes = match self.judge_replacement(data_dir, kept) {
+                Replacement::EndsHistory => true,
+                Replacement::RevertsStepBack => false,
+                Replacement::Lossless(_) | Replacement::LosesRevisions | Replacement::Unverified => continue,
             };
-            match rivals.iter_mut().find(|(_, newest)| data_dir.relation_to(newest) != Relation::Diverged) {
+            match rivals.iter_mut().find(|(_, newest)| data_dir.relation_to(newest).proof().is_some()) {
                 Some((rival, _)) => rival.hosts.push(host.to_owned()),
                 None => rivals.push((Rival { has_own_writes, ..Rival::on(host, data_dir) }, data_dir)),
             }
         }
         rivals.into_iter().map(|(rival, _)| rival).collect()
+    }
+
+    fn judge_replacement(&self, data_dir: &DataDirState, kept: &DataDirState) -> Replacement {
+        let is_rolled_back = self.is_in_quorum_behind(data_dir, kept);
+        let is_deliberate = data_dir.restored || data_dir.has_removed(kept);
+        match data_dir.relation_to(kept) {
+            Relation::Contained(proof) if data_dir.revision <= 1 || !is_rolled_back => Replacement::Lossless(proof),
+            Relation::Contained(proof) if proof.assumes_lagging_member() => Replacement::EndsHistory,
+            Relation::Contained(_) if is_deliberate => Replacement::RevertsStepBack,
+            Relation::Contained(proof) => Replacement::Lossless(proof),
+            Relation::Ahead => Replacement::LosesRevisions,
+            Relation::Unknown if data_dir.revision <= 1 => Replacement::Unverified,
+            Relation::Unknown if data_dir.may_be_peer_of(kept) && !is_rolled_back => Replacement::Unverified,
+            Relation::Unknown | Relation::Diverged => Replacement::EndsHistory,
+        }
+    }
+
+    /// The possible loss on those hosts that are no rivals, but whose data could not be compared with `kept`.
+    pub fn unverified_loss(
+        &self,
+        kept: &DataDirState,
+        counts: impl Fn(&str, &DataDirState) -> bool,
+    ) -> Option<OtherLoss> {
+        let hosts = self.data_dirs().hosts(|host, data_dir| {
+            counts(host, data_dir) && self.judge_replacement(data_dir, kept) == Replacement::Unverified
+        });
+        (!hosts.is_empty()).then(|| OtherLoss::NotCompared(super::to_strings(&hosts)))
     }
 
     /// The refusal to choose the data on this host for the operator, if it has rivals.
@@ -127,10 +165,13 @@ impl<'a> Assessment<'a> {
         kept: &DataDirState,
         counts: impl Fn(&str, &DataDirState) -> bool,
     ) -> Vec<OtherLoss> {
-        let old = self.superseded().filter(|(_, data_dir)| data_dir.may_have_own_writes(kept));
+        let old = self.superseded().filter(|(_, data_dir)| data_dir.relation_to(kept).proof().is_none());
         let old: Vec<String> = old.map(|(host, _)| host.to_owned()).collect();
-        let rivals = self.rivals_among(kept, counts).into_iter().map(Rival::loss);
-        rivals.chain((!old.is_empty()).then_some(OtherLoss::Superseded(old))).collect()
+        let rivals = self.rivals_among(kept, &counts).into_iter().map(Rival::loss);
+        rivals
+            .chain(self.unverified_loss(kept, counts))
+            .chain((!old.is_empty()).then_some(OtherLoss::Superseded(old)))
+            .collect()
     }
 
     /// Within one history, every quorum has each committed write. A quorum that lacks some has gone back in time.

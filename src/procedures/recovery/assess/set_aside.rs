@@ -6,7 +6,7 @@ use super::loss::{Loss, OtherLoss};
 use super::{Assessment, DataDirs, to_strings};
 use crate::cluster::member::Id;
 use crate::cluster::model;
-use crate::op::data_dir::{DataDirState, Relation, SetAsideData};
+use crate::op::data_dir::{DataDirState, SetAsideData};
 
 /// Data directories of one cluster that restore its quorum if they are put back.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,10 +64,8 @@ impl Assessment<'_> {
         let restored = data_dirs.hosts(|host, data_dir| is_replaced(host) && data_dir.is_restored_by_hand());
         loss.other.extend((!restored.is_empty()).then(|| OtherLoss::StepBack(to_strings(&restored))));
         if let Some((_, newest)) = directories.iter().max_by_key(|(_, old)| old.rank()) {
-            let data = DataDirState::from_database(newest.cluster, newest.revision, newest.recent_writes.clone());
-            let is_unnamed = |host: &str, data_dir: &DataDirState| {
-                is_replaced(host) && !data_dir.is_intact() && data_dir.relation_to(&data) == Relation::Diverged
-            };
+            let data = DataDirState::from_database(newest.cluster, newest.revision, newest.samples.clone());
+            let is_unnamed = |host: &str, data_dir: &DataDirState| is_replaced(host) && !data_dir.is_intact();
             loss.other.extend(self.lost_histories(&data, is_unnamed));
         }
         loss

@@ -90,11 +90,17 @@ impl Assessment<'_> {
         let (outcome, revisions) = self
             .start_outcome(&data_dirs, &held)
             .map_or_else(|obstacle| (Err(obstacle), 0), |(quorum, revisions)| (Ok(quorum), revisions));
+        // The leader overwrites the data of a member that is behind.
+        let unverified = data_dirs.newest().and_then(|(_, newest)| {
+            self.unverified_loss(newest, |host, data_dir| {
+                runs(host, data_dir) && !data_dir.running && data_dir.last_index < newest.committed()
+            })
+        });
         Start {
             running: to_strings(&[unfenced.as_slice(), &freed].concat()),
             stopped: to_strings(&data_dirs.hosts(|host, data_dir| runs(host, data_dir) && !data_dir.running)),
             unfenced: to_strings(&freed),
-            loss: Loss { revisions, entries: 0, other: other.into_iter().collect() },
+            loss: Loss { revisions, entries: 0, other: other.into_iter().chain(unverified).collect() },
             outcome,
         }
     }

@@ -4,6 +4,7 @@ use super::*;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::observed::LastKnownState;
+use crate::etcd_files::wal::Position;
 use crate::op::data_dir::MemberRole;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -25,6 +26,7 @@ fn voter_data(number: u64, revision: u64) -> DataDirState {
         consistent_index: 50,
         last_index: 50,
         last_term: 2,
+        term_starts: vec![Position { term: 2, index: 1 }],
         revision,
         role: MemberRole::Voter,
         voters: (1..=3).map(Id).collect(),
@@ -76,9 +78,8 @@ fn a_first_key_that_is_only_in_the_log_counts() {
 #[test]
 fn blank_data_dirs_are_not_started_if_any_source_shows_keys() {
     let (cluster, data_dirs) = (cluster(), [1, 2, 3].map(|number| voter_data(number, 0)));
-    let backup = |standing| {
-        history_at(1).with_backups([BackupRevision { cluster: OURS, revision: 40, standing, replay_index: None }])
-    };
+    let backup =
+        |standing| history_at(1).with_backups([BackupRevision { cluster: OURS, revision: 40, standing, base: None }]);
     for history in [history_at(40), backup(BackupStanding::Current), History::summarized(None, 40)] {
         let start = assess(&cluster, &data_dirs, history).start();
         assert_eq!(start.running, [""; 0]);
@@ -98,7 +99,7 @@ fn the_revision_of_a_host_that_a_restore_left_out_counts_only_for_its_own_cluste
     let assessment = assess(&cluster, &data_dirs, history_at(41));
     assert_eq!(assessment.survivor().map(|(host, _)| host), Some("etcd-1"));
     assert_eq!(assessment.survivor_loss(&data_dirs[0]).revisions, 0);
-    let backup = BackupRevision { cluster: former, revision: 450, standing: BackupStanding::Other, replay_index: None };
+    let backup = BackupRevision { cluster: former, revision: 450, standing: BackupStanding::Other, base: None };
     assert_eq!(assessment.revisions_lost_by(backup).count, 50);
 
     // Without a fence the other cluster may be the newer one.

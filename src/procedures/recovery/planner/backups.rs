@@ -10,13 +10,10 @@ use crate::cluster::member::Member;
 use crate::cluster::member_lookup::restored_hosts;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::BackupList;
-use crate::observe::READ_DATA_DIR_TIMEOUT;
-use crate::observe::record::LastKnown;
-use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallTarget, DataDirState, Fault, NoProgress, Reply};
+use crate::observe::lookups::sample_backup;
+use crate::op::{DataDirState, Fault};
 use crate::procedures::recovery::assess::text::{dead_flags, list};
-use crate::procedures::recovery::assess::{
-    Assessment, BackupCandidate, BackupRevision, DataDirs, History, RestoredBackup,
-};
+use crate::procedures::recovery::assess::{Assessment, BackupCandidate, BackupRevision, DataDirs, RestoredBackup};
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::source::RestoreSource;
@@ -59,10 +56,7 @@ impl BackupFound {
                 fell: backup_list.key_loss_warning(backup),
                 lacks: backup.manifest.lacks(),
                 members: backup.manifest.content.members.clone(),
-                data: DataDirState {
-                    alarms: backup.manifest.content.alarms.clone(),
-                    ..DataDirState::from_database(revision.cluster, revision.revision, Vec::new())
-                },
+                data: DataDirState::from_backup(&backup.manifest, Vec::new()),
             }
         });
         found.collect()
@@ -138,28 +132,12 @@ impl<'a> Planner<'a> {
 }
 
 impl Findings {
-    /// Reads the last writes of each backup whose revision does not show whether it includes the data on the hosts.
-    pub async fn read_backups(
-        &self,
-        (cluster, record): (&ClusterConfig, Option<&LastKnown>),
-        store: &BackupList,
-        backups: &mut [BackupFound],
-        transport: &dyn Transport,
-    ) {
-        if self.evidence.observed.quorum_verified && self.revision_drop(cluster, record).is_none() {
-            return;
-        }
-        let assessment = self.assess(cluster, History::default());
-        for backup in backups.iter_mut().filter(|backup| assessment.has_data_up_to(backup.data.revision)) {
-            let Some(kept) = store.find(&backup.name) else { continue };
-            let call = Call {
-                to: CallTarget::BackupStore(BackupStoreOp::RecentWrites(Box::new(kept.clone()))),
-                timeout: READ_DATA_DIR_TIMEOUT,
-            };
-            if let Ok(Reply::BackupStore(BackupStoreResponse::RecentWrites(writes))) =
-                transport.perform(&call, &NoProgress).await
-            {
-                backup.data.recent_writes = writes;
+    /// Samples each backup whose revision does not show whether it includes the data on the hosts.
+    pub async fn read_backups(&self, store: &BackupList, backups: &mut [BackupFound], transport: &dyn Transport) {
+        let data_dirs: Vec<_> = self.data_dirs.iter().filter_map(|(_, data_dir)| data_dir.as_ref().ok()).collect();
+        for backup in backups {
+            if let Some(kept) = store.find(&backup.name) {
+                backup.data.samples = sample_backup(kept, &data_dirs, transport).await;
             }
         }
     }

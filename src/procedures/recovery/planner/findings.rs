@@ -12,6 +12,7 @@ use crate::cluster::observed::LastKnownState;
 use crate::cluster::runs::placement::Placement;
 use crate::host::misplaced::{Homes, Misplaced, Wrong};
 use crate::host::service::ServiceState;
+use crate::observe::lookups::sample_data_dirs;
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence, HASH_FILE_TIMEOUT, READ_DATA_DIR_TIMEOUT, observe_with_evidence};
 use crate::op::data_dir::DataDirState;
@@ -111,6 +112,9 @@ async fn survey(cluster: &ClusterConfig, dead: &[String], transport: &dyn Transp
     if !found.evidence.observed.quorum_verified {
         found.verify_sources(cluster, transport).await;
     }
+
+    let read = found.data_dirs.iter_mut().filter_map(|(host, data_dir)| Some((host.as_str(), data_dir.as_mut().ok()?)));
+    sample_data_dirs(&mut read.collect::<Vec<_>>(), transport).await;
     found
 }
 

@@ -24,12 +24,8 @@ impl Planner<'_> {
         (!fence_first.is_empty()).then(|| Sequence { fence_first, save, loss, ..Sequence::default() })
     }
 
-    /// Compares the data on every host with the data that the sequence keeps. Returns the hosts whose data it must save.
-    pub(super) fn check_histories(
-        self,
-        assessment: &Assessment<'_>,
-        sequence: &Sequence,
-    ) -> Result<Vec<String>, Impasse> {
+    /// Compares the data on every host with the data that the sequence keeps. Notes the hosts whose data it must save.
+    pub(super) fn check_histories(self, assessment: &Assessment<'_>, sequence: &mut Sequence) -> Result<(), Impasse> {
         let (observed, dead) = (&self.findings.evidence.observed, &self.goal.dead);
         let data_dirs = assessment.data_dirs();
         let serves = |host: &str| {
@@ -41,13 +37,19 @@ impl Planner<'_> {
             Some(host) => data_dirs.on(host).map(|data_dir| (host.as_str(), data_dir)),
             None => data_dirs.most_advanced(|host, data_dir| is_kept && serves(host) && data_dir.revision > 0),
         };
-        let Some(kept) = source.map(|(_, data_dir)| data_dir).or(backup.map(|backup| &backup.data)) else {
-            return Ok(Vec::new());
-        };
+        let replayed =
+            source.and_then(|(_, data_dir)| assessment.restorable(data_dir)).map(|restorable| restorable.data);
+        // Nothing is known to be in a cluster whose disks cannot be read.
+        let unread = DataDirState::default();
+        let kept = replayed.as_ref().or(source.map(|(_, data_dir)| data_dir));
+        let kept = kept.or(backup.map(|backup| &backup.data)).unwrap_or(&unread);
 
-        // A serving cluster is not replaced, so only writes that it certainly lacks are a reason to ask.
+        // A serving cluster is not replaced. Doubtful data is saved instead, unless a start would mix the histories.
+        let is_started = |host: &str| sequence.start.iter().any(|name| name == host);
         let counts = |host: &str, data_dir: &DataDirState| {
-            !is_kept || !serves(host) && data_dir.relation_to(kept) == Relation::Diverged
+            !is_kept
+                || !serves(host)
+                    && (is_started(host) && kept.has_data || data_dir.relation_to(kept) == Relation::Diverged)
         };
         let rivals = assessment.rivals_among(kept, counts);
         if !rivals.is_empty() {
@@ -67,14 +69,53 @@ impl Planner<'_> {
             return Err(Impasse::Histories(choose_history(all.iter().map(option).chain(restore))));
         }
 
-        let is_replaced = |host: &str| sequence.voters.iter().chain(&sequence.remove).any(|name| name == host);
-        let superseded = assessment.superseded().filter(|(host, data_dir)| !data_dir.fenced || is_replaced(host));
-        let removed =
-            data_dirs.read.iter().copied().filter(|(host, data_dir)| kept.has_removed(data_dir) && is_replaced(host));
-        let own =
-            superseded.chain(removed).filter(|(_, data_dir)| data_dir.has_unit && data_dir.may_have_own_writes(kept));
-        Ok(own.map(|(host, _)| host.to_owned()).collect())
+        list_unverified_data(assessment, kept, serves, sequence);
+        Ok(())
     }
+}
+
+/// Finds the hosts that lose their data without a proof that `kept` has all of it.
+fn list_unverified_data(
+    assessment: &Assessment<'_>,
+    kept: &DataDirState,
+    serves: impl Fn(&str) -> bool,
+    sequence: &mut Sequence,
+) {
+    let is_involved = |host: &str| sequence.voters.iter().chain(&sequence.remove).any(|name| name == host);
+    let superseded = assessment.superseded().filter(|(host, data_dir)| !data_dir.fenced || is_involved(host));
+    let save: Vec<String> =
+        superseded.filter(|(_, old)| needs_saving(old, kept)).map(|(host, _)| host.to_owned()).collect();
+    let mut losses = Vec::from_iter((!save.is_empty()).then(|| OtherLoss::Superseded(save.clone())));
+
+    let mut replaced = Vec::new();
+    let mut overwritten = Vec::new();
+    for &(host, data_dir) in assessment.data_dirs().read.iter().filter(|(host, _)| is_involved(host) && !serves(host)) {
+        let is_replaced = kept.has_removed(data_dir)
+            || !sequence.replaces_cluster() && sequence.join.iter().chain(&sequence.remove).any(|name| name == host);
+        if !needs_saving(data_dir, kept) {
+            continue;
+        }
+        if is_replaced {
+            replaced.push(host.to_owned());
+        } else if sequence.method.is_none() && sequence.start.iter().any(|name| name == host) {
+            overwritten.push(host.to_owned());
+        }
+    }
+    let unverified = [replaced.as_slice(), &overwritten].concat();
+    if !unverified.is_empty() {
+        losses.push(OtherLoss::SavedUncompared(unverified));
+    }
+
+    // The loss of a rebuild or a restore names these hosts already.
+    if !sequence.replaces_cluster() {
+        sequence.loss.other.extend(losses);
+    }
+    sequence.save = [save, replaced].concat();
+    sequence.overwritten = overwritten;
+}
+
+fn needs_saving(data_dir: &DataDirState, kept: &DataDirState) -> bool {
+    data_dir.has_unit && data_dir.revision > 1 && data_dir.relation_to(kept).proof().is_none()
 }
 
 /// The commands that confirm the serving history, and save and fence the others.

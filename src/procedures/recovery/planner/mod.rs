@@ -31,7 +31,7 @@ pub use self::obstacle::Obstacle;
 pub use self::revision_drop::RevisionDrop;
 pub use self::sequence::{Gap, Impasse, Sequence};
 use self::states::{Reach, Service, Situation};
-use super::assess::{Assessment, Loss, OtherLoss};
+use super::assess::{Assessment, Loss};
 pub use super::assess::{Basis, HostFault};
 use super::method::Method;
 use crate::cluster::host::ClusterConfig;
@@ -221,10 +221,7 @@ impl<'a> Planner<'a> {
             histories::check_set_aside(assessment, situation.id.or_else(|| self.record?.cluster_id), loss.as_ref())?;
         }
         let mut sequence = Sequence { loss: loss.unwrap_or_default(), ..Sequence::of(situation, method)? };
-        sequence.save = self.check_histories(assessment, &sequence)?;
-        if !sequence.replaces_cluster() && !sequence.save.is_empty() {
-            sequence.loss.other.push(OtherLoss::Superseded(sequence.save.clone()));
-        }
+        self.check_histories(assessment, &mut sequence)?;
         sequence.fence_first.extend(self.findings.empty_clusters.iter().cloned());
         sequence.is_unfinished = self.findings.has_unfinished_recovery;
         sequence.defragment =

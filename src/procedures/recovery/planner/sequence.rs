@@ -56,6 +56,8 @@ pub struct Sequence {
     pub fence_first: Vec<String>,
     /// The hosts with writes of a history that has ended. They are fenced and backed up.
     pub save: Vec<String>,
+    /// The started hosts whose data could not be compared with that of the serving cluster, which overwrites it.
+    pub overwritten: Vec<String>,
     /// The hosts on which `force-new-cluster` is left from an interrupted recovery.
     pub unforce: Vec<String>,
     /// How the cluster regains quorum. `None`: it has quorum.
@@ -159,6 +161,7 @@ impl Sequence {
             ("quorum", json!(quorum)),
             ("source", json!(source)),
             ("voters", json!(self.voters)),
+            ("overwritten", json!(self.overwritten)),
             ("save", json!(self.save)),
             ("unforce", json!(self.unforce)),
             ("overrule", json!(self.overrule)),

@@ -13,7 +13,9 @@ use crate::cluster::host::Host;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::BackupList;
+use crate::etcd_files::key_sample::tests::samples_up_to;
 use crate::etcd_files::manifest::tests::sample;
+use crate::etcd_files::wal::Position;
 use crate::observe::sample::{assert_contains, member};
 use crate::op::data_dir::MemberRole;
 use crate::op::{CallError, DataDirState, Fault};
@@ -55,6 +57,7 @@ fn member_data(number: u64, commit: u64, last: u64) -> DataDirState {
         commit,
         last_index: last,
         last_term: 2,
+        term_starts: vec![Position { term: 2, index: 1 }],
         revision: commit,
         role: MemberRole::Voter,
         voters: (1..=3).map(Id).collect(),
@@ -85,7 +88,7 @@ fn backup(revision: u64) -> BackupFound {
         name: "b1".to_owned(),
         taken: "2026-11-20T03:00:00Z".parse().unwrap(),
         age: "41 minutes".to_owned(),
-        revision: BackupRevision { cluster: None, revision, standing: BackupStanding::Current, replay_index: None },
+        revision: BackupRevision { cluster: None, revision, standing: BackupStanding::Current, base: None },
         v2: false,
         doubt: None,
         fell: None,

@@ -51,7 +51,7 @@ impl Findings {
                 cluster: data_dir.cluster,
                 revision: data_dir.revision,
                 standing: BackupStanding::Other,
-                replay_index: None,
+                base: None,
             },
             v2: false,
             doubt: foreign

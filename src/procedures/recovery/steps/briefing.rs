@@ -73,7 +73,7 @@ impl<'a> Briefing<'a> {
                 self.warn(format!("Skips the newer {backups} {} ({reason}).", names.join(", ")));
             }
         }
-        if self.remains.model.has_quorum() {
+        if self.remains.is_serving {
             self.warn(format!("{} has quorum and is serving. All its data is replaced.", cluster.name));
         }
         if backup.manifest.has_auth_disabled() {
@@ -95,6 +95,10 @@ impl<'a> Briefing<'a> {
     /// The best evidence that the data which `backup` replaces has authentication enabled.
     fn find_authentication(&self, backup: &StoredBackup, known: &LastKnownState) -> Option<String> {
         let cluster = self.context.cluster;
+        // The WAL that is still to be replayed may enable it.
+        if backup.is_forecast && self.remains.data_dirs().any(|data_dir| data_dir.wal_span.is_some()) {
+            return None;
+        }
         if self.remains.data_dirs().any(|data_dir| data_dir.auth_enabled) {
             return Some("it is enabled in the current data".to_owned());
         }

@@ -17,7 +17,7 @@ use crate::host::service::ServiceState;
 use crate::host::settings::renamed::has_gate;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
-use crate::procedures::recovery::assess::{Loss, OtherLoss, serves_behind_login};
+use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
 use crate::step::{Action, ActionKind, NotDone, Output, Probe, Risk, StepContext, conflict};
 
@@ -128,7 +128,7 @@ struct Restoration<'a> {
 impl Restoration<'_> {
     fn lease_plan(&self, observations: &Observations, loss: &Loss) -> Result<LeasePlan, NotDone> {
         let assessment = self.remains.assess(self.context, &self.wanted.known);
-        let last = LastState::of(&assessment, self.may_take_writes(), None);
+        let last = LastState::of(&assessment, self.remains.is_serving, None);
         // The preview of `--from-copy` has no backup to read yet.
         let previewed = self.wanted.copy_of.as_deref().filter(|_| self.backup.is_forecast);
         let leased = match previewed.and_then(|host| assessment.data_dirs().on(host)) {
@@ -242,7 +242,7 @@ impl Restoration<'_> {
         let host = self.wanted.copy_of.as_deref();
         let Some(data_dir) = host.and_then(|host| assessment.data_dirs().on(host)) else { return of_backup };
         let mut loss = assessment.restore_loss(data_dir);
-        if self.may_take_writes() {
+        if self.remains.is_serving {
             let rest = of_backup.other.into_iter().filter(|other| !other.is_history());
             return Loss {
                 other: rest.chain(loss.other.into_iter().filter(OtherLoss::is_history)).collect(),
@@ -250,6 +250,12 @@ impl Restoration<'_> {
             };
         }
         loss.revisions = loss.revisions.max(of_backup.revisions);
+        if !self.backup.is_forecast {
+            loss.other.retain(|other| *other != OtherLoss::EstimatedReplay);
+        }
+        if self.backup.manifest.has_estimated_writes() {
+            loss.other.push(OtherLoss::EstimatedReplay);
+        }
         // A database without history, or with fewer keys than an earlier backup, still has every write of its host.
         let lacks_writes = self.backup.manifest.lacks_writes();
         let still_applies = |other: &OtherLoss| {
@@ -257,10 +263,6 @@ impl Restoration<'_> {
         };
         loss.other.extend(of_backup.other.into_iter().filter(still_applies));
         loss
-    }
-
-    fn may_take_writes(&self) -> bool {
-        self.remains.model.has_quorum() || serves_behind_login(self.remains.data_dirs())
     }
 
     fn warnings(&self, briefing: &mut Briefing<'_>) {

@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 
 use crate::cluster::observed::{LastKnownState, MemberHealth, Observed};
 use crate::host::service::cold_copy;
+use crate::op::data_dir::Relation;
 use crate::op::{self, DataDirState, Observations};
-use crate::procedures::recovery::assess::{Footprint, read_data_dir};
+use crate::procedures::recovery::assess::{Footprint, look_up, read_data_dir};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
 /// Determines whether a host outside the serving cluster has writes that the cluster lacks. Read-only.
@@ -28,6 +29,8 @@ pub const KIND: ActionKind = ActionKind::new::<RecoveryOwnWrites>("recovery.own_
 
 const OUTPUT: &[Output] = &[
     Output::bool("found", "The host may have such writes."),
+    Output::bool("unverified", "The comparison found neither such writes nor evidence that there are none."),
+    Output::bool("unreadable", "The host has data that can be neither compared nor saved."),
     Output::bool("with_wal", "Some of them may be only in the WAL, and the host has the disk space for an archive."),
     Output::text("database", "The path of the database."),
     Output::text("cluster_id", "The cluster ID of the data in hex."),
@@ -43,7 +46,12 @@ impl Action for RecoveryOwnWrites {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let found = self.data_to_save(context, observations.cluster()?, observations);
+        let comparison = self.compare(context, observations.cluster()?, observations);
+        let found = match comparison {
+            OwnWrites::Found(data_dir) | OwnWrites::Possible(data_dir) => Some(data_dir),
+            OwnWrites::None | OwnWrites::Unreadable => None,
+        };
+
         let has_space = || {
             let disk = observations
                 .query_host(&self.on, op::Disk { path: context.cluster.host(&self.on)?.state_root() })
@@ -52,6 +60,8 @@ impl Action for RecoveryOwnWrites {
         };
         Ok(json!({
             "found": found.is_some(),
+            "unverified": matches!(comparison, OwnWrites::Possible(_)),
+            "unreadable": matches!(comparison, OwnWrites::Unreadable),
             "with_wal": found.is_some_and(DataDirState::restore_replays_wal) && has_space() == Some(true),
             "database": found.and_then(|data_dir| data_dir.data_dir.as_ref()).map(|path| format!("{path}/member/snap/db")),
             "cluster_id": found.and_then(|data_dir| data_dir.cluster.or(self.known.cluster_id)),
@@ -59,40 +69,71 @@ impl Action for RecoveryOwnWrites {
     }
 }
 
+#[derive(Clone, Copy)]
+enum OwnWrites<'a> {
+    None,
+    Found(&'a DataDirState),
+    Possible(&'a DataDirState),
+    Unreadable,
+}
+
 impl RecoveryOwnWrites {
-    fn data_to_save<'s>(
+    fn compare<'s>(
         &self,
         context: &StepContext<'_>,
         observed: &Observed,
         observations: &'s Observations,
-    ) -> Option<&'s DataDirState> {
-        let host = context.cluster.host(&self.on).filter(|host| !context.dead_hosts.contains(&host.name))?;
-        let healthy =
-            || observed.members.iter().filter(|row| row.standing == MemberHealth::Healthy && row.member.is_some());
-        if !self.assume && healthy().any(|row| row.host.as_ref() == Some(&self.on)) {
-            return None;
+    ) -> OwnWrites<'s> {
+        let Some(host) = context.cluster.host(&self.on).filter(|host| !context.dead_hosts.contains(&host.name)) else {
+            return OwnWrites::None;
+        };
+        if !self.assume && list_serving_hosts(observed).any(|name| name == self.on) {
+            return OwnWrites::None;
         }
-        observations
-            .service(&self.on)
-            .ok()
-            .filter(|service| service.exists && service.data_dir_exists && !service.data_dir_empty)?;
-        let data_dir =
-            read_data_dir(observations, &self.on).ok().filter(|data_dir| data_dir.store_revision().is_some());
-        if self.assume {
-            return data_dir;
+        // No step changes the data on a host whose service cannot be inspected.
+        let service = observations.service(&self.on);
+        if !service.is_ok_and(|service| service.exists && service.data_dir_exists && !service.data_dir_empty) {
+            return OwnWrites::None;
         }
-        let kept = healthy().find_map(|row| {
-            // One member is enough, so the next one is read only if this one is unreadable.
-            let host = row.host.as_deref()?;
-            observations
-                .try_evaluate(|observations| {
-                    read_data_dir(observations, host).is_ok_and(|kept| kept.store_revision().is_some())
-                })
-                .unwrap_or(true)
-                .then(|| read_data_dir(observations, host))
-        });
-        let (data_dir, kept) = (data_dir?, kept?.ok()?);
-        let is_unrelated = Footprint { cluster: context.cluster, known: &self.known }.excludes(host, data_dir);
-        (data_dir.may_have_own_writes(kept) && !is_unrelated).then_some(data_dir)
+
+        let Ok(data_dir) = read_data_dir(observations, &self.on) else { return OwnWrites::Unreadable };
+        let footprint = Footprint { cluster: context.cluster, known: &self.known };
+        let relation = if self.assume {
+            Relation::Diverged
+        } else if footprint.excludes(host, data_dir) {
+            return OwnWrites::None;
+        } else {
+            data_dir.relation_to(&read_serving_data(data_dir, observed, observations))
+        };
+
+        match relation {
+            Relation::Contained(_) => OwnWrites::None,
+            _ if data_dir.store_revision().is_none() => OwnWrites::Unreadable,
+            Relation::Ahead | Relation::Diverged => OwnWrites::Found(data_dir),
+            Relation::Unknown => OwnWrites::Possible(data_dir),
+        }
     }
+}
+
+fn list_serving_hosts(observed: &Observed) -> impl Iterator<Item = &str> {
+    let healthy = observed.members.iter().filter(|row| row.standing == MemberHealth::Healthy && row.member.is_some());
+    healthy.filter_map(|row| row.host.as_deref())
+}
+
+/// The data of a healthy member, sampled for a comparison with `older`. It is empty if no member can be read.
+fn read_serving_data(older: &DataDirState, observed: &Observed, observations: &Observations) -> DataDirState {
+    // One member is enough, so the next one is read only if this one is unreadable.
+    let host = list_serving_hosts(observed).find(|host| {
+        let is_readable = |observations: &Observations| {
+            read_data_dir(observations, host).is_ok_and(|kept| kept.store_revision().is_some())
+        };
+        observations.try_evaluate(is_readable).unwrap_or(true)
+    });
+    let Some((host, Ok(kept))) = host.map(|host| (host, read_data_dir(observations, host))) else {
+        return DataDirState::default();
+    };
+
+    let mut sampled = kept.clone();
+    sampled.samples.extend_from_slice(look_up(observations, host, kept, [older]));
+    sampled
 }

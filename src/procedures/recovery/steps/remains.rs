@@ -4,12 +4,12 @@
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::model::Model;
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::summary::WriteDigest;
+use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::host::service::ServiceState;
 use crate::op::{BackupStoreOp, DataDirState, Observations, Query, QueryResult};
 use crate::procedures::recovery::assess::{
-    Assessment, BackupCandidate, BackupRevision, History, Loss, RestoredBackup, read_data_dir,
+    Assessment, BackupCandidate, BackupRevision, History, Loss, OtherLoss, RestoredBackup, read_data_dir,
 };
 use crate::procedures::recovery::checks::strangers::UnmanagedVoters;
 use crate::step::api_server::ApiServer;
@@ -59,6 +59,8 @@ pub(super) struct Remains<'a> {
     pub(super) hosts: Vec<HostRemains<'a>>,
     /// The members that are listed now.
     pub(super) model: Model,
+    /// Unlike the quorum of `model`, this is also known without a valid login.
+    pub(super) is_serving: bool,
     /// `None`: it cannot be read.
     pub(super) backup_store: Option<&'a BackupList>,
     /// One of the hosts has an API server that the recovery stops and starts.
@@ -83,12 +85,13 @@ impl<'a> Remains<'a> {
             seen: observations,
             backup_store: observations.backup_list().ok(),
             model: observations.cluster()?.model(),
+            is_serving: observations.cluster()?.is_serving(),
         })
     }
 
     pub(super) fn assess(&self, context: &StepContext<'a>, known: &LastKnownState) -> Assessment<'a> {
         let data_dirs = self.hosts.iter().map(|host| (host.name, host.data_dir));
-        Assessment::new(context.cluster, data_dirs, history(context, known, self.backup_store))
+        Assessment::new(context.cluster, data_dirs, history(context, known, self.backup_store)).with_lookups(self.seen)
     }
 
     /// How far a backup goes, and how it relates to the cluster.
@@ -101,7 +104,7 @@ impl<'a> Remains<'a> {
         let now = context.run.reference_time();
         let candidates = self.backup_store.map(|all| BackupCandidate::all(all, context.cluster, known, now));
         let candidate = candidates.iter().flatten().find(|candidate| candidate.kept == backup);
-        candidate.map_or_else(|| BackupRevision::other(backup), BackupCandidate::revision)
+        candidate.map_or_else(|| BackupRevision::other(backup, known), BackupCandidate::revision)
     }
 
     /// The newest backup with data of the v2 API.
@@ -124,9 +127,8 @@ impl<'a> Remains<'a> {
             .backup_store
             .filter(|_| !backup.is_forecast)
             .and_then(|backup_store| backup_store.key_loss_warning(backup));
-        let is_comparable = !backup.is_forecast && !manifest.is_altered() && manifest.salvaged.is_none();
-        let data = is_comparable.then(|| self.data_of(&assessment, backup));
-        assessment.backup_loss(RestoredBackup {
+        let data = (!backup.is_forecast && manifest.rewound().is_none()).then(|| self.data_of(backup));
+        let mut loss = assessment.backup_loss(RestoredBackup {
             data,
             revision: self.revision_of(context, known, backup),
             age: manifest.age(context.run.reference_time()),
@@ -134,27 +136,19 @@ impl<'a> Remains<'a> {
             empty_hosts: voters.bare,
             drops_v2_data: has_v2_data && !manifest.is_v2_backup(),
             gaps: fewer_keys.into_iter().chain(manifest.lacks()).collect(),
-        })
+        });
+        if manifest.has_estimated_writes() {
+            loss.other.push(OtherLoss::EstimatedReplay);
+        }
+        loss
     }
 
     /// The backup's file is read only if its revision does not show whether it includes the data on the hosts.
-    fn data_of(&self, assessment: &Assessment<'_>, backup: &StoredBackup) -> DataDirState {
-        let revision = backup.manifest.content.store_revision();
-        let is_idle = self.model.has_quorum()
-            && self.data_dirs().all(|data_dir| {
-                !data_dir.has_data
-                    || data_dir.running
-                        && data_dir.revision == revision
-                        && data_dir.cluster == backup.manifest.source.cluster_id
-            });
-        let query = Query::BackupStore(BackupStoreOp::RecentWrites(Box::new(backup.clone())));
-        let writes =
-            (!is_idle && assessment.has_data_up_to(revision)).then(|| self.seen.read::<Vec<WriteDigest>>(&query).ok());
-        DataDirState::from_database(
-            backup.manifest.source.cluster_id,
-            revision,
-            writes.flatten().cloned().unwrap_or_default(),
-        )
+    fn data_of(&self, backup: &StoredBackup) -> DataDirState {
+        let query = BackupStoreOp::sample_for(backup, self.data_dirs()).map(Query::BackupStore);
+        // An unreadable backup gives no proof, and the plan then names the hosts.
+        let samples = query.and_then(|query| self.seen.read::<Box<[KeySample]>>(&query).ok());
+        DataDirState::from_backup(&backup.manifest, samples.map(|samples| samples.to_vec()).unwrap_or_default())
     }
 
     /// The names of the wanted hosts.

@@ -206,6 +206,7 @@ fn initial_state(service: &ServiceState) -> DataDirState {
         has_unit: service.exists,
         fenced: service.fenced,
         version: service.version,
+        has_etcd_binary: service.installed.keys().any(|path| path.ends_with("/etcd")),
         ..DataDirState::default()
     }
 }

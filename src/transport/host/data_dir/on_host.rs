@@ -4,12 +4,13 @@ use std::collections::HashMap;
 
 use super::{HostCall, MemberDir};
 use crate::base::quote::join;
-use crate::etcd_files::judge::{Judged, Task};
+use crate::etcd_files::judge::{Judged, Lookup, Task};
+use crate::etcd_files::key_sample::KeySample;
 use crate::etcd_files::summary::Summary;
 use crate::etcd_files::wal::SegmentName;
 use crate::op::host::read_data_dir;
 use crate::op::host::script::Script;
-use crate::op::{CallError, Fault};
+use crate::op::{self, CallError, Fault};
 use crate::transport::host::shell::Feed;
 use crate::transport::host::transfer::with_codec;
 use crate::transport::lock;
@@ -39,7 +40,7 @@ impl HostCall<'_> {
         names: &[SegmentName],
     ) -> Result<Option<Judged>, CallError> {
         let listing = &dir.listing;
-        let Some((_, reader)) = READERS.iter().find(|(machine, _)| *machine == listing.machine) else {
+        let Some(reader) = find_reader(&listing.machine) else {
             return Ok(None);
         };
         let state = format!("{} {} {} {names:?}", listing.database_state, dir.snapshot_index(), listing.log_state);
@@ -63,12 +64,7 @@ impl HostCall<'_> {
             log: dir.log.to_owned(),
             segments: names.iter().map(ToString::to_string).collect(),
         };
-        let judge =
-            Script::new(&[read_data_dir::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(task.to_argv()));
-        let codec = self.best_codec().await?;
-        let reader = codec.compress(reader).map_err(|error| self.not_sent(Fault::Unsupported, error.to_string()))?;
-        let frame = self.run(self.scripts().step(&with_codec(judge, codec), Feed::Bytes(reader))).await?;
-        let response = frame.text("judged").unwrap_or_default();
+        let response = self.run_reader(reader, task.to_argv()).await?;
         let Ok(found) = serde_json::from_str::<Judged>(&response) else {
             lock(&self.state.data_dir_cache).unable = true;
             return Ok(None);
@@ -81,4 +77,30 @@ impl HostCall<'_> {
         }
         Ok(Some(found))
     }
+
+    pub(in super::super) async fn sample_keys(&self, op: &op::SampleKeys) -> Result<Vec<KeySample>, CallError> {
+        let member = format!("{}/member", op.data_dir);
+        let listing = self.list_files(&member, &format!("{member}/wal")).await?;
+        let reader = find_reader(&listing.machine).ok_or_else(|| {
+            self.error(Fault::Unsupported, format!("this build has no reader for {}", listing.machine))
+        })?;
+
+        let lookup = Lookup { database: format!("{member}/snap/db"), revisions: op.revisions.clone() };
+        let response = self.run_reader(reader, lookup.to_argv()).await?;
+        serde_json::from_str(&response).map_err(|_| self.error(Fault::InvalidResponse, "the reader returned no result"))
+    }
+
+    /// The output is empty if the reader cannot run.
+    async fn run_reader(&self, reader: &[u8], argv: Vec<String>) -> Result<String, CallError> {
+        let script = Script::new(&[read_data_dir::FUNCTIONS], "eval \"op_judge $words\"").with("words", join(argv));
+        let codec = self.best_codec().await?;
+        let reader = codec.compress(reader).map_err(|error| self.not_sent(Fault::Unsupported, error.to_string()))?;
+
+        let frame = self.run(self.scripts().step(&with_codec(script, codec), Feed::Bytes(reader))).await?;
+        Ok(frame.text("judged").unwrap_or_default())
+    }
+}
+
+fn find_reader(architecture: &str) -> Option<&'static [u8]> {
+    READERS.iter().find(|(machine, _)| *machine == architecture).map(|(_, reader)| *reader)
 }

@@ -12,7 +12,7 @@ use crate::op::host::read_data_dir;
 use crate::op::host::script::{OWNER, Script};
 use crate::transport::host::frame::Frame;
 
-/// The most directories that are read.
+/// The most ignored directories that are named.
 const MOST: usize = 6;
 
 /// A directory that holds data of a member.
@@ -57,7 +57,6 @@ impl Old {
 fn all(frame: &Frame) -> Vec<Old> {
     let mut found: Vec<Old> = frame.all_texts("old").iter().filter_map(|text| Old::read(text)).collect();
     found.sort_by_key(|old| std::cmp::Reverse(old.changed));
-    found.truncate(MOST);
     found
 }
 
@@ -157,7 +156,7 @@ fn found(old: &Old, data_dir: DataDirState, logs: Option<(&String, String)>) -> 
         members: data_dir.members,
         voters: data_dir.voters,
         leased: data_dir.leased,
-        recent_writes: data_dir.recent_writes,
+        samples: data_dir.samples,
         uses_current_wal,
         wal_dir,
     }

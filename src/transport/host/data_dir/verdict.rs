@@ -25,6 +25,7 @@ pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Ju
     // A leader is first elected in a later term, so only a restore writes such a snapshot.
     data_dir.restored = dir.listing.snaps.keys().any(|name| name.term == FIRST_TERM);
     data_dir.term = log.state.term;
+    data_dir.term_starts.clone_from(&log.term_starts);
     data_dir.commit = log.state.commit;
     data_dir.wal_end = WalEnd {
         segment: format!("{}/{}", dir.log, log.end.0),
@@ -101,7 +102,7 @@ fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog,
     let present = |id: &u64| members.iter().any(|member| member.id.0 == *id);
     let (wrong, removed): (Vec<u64>, Vec<u64>) = summary.removed.iter().partition(|id| present(id));
     data_dir.removed = removed.iter().copied().map(Id).collect();
-    data_dir.recent_writes.clone_from(&summary.recent_writes);
+    data_dir.samples = summary.sample.iter().cloned().collect();
     data_dir.wrongly_removed = wrong.into_iter().map(Id).collect();
     let applied = AppliedMembers { index: summary.applied_index, members: &members, removed: &removed };
     parts(data_dir, dir, log, applied, &members);

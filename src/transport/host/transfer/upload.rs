@@ -49,15 +49,27 @@ impl Uploads {
 /// The bytes to send, or why they cannot be read.
 type Chunk = BoxFuture<'static, Result<Vec<u8>, String>>;
 
-struct ChunkedFile {
+pub(in super::super) struct ChunkedFile {
     file: Arc<File>,
-    size: u64,
-    codec: Codec,
+    pub(in super::super) size: u64,
+    pub(in super::super) codec: Codec,
     /// The compressed chunks by offset.
     cache: Mutex<BTreeMap<u64, Shared<Chunk>>>,
 }
 
 impl ChunkedFile {
+    /// Chooses the codec for this file and host.
+    pub(in super::super) async fn for_host(
+        file: File,
+        host: &HostCall<'_>,
+        read_error: impl Fn(io::Error) -> CallError,
+    ) -> Result<Self, CallError> {
+        let size = file.metadata().map_err(&read_error)?.len();
+        let estimate = estimate_compression(&file, size).map_err(read_error)?;
+        let codec = choose_codec(&[host], estimate.percent()).await?;
+        Ok(Self { file: Arc::new(file), size, codec, cache: Mutex::default() })
+    }
+
     fn read_chunk(&self, offset: u64) -> Chunk {
         let (file, codec) = (Arc::clone(&self.file), self.codec);
         let read = move || read_at(&file, offset, CHUNK_BYTES);
@@ -75,7 +87,7 @@ impl ChunkedFile {
     }
 
     /// Stops early if the receiver does. Its response has the reason.
-    async fn send(&self, to: mpsc::Sender<Vec<u8>>, watch: &dyn ProgressSink) -> io::Result<()> {
+    pub(in super::super) async fn send(&self, to: mpsc::Sender<Vec<u8>>, watch: &dyn ProgressSink) -> io::Result<()> {
         let offsets = (0..self.size).step_by(CHUNK_BYTES);
         let mut chunks = stream::iter(offsets).map(|offset| self.read_chunk(offset)).buffered(READ_AHEAD);
         let mut done = 0;
@@ -129,11 +141,9 @@ impl HostCall<'_> {
     ) -> Result<(), CallError> {
         let unreadable = |fault, error: io::Error| self.not_sent(fault, format!("cannot read {}: {error}", put.local));
         let open = async {
-            let size = std::fs::metadata(&put.local).map_err(|error| unreadable(Fault::Unsupported, error))?.len();
+            std::fs::metadata(&put.local).map_err(|error| unreadable(Fault::Unsupported, error))?;
             let file = directory::open(&put.local).map_err(|error| unreadable(Fault::Missing, error))?;
-            let estimate = estimate_compression(&file, size).map_err(|error| unreadable(Fault::Missing, error))?;
-            let codec = choose_codec(&[self], estimate.percent()).await?;
-            Ok::<_, CallError>(ChunkedFile { file: Arc::new(file), size, codec, cache: Mutex::default() })
+            ChunkedFile::for_host(file, self, |error| unreadable(Fault::Missing, error)).await
         };
         let (is_needed, file) = tokio::join!(self.is_not_started(tag), open);
         if !is_needed? {

@@ -6,17 +6,13 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::procedures::backup::store::local_etcd::{CLIENT, PEER};
 use crate::transport::tls::{install_provider, no_tls};
 
 /// The time limit of a request.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Hashing reads the whole store.
 const HASH_TIMEOUT: Duration = Duration::from_secs(600);
-
-/// The sockets in etcd's directory. Up to 3.4 etcd also connects to them as if they were addresses: nothing may listen
-/// there.
-pub(super) const CLIENT: &str = "localhost:0";
-pub(super) const PEER: &str = "localhost:1";
 
 /// What etcd serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

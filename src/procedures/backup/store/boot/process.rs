@@ -4,30 +4,22 @@ use std::fs::{DirBuilder, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
-use std::time::{Duration, Instant};
-
-use tokio::process::Child;
+use std::time::Duration;
 
 use super::BootFailure;
-use super::client::{self, CLIENT, PEER, ServedContent};
+use super::client::{self, ServedContent};
 use super::tools::{RestoreMethod, Tools};
 use crate::base::directory;
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::{Form, StoredBackup, archive};
 use crate::procedures::backup::store::extract::part;
+use crate::procedures::backup::store::local_etcd::{LocalEtcd, isolation_flags, last_line, read_log};
 use crate::transport::process;
 
 /// The time limits for the restore, and for etcd until it serves.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(3600);
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 const ASK_EVERY: Duration = Duration::from_millis(100);
-const END_EVERY: Duration = Duration::from_millis(1);
-/// The longest wait for its end: a process that waits for a hanging disk does not end even when it is killed.
-const END_TIMEOUT: Duration = Duration::from_secs(10);
-/// Runs a binary in the directory $0. When this process ends, for whatever reason, its pipe to the shell closes, and
-/// the binary is killed with its process group.
-const START: &str = r#"cd "$0" && exec 3<&0 && { (cat <&3; kill -s KILL 0) >/dev/null 2>&1 & } &&
-exec env -i PATH="$PATH" ETCD_UNSUPPORTED_ARCH=arm64 "$@" >log 2>&1 </dev/null 3<&-"#;
 
 /// Restores the backup into the directory `data`.
 pub(super) async fn restore(backup: &StoredBackup, dir: &Path, tools: &Tools) -> Result<(), BootFailure> {
@@ -90,36 +82,31 @@ fn path_in(data: &Path, name: &str) -> io::Result<PathBuf> {
 
 /// A running etcd.
 pub(super) struct BootedEtcd<'a> {
-    child: Child,
+    process: LocalEtcd,
     dir: &'a Path,
     tools: &'a Tools,
 }
 
 impl<'a> BootedEtcd<'a> {
     pub(super) fn from(dir: &'a Path, tools: &'a Tools) -> Result<Self, BootFailure> {
-        let place = dir.display().to_string();
-        let client = format!("unix://{CLIENT}");
-        let listen = format!("--listen-client-urls={client}");
-        let advertise = format!("--advertise-client-urls={client}");
-        let peer = format!("--listen-peer-urls=unix://{PEER}");
-        let mut argv = vec!["sh", "-c", START, &place, &tools.etcd, "--data-dir=data", &listen, &advertise, &peer];
+        let mut flags = isolation_flags();
         // The other members are not here, so it starts as a cluster of one.
         if matches!(tools.restore, RestoreMethod::Unpack(_)) {
-            argv.push("--force-new-cluster");
+            flags.push("--force-new-cluster".to_owned());
         }
         if tools.v2_data {
-            argv.push("--enable-v2");
+            flags.push("--enable-v2".to_owned());
         }
-        let child =
-            process::spawn(&argv).map_err(|error| BootFailure::failed(format!("etcd cannot be started: {error}")))?;
-        Ok(Self { child, dir, tools })
+        let process = LocalEtcd::start(&tools.etcd, dir, &flags)
+            .map_err(|error| BootFailure::failed(format!("etcd cannot be started: {error}")))?;
+        Ok(Self { process, dir, tools })
     }
 
     /// Waits until etcd is the leader and serves its data.
     pub(super) async fn serves(&mut self) -> Result<ServedContent, BootFailure> {
         let asked = async {
             loop {
-                if let Ok(Some(status)) = self.child.try_wait() {
+                if let Ok(Some(status)) = self.process.child.try_wait() {
                     return Err(self.ended(&status.to_string()));
                 }
                 if let Some(served) = client::served(self.dir).await {
@@ -129,13 +116,13 @@ impl<'a> BootedEtcd<'a> {
             }
         };
         tokio::time::timeout(START_TIMEOUT, asked).await.unwrap_or_else(|_| {
-            let last = last_line(&log(self.dir));
+            let last = last_line(&read_log(self.dir));
             Err(BootFailure::failed(format!("etcd did not serve within {} s: {last}", START_TIMEOUT.as_secs())))
         })
     }
 
     fn ended(&self, status: &str) -> BootFailure {
-        let log = log(self.dir);
+        let log = read_log(self.dir);
         // The last writes may be only in the WAL, which only etcd reads completely.
         if log.contains("is lower than determined cluster version") {
             let version = self.tools.version;
@@ -151,26 +138,4 @@ impl<'a> BootedEtcd<'a> {
             halt => halt,
         }
     }
-}
-
-impl Drop for BootedEtcd<'_> {
-    /// Ends etcd before its directory is removed, even if the caller has stopped waiting.
-    fn drop(&mut self) {
-        let _killed = self.child.start_kill();
-        let until = Instant::now() + END_TIMEOUT;
-        while matches!(self.child.try_wait(), Ok(None)) && Instant::now() < until {
-            std::thread::sleep(END_EVERY);
-        }
-    }
-}
-
-fn log(dir: &Path) -> String {
-    std::fs::read_to_string(dir.join("log")).unwrap_or_default()
-}
-
-/// Why etcd ended: the message of a panic rather than the last line, which is a place in its code.
-fn last_line(log: &str) -> String {
-    let panic = log.lines().rfind(|line| line.starts_with("panic:"));
-    let line = panic.or_else(|| log.lines().last()).unwrap_or("no output");
-    line.chars().take(300).collect()
 }

@@ -137,3 +137,22 @@ impl ObjectBucket {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{OwnedCopy, SignedDuration, Timestamp};
+
+    #[test]
+    fn an_upload_is_abandoned_after_two_days() {
+        let upload = OwnedCopy {
+            name: "nightly".to_owned(),
+            file: "snapshot.db.age".to_owned(),
+            has_manifest: false,
+            has_upload_marker: true,
+            modified: Timestamp::UNIX_EPOCH,
+        };
+
+        let after = |hours| upload.is_abandoned(upload.modified + SignedDuration::from_hours(hours));
+        assert_eq!([48, 49].map(after), [false, true]);
+    }
+}

@@ -30,6 +30,7 @@ fn damaged_data_dir_with_intact_database_is_restored() {
             damage: vec![reason.to_owned()],
             database_intact,
             consistent_index: 1000,
+            samples: samples_up_to(1000),
             ..member_data(number, 1000, 1000)
         })
     };
@@ -109,9 +110,15 @@ fn old_data_that_fits_the_log_is_put_back() {
     let restored = |number: u64| {
         Some(DataDirState {
             damage: vec!["no raft snapshot that can be read covers what came before".to_owned()],
-            set_aside: vec![SetAsideData { commit: 600, uses_current_wal: true, ..old(number, 500) }],
+            set_aside: vec![SetAsideData {
+                commit: 600,
+                uses_current_wal: true,
+                samples: samples_up_to(500),
+                ..old(number, 500)
+            }],
             database_intact: true,
             consistent_index: 3,
+            samples: samples_up_to(300),
             ..member_data(number, 300, 300)
         })
     };
@@ -197,7 +204,7 @@ fn a_majority_that_has_forgotten_is_not_started() {
     // Unless their writes can be compared, the two may have served a history of their own.
     assert_eq!(recommended(&found(&data_dirs).choices(&cluster(), &[], None)), None);
     for data in data_dirs.iter_mut().flatten() {
-        data.recent_writes = (2..=data.revision).map(|revision| (revision, 0, 0)).collect();
+        data.samples = samples_up_to(data.revision);
     }
     let choices = found(&data_dirs).choices(&cluster(), &[], None);
     let refused = choices.all[0].refusal().unwrap();

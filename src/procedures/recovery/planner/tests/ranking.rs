@@ -1,14 +1,14 @@
 //! The recommendation, on every combination of what three hosts can have.
 
 use super::*;
-use crate::host::service::ServiceState;
+use crate::host::service::{DiskState, ServiceState};
 
 /// The data of this member in each state. The cluster has reached revision 30.
 fn list_data_dirs(number: u64) -> Vec<Option<DataDirState>> {
     let at = |revision: u64| DataDirState {
         database_intact: true,
         consistent_index: revision,
-        recent_writes: (2..=revision).map(|revision| (revision, 0, 0)).collect(),
+        samples: samples_up_to(revision),
         ..member_data(number, revision, revision)
     };
     let without_wal = |revision| DataDirState {
@@ -48,7 +48,7 @@ fn check(data_dirs: &[Option<DataDirState>], faulty: usize, backed_up: u64) {
         ..LastKnown::default()
     };
     let mut backups = [backup(backed_up)];
-    backups[0].data.recent_writes = (2..=backed_up).map(|revision| (revision, 0, 0)).collect();
+    backups[0].data.samples = samples_up_to(backed_up);
     let planner =
         Planner { cluster: &cluster, findings: &findings, backups: &backups, record: Some(&record), goal: &goal };
     let (choices, sequence) = (planner.list_choices(), planner.plan_full());
@@ -86,4 +86,22 @@ fn the_recommendation_keeps_the_newest_readable_data_and_uses_no_faulty_host() {
             }
         }
     }
+}
+
+#[test]
+fn a_host_without_space_for_a_wal_file_gets_no_member() {
+    let is_used = |free| {
+        let mut findings = found(&[Some(member_data(1, 9, 9)), Some(member_data(2, 9, 9)), Some(empty())]);
+        for (host, free) in [("etcd-1", 1 << 30), ("etcd-2", 1 << 30), ("etcd-3", free)] {
+            let data_disk = Some(DiskState { free, total: 2 << 30, device: None });
+            findings
+                .services
+                .insert(host.to_owned(), ServiceState { exists: true, data_disk, ..ServiceState::default() });
+        }
+
+        let planner =
+            Planner { cluster: &cluster(), findings: &findings, backups: &[], record: None, goal: &Goal::default() };
+        planner.plan_full().unwrap().join.contains(&"etcd-3".to_owned())
+    };
+    assert_eq!([63_999_999, 64_000_000].map(is_used), [false, true]);
 }

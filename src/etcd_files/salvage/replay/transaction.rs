@@ -1,0 +1,137 @@
+//! Replays a transaction in etcd's order: all comparisons, then all checks, then the steps.
+
+use super::super::admission::Verdict;
+use super::super::compare::{Holds, compare_strictly, compared};
+use super::super::request::{Compare, Txn, TxnStep};
+use super::super::state::UncertainEffect;
+use super::{Replay, either};
+
+/// The steps of a transaction, including those of nested ones.
+#[derive(Default)]
+struct Path {
+    taken: Vec<TxnStep>,
+    /// The steps that etcd may have taken instead.
+    alternatives: Vec<TxnStep>,
+    passed: Vec<Compare>,
+    is_guessed: bool,
+}
+
+impl Path {
+    fn add_alternatives(&mut self, steps: Vec<TxnStep>) {
+        self.is_guessed = true;
+        for step in steps {
+            match step.txn {
+                Some(nested) => self.add_alternatives([nested.success, nested.failure].concat()),
+                None => self.alternatives.push(step),
+            }
+        }
+    }
+}
+
+impl Replay<'_> {
+    pub(super) fn run_transaction(&mut self, index: u64, txn: Txn, verdict: Verdict) -> Option<bool> {
+        let mut path = Path::default();
+        self.choose_path(index, txn, &mut path);
+
+        let verdict = path.taken.iter().map(|step| self.check_step(index, step)).fold(verdict, Verdict::max);
+        self.doubt = match verdict {
+            Verdict::Refused if !path.is_guessed => return Some(false),
+            Verdict::Accepted if !path.is_guessed => UncertainEffect::None,
+            Verdict::Accepted => UncertainEffect::Condition,
+            Verdict::Refused | Verdict::Doubtful => UncertainEffect::Refusal,
+        };
+        if verdict == Verdict::Refused {
+            path.alternatives.append(&mut path.taken);
+        }
+        if !path.taken.iter().chain(&path.alternatives).any(|step| step.put.is_some() || step.delete.is_some()) {
+            return Some(false);
+        }
+
+        self.learn(index, &path.passed);
+        for step in path.alternatives {
+            if let Some(put) = step.put {
+                self.mark_doubtful(index, put.key);
+            } else if let Some(delete) = step.delete {
+                self.mark_deletion_doubtful(index, delete);
+            }
+        }
+
+        let mut changed = Some(false);
+        for step in path.taken {
+            if let Some(put) = step.put {
+                self.put(index, put);
+                changed = Some(true);
+            } else if let Some(delete) = step.delete {
+                changed = either(changed, self.delete(index, delete));
+            }
+        }
+        changed.filter(|_| self.doubt == UncertainEffect::None)
+    }
+
+    fn choose_path(&self, index: u64, txn: Txn, path: &mut Path) {
+        // Entries that the databases have applied only fill gaps in them, and their revisions are rarely known.
+        let decide = if self.is_past { compare_strictly } else { compared };
+        let results = txn.compare.iter().map(|compare| decide(&self.before(index, &compare.key), compare));
+        let holds = results.min().unwrap_or(Holds::Yes);
+
+        let (taken, other) = match holds {
+            Holds::Yes | Holds::Probably => {
+                path.passed.extend(txn.compare);
+                (txn.success, txn.failure)
+            }
+            Holds::No | Holds::ProbablyNot => (txn.failure, txn.success),
+            Holds::Unknown => (Vec::new(), [txn.success, txn.failure].concat()),
+        };
+        if !matches!(holds, Holds::Yes | Holds::No) {
+            path.add_alternatives(other);
+        }
+
+        for step in taken {
+            match step.txn {
+                Some(nested) => self.choose_path(index, nested, path),
+                None => path.taken.push(step),
+            }
+        }
+    }
+
+    /// If one step fails its check, etcd refuses the whole transaction.
+    fn check_step(&self, index: u64, step: &TxnStep) -> Verdict {
+        // The revision may be compacted, which not even all members of one cluster notice.
+        if step.range.as_ref().is_some_and(|range| range.revision != 0) {
+            return Verdict::Doubtful;
+        }
+        let Some(put) = &step.put else { return Verdict::Accepted };
+
+        let mut verdict = Verdict::Accepted;
+        if put.lease != 0 {
+            verdict = Verdict::requiring(self.admission.has_lease(put.lease));
+        }
+        if put.keep_value || put.keep_lease {
+            let before = self.before(index, &put.key);
+            verdict = verdict.max(Verdict::requiring(before.exists.filter(|_| !before.is_doubtful())));
+        }
+        verdict
+    }
+
+    /// Learns from a successful comparison: the key has the revision or version that the client names.
+    fn learn(&mut self, index: u64, compares: &[Compare]) {
+        for compare in compares.iter().filter(|compare| compare.result == 0) {
+            let read = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
+            let before = self.before(index, &compare.key);
+            let mut state = before.clone();
+            match compare.target {
+                0 => state.version = state.version.or(read(compare.version)),
+                2 => {
+                    state.modified = state.modified.or(read(compare.modified));
+                    self.floor = self.floor.max(read(compare.modified).unwrap_or_default());
+                }
+                _ => continue,
+            }
+            if state != before {
+                state.exists = Some(true);
+                state.doubt = state.doubt.max(self.doubt);
+                self.keys.insert(compare.key.clone(), state);
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Runs a host's etcd binary on a temporary data directory. It takes one exchange, so the host also cleans up if the
+//! connection is lost.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+
+use super::shell::Feed;
+use super::transfer::upload::ChunkedFile;
+use super::transfer::with_codec;
+use super::wire::{Flow, Portion};
+use super::{HostCall, Hosts};
+use crate::cluster::version::Version;
+use crate::host::service::manager;
+use crate::op::host::script::{FILE, Script};
+use crate::op::host::{inspect_service, upgrade};
+use crate::op::{CallError, Fault, ProgressSink};
+use crate::transport::compression::Codec;
+
+const FUNCTIONS: &str = include_str!("script/apply_wal.sh");
+/// For the WAL segments that etcd preallocates, and for a member on the same disk.
+const RESERVED_BYTES: u64 = 256 << 20;
+
+pub struct TemporaryEtcd<'a> {
+    /// A tar archive of the data directory.
+    pub input: &'a File,
+    /// Receives the database after etcd has exited.
+    pub output: &'a File,
+    pub flags: &'a [String],
+    /// The binary must have this minor version, if one is given.
+    pub version: Option<Version>,
+    pub timeout: Duration,
+}
+
+impl Hosts {
+    /// Returns the end of etcd's log.
+    pub async fn run_temporary_etcd(
+        &self,
+        host: &str,
+        etcd: &TemporaryEtcd<'_>,
+        watch: &dyn ProgressSink,
+    ) -> Result<String, CallError> {
+        let description = "run a temporary etcd".to_owned();
+        let state = self.host_state(host, &description)?;
+        let queued = 0.into();
+        self.new_call(&state, description, etcd.timeout, &queued, watch).run_temporary_etcd(etcd).await
+    }
+}
+
+impl HostCall<'_> {
+    async fn run_temporary_etcd(&self, etcd: &TemporaryEtcd<'_>) -> Result<String, CallError> {
+        let local_error =
+            |error: io::Error| self.error(Fault::from_disk_error(&error), format!("on this machine: {error}"));
+        let input = ChunkedFile::for_host(etcd.input.try_clone().map_err(local_error)?, self, local_error).await?;
+
+        let functions =
+            [manager(&self.state.host).script(), FILE, inspect_service::FUNCTIONS, upgrade::FUNCTIONS, FUNCTIONS];
+        let script = Script::new(&functions, "op_apply_wal")
+            .with_optional("version", etcd.version.map(|version| format!("{}.{}", version.major, version.minor)))
+            .with("needed", (2 * input.size + RESERVED_BYTES) / 1024)
+            .with("seconds", etcd.timeout.as_secs())
+            .with("flags", etcd.flags.join(" "));
+        let script = self.scripts().step(&with_codec(script, input.codec), Feed::Bytes(Vec::new()));
+
+        let (to_host, from_file) = mpsc::channel(1);
+        let (to_file, from_host) = mpsc::channel(16);
+        // Dropping the flow ends both transfers.
+        let exchange = async { self.exchange_with(script, &Flow::Both(from_file.into(), to_file)).await };
+        let (response, sent, received) =
+            tokio::join!(exchange, input.send(to_host, self.watch), receive(from_host, input.codec, etcd.output));
+
+        sent.map_err(local_error)?;
+        let frame = response?;
+        self.check(&frame)?;
+        received.map_err(local_error)?;
+        Ok(frame.text("log").unwrap_or_default())
+    }
+}
+
+async fn receive(mut portions: mpsc::Receiver<Portion>, codec: Codec, file: &File) -> io::Result<()> {
+    let mut expected_size = 0;
+    let mut decoder = codec.decompress_into(file)?;
+    while let Some((bytes, size)) = portions.recv().await {
+        decoder.write_all(&bytes)?;
+        expected_size = size;
+    }
+    decoder.flush()?;
+    drop(decoder);
+
+    if file.metadata()?.len() == expected_size { Ok(()) } else { Err(io::ErrorKind::UnexpectedEof.into()) }
+}

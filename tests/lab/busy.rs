@@ -1,0 +1,38 @@
+//! Accidents on clusters with authentication, thousands of writes and compactions.
+
+use crate::support::lab::RealHosts;
+use crate::support::past::{MANY_WRITES, Past};
+use crate::support::sequence::{Runner, Setup};
+
+fn cluster(minor: u8, past: Past) -> Runner<RealHosts> {
+    let setup = Setup { minor, past, ..Setup::THREE };
+    Runner::new(setup, RealHosts::new(setup))
+}
+
+#[test]
+fn a_restore_stops_if_the_network_heals() {
+    let mut cluster = cluster(5, Past::ALL);
+    cluster.a_restore_stops_if_the_network_heals("recover --from-backup");
+    cluster.a_restore_stops_if_the_network_heals("recover --from-copy etcd-3");
+}
+
+#[test]
+fn an_abandoned_backup_does_not_replace_a_survivor() {
+    cluster(5, Past { writes: MANY_WRITES, ..Past::NONE }).an_abandoned_backup_does_not_replace_a_survivor();
+}
+
+#[test]
+fn writes_that_a_rolled_back_majority_lacks_are_saved() {
+    cluster(4, Past::ALL).writes_that_a_rolled_back_majority_lacks_are_saved();
+}
+
+#[test]
+fn a_member_that_was_down_for_long_is_replaced_and_its_space_is_freed() {
+    cluster(6, Past { has_leases: false, ..Past::ALL })
+        .a_member_that_was_down_for_long_is_replaced_and_its_space_is_freed();
+}
+
+#[test]
+fn the_source_of_a_restore_does_not_rejoin_its_twin() {
+    cluster(5, Past::NONE).the_source_of_a_restore_does_not_rejoin_its_twin();
+}
