@@ -111,7 +111,7 @@ fn the_log_continues_with_the_revision_of_the_database() {
 
 #[test]
 fn writes_of_users_and_changes_of_users_are_marked() {
-    let header = |user: &str| Some(RequestHeader { user: user.into(), auth_revision: 1 });
+    let header = |user: &str| Some(RequestHeader { id: 0, user: user.into(), auth_revision: 1 });
     let write = |user| RaftRequest { header: header(user), put: Some(put("a", "1")), ..RaftRequest::default() };
     let login = RaftRequest { login: Some(Vec::new()), ..RaftRequest::default() };
     let doubt = |user| Some(replayed(true, 0, &|_| None, &[login.clone(), write(user)]).keys.get(&b"a"[..])?.doubt);
