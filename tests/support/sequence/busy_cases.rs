@@ -29,7 +29,7 @@ impl<T: Testbed> Runner<T> {
         self.given(&[On(vec![2, 3], Wipe)]);
 
         self.expect(1, "recover --full", 3, "");
-        self.expect(0, "recover --full", 0, "force-new-cluster");
+        self.expect(0, "recover --full", 0, "Start etcd-1 as a single-member cluster");
         self.serves_all_but(3, &abandoned);
     }
 
