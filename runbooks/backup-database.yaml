@@ -28,7 +28,7 @@ steps:
     hold: {config.freeze: {at_most: 6h}}
     steps:
       - id: hand_over
-        when: host.voter and host.up and not keep_stopped
+        when: host.voter and host.up and (cluster.has_quorum or not keep_stopped)
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
         # Longer than the fetch may take: an etcd that starts meanwhile would spoil it.

@@ -36,7 +36,7 @@ steps:
     also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     steps:
       - id: hand_over
-        when: host.voter and host.up and not keep_stopped
+        when: host.voter and host.up and (cluster.has_quorum or not keep_stopped)
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
         phase:

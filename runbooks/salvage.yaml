@@ -46,7 +46,7 @@ steps:
     also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}
     steps:
       - id: hand_over
-        when: named | length == 1 and host.voter and host.up and not keep_stopped
+        when: named | length == 1 and host.voter and host.up and (cluster.has_quorum or not keep_stopped)
         do: {leader.move: {away_from: "${{ host }}"}}
       - id: stopped
         # Longer than the copying may take: an etcd that starts meanwhile would change the data.
