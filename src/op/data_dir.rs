@@ -245,6 +245,16 @@ impl DataDirState {
         self.wal_span.as_ref().is_some_and(|span| (span.after..=self.last_index).contains(&index))
     }
 
+    /// Whether the WAL was read up to its last entry. The end of a corrupt WAL is unknown.
+    pub fn has_readable_wal(&self) -> bool {
+        self.is_intact() || self.wal_span.is_some()
+    }
+
+    /// The entries that follow the database, but precede the readable part of the WAL. Each may have been a write.
+    pub fn count_purged_entries(&self) -> u64 {
+        self.wal_span.as_ref().map_or(0, |span| span.after.saturating_sub(self.consistent_index))
+    }
+
     /// The index up to which entries are known to be committed.
     pub fn committed(&self) -> u64 {
         self.commit.max(self.consistent_index)

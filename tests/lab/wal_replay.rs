@@ -11,11 +11,15 @@ fn up(members: &str, version: &str) -> Lab {
     Lab::up(&["--members", members, "--etcd", version, "--set", "ETCD_SNAPSHOT_COUNT=10"])
 }
 
-/// Saves the database with 20 keys as /root/db.
+/// Writes 20 keys, and saves the database as /root/db.
+fn save_database(lab: &Lab) {
+    put(lab, 0..20);
+    in_data(lab, "etcd-1", "systemctl stop etcd; cp -a member/snap/db /root/db; systemctl start etcd");
+}
+
 fn with_saved_database(version: &str) -> Lab {
     let lab = up("1", version);
-    put(&lab, 0..20);
-    in_data(&lab, "etcd-1", "systemctl stop etcd; cp -a member/snap/db /root/db; systemctl start etcd");
+    save_database(&lab);
     lab
 }
 
@@ -146,4 +150,47 @@ fn an_estimate_that_the_plan_did_not_name_is_not_restored_without_asking() {
     let output = run(&lab, &format!("recover --from-backup {} --yes", lab.newest_backup()), 0);
     assert!(output.contains("possibly writes that are only in the WAL"), "{output}");
     assert_eq!(lab.keys_of_voters(&ONE), keys(0..40));
+}
+
+#[test]
+fn a_database_without_its_wal_is_no_evidence_that_nothing_is_lost() {
+    let lab = with_saved_database("3.6");
+    put(&lab, 20..25);
+    in_data(&lab, "etcd-1", "systemctl stop etcd; cp -a /root/db member/snap/db; rm -r member/wal");
+
+    run(&lab, "recover --yes", 3);
+    let output = run(&lab, "recover --full --yes", 0);
+
+    assert_eq!(lab.keys_of_voters(&ONE), keys(0..20), "{output}");
+    assert!(output.contains("Data loss any writes that were only in the WAL on etcd-1"), "{output}");
+}
+
+#[test]
+fn the_manual_procedure_archives_the_wal_with_a_database_that_lags() {
+    let lab = Lab::up(&["--members", "1"]);
+    save_database(&lab);
+    put(&lab, 20..21);
+    in_data(&lab, "etcd-1", "systemctl stop etcd; cp -a /root/db member/snap/db");
+    let files = || in_data(&lab, "etcd-1", "find . -type f | sort | xargs cksum");
+    let before = files();
+
+    let output = run(&lab, "recover --from-copy etcd-1 --manual", 0);
+
+    assert!(output.contains("copy the data directory, with its WAL") && output.contains("./member'"), "{output}");
+    assert!(!output.contains("systemctl start"), "{output}");
+    assert_eq!(files(), before);
+}
+
+#[test]
+fn a_moved_copy_with_writes_in_its_wal_is_not_another_history() {
+    let lab = Lab::up(&["--members", "1"]);
+    save_database(&lab);
+    put(&lab, 20..25);
+    let move_aside = "cp -a member /root/image; rm -r member/wal";
+    in_data(&lab, "etcd-1", &format!("systemctl stop etcd; cp -a /root/db member/snap/db; {move_aside}"));
+
+    let output = run(&lab, "recover --put-back --yes", 0);
+
+    assert_eq!(lab.keys_of_voters(&ONE), keys(0..25), "{output}");
+    assert!(output.contains("Data loss none"), "{output}");
 }

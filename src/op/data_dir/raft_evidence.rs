@@ -59,10 +59,8 @@ impl DataDirState {
 
     /// Whether the WAL of `kept` has the last entry of this data directory, and therefore all earlier ones.
     pub(super) fn has_last_entry_in(&self, kept: &Self) -> bool {
-        // The end of a damaged WAL is unknown.
-        let has_intact_wal = self.is_intact() || self.wal_span.is_some();
         let has_same_end = self.last_index != kept.last_index || self.wal_end.request == kept.wal_end.request;
-        has_intact_wal
+        self.has_readable_wal()
             && has_same_end
             && kept.term_at(self.last_index) == Some(self.last_term)
             && self.may_share_log(kept)

@@ -26,6 +26,8 @@ pub enum OtherLoss {
     UnverifiedPages,
     /// etcdops replays the WAL itself, unless this machine has a suitable etcd.
     EstimatedReplay,
+    /// The WALs on these hosts cannot be read to their end, and a write may have been only in them.
+    InUnreadableWals(Vec<String>),
     /// Pages that no host can read.
     UnreadablePages,
     /// These hosts were not read, and may have intact data.

@@ -84,6 +84,9 @@ impl Loss {
                 format!("{} in the corrupt data on {host}", format_count(*entries, "log entry", "log entries"))
             }
             OtherLoss::EstimatedReplay => "possibly writes that are only in the WAL".to_owned(),
+            OtherLoss::InUnreadableWals(hosts) => {
+                format!("any writes that were only in the WAL on {} (corrupt or missing)", list(hosts))
+            }
             OtherLoss::UnreadablePages => "keys on pages that no host can read (counted before the restore)".to_owned(),
             OtherLoss::OnUnreachableHosts(hosts) => format!("any intact data on {} (unreachable)", list(hosts)),
             OtherLoss::SinceBootstrap { revisions } => {

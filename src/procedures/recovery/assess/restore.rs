@@ -167,10 +167,11 @@ impl Assessment<'_> {
         let kept = self.restorable_revision(data_dir).or(data_dir.store_revision()).unwrap_or_default();
         let restorable = self.restorable(data_dir);
         let replays_wal = restorable.as_ref().is_some_and(Restorable::replays_wal);
-        let dropped = if replays_wal { 0 } else { data_dir.unapplied };
+        let dropped = if replays_wal { 0 } else { data_dir.unapplied + data_dir.count_purged_entries() };
         let data_dir = restorable.as_ref().map_or(data_dir, |restorable| &restorable.data);
         let revisions = self.highest_revision_for(data_dir.cluster).saturating_sub(kept);
         let mut other = [self.lost_with_other_voters(data_dir), self.lost_histories(data_dir, |_, _| true)].concat();
+        other.extend(self.lost_in_unreadable_wals(data_dir));
         if replays_wal && self.list_etcd_hosts(data_dir).is_empty() {
             other.push(OtherLoss::EstimatedReplay);
         }

@@ -58,13 +58,16 @@ impl Assessment<'_> {
         let mut loss = Loss::down_to(kept, self.highest_revision_for(Some(cluster)));
         loss.other.extend((revisions > 0).then_some(OtherLoss::SinceBootstrap { revisions }));
         let stored = directories.iter().map(|(_, old)| old.stored_revision()).fold(1, u64::max);
-        let observed = self.recorded_revision().max(self.history.backup_revision(cluster));
+        let in_place = directories.iter().filter_map(|(host, _)| data_dirs.on(host));
+        let in_damaged = in_place.filter(|data_dir| !data_dir.is_intact()).map(|data_dir| data_dir.revision);
+        let observed = in_damaged.fold(self.recorded_revision().max(self.history.backup_revision(cluster)), u64::max);
         loss.other.extend((loss.revisions == 0 && observed > stored).then_some(OtherLoss::UnlessInWal { stored }));
         let is_replaced = |host: &str| directories.iter().any(|(name, _)| *name == host);
         let restored = data_dirs.hosts(|host, data_dir| is_replaced(host) && data_dir.is_restored_by_hand());
         loss.other.extend((!restored.is_empty()).then(|| OtherLoss::StepBack(to_strings(&restored))));
         if let Some((_, newest)) = directories.iter().max_by_key(|(_, old)| old.rank()) {
-            let data = DataDirState::from_database(newest.cluster, newest.revision, newest.samples.clone());
+            // Its keys were sampled in the database, without the writes in its WAL.
+            let data = DataDirState::from_database(newest.cluster, newest.stored_revision(), newest.samples.clone());
             let is_unnamed = |host: &str, data_dir: &DataDirState| is_replaced(host) && !data_dir.is_intact();
             loss.other.extend(self.lost_histories(&data, is_unnamed));
         }

@@ -3,6 +3,7 @@
 use super::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread};
 use super::loss::{Loss, OtherLoss};
 use super::{Assessment, to_strings};
+use crate::cluster::model::quorum_size;
 use crate::op::CallError;
 use crate::op::data_dir::DataDirState;
 
@@ -76,6 +77,7 @@ impl Assessment<'_> {
             loss.other.push(OtherLoss::InDamagedDataDir { host: host.to_owned(), entries });
         }
         loss.other.extend(self.lost_with_other_voters(chosen));
+        loss.other.extend(self.lost_in_unreadable_wals(chosen));
         loss.other.extend(self.lost_histories(chosen, |_, _| true));
         loss.other.extend(chosen.unread_reason.is_some().then_some(OtherLoss::UnverifiedPages));
         loss
@@ -128,6 +130,26 @@ impl Assessment<'_> {
         let absent = (!absent.is_empty()).then_some(OtherLoss::OnlyOnVoters(absent));
         let empty = (!empty.is_empty()).then_some(OtherLoss::OnEmptyHosts(empty));
         absent.into_iter().chain(empty).collect()
+    }
+
+    /// A database can lag behind its WAL, so equal databases do not show that nothing is lost. An acknowledged write is in
+    /// the WALs of a quorum, and is found only if one of them is readable.
+    pub(super) fn lost_in_unreadable_wals(&self, chosen: &DataDirState) -> Option<OtherLoss> {
+        let data_dirs = self.data_dirs();
+        let readable = data_dirs.hosts(|_, data_dir| {
+            let is_voter = data_dir.member.is_some_and(|id| chosen.voters.contains(&id));
+            is_voter && data_dir.cluster == chosen.cluster && data_dir.has_readable_wal()
+        });
+        let voters = chosen.voters.len().max(1);
+        if readable.len() + quorum_size(voters) > voters {
+            return None;
+        }
+
+        // Data without a readable database is reported by the comparison of histories.
+        let unreadable = data_dirs.hosts(|_, data_dir| {
+            data_dir.store_revision().is_some() && !data_dir.has_readable_wal() && !data_dir.is_separate_from(chosen)
+        });
+        (!unreadable.is_empty()).then(|| OtherLoss::InUnreadableWals(to_strings(&unreadable)))
     }
 
     fn unread_voters(

@@ -4,7 +4,8 @@ use super::*;
 use crate::cluster::host::Host;
 use crate::cluster::inventory::ClusterEntry;
 use crate::cluster::observed::LastKnownState;
-use crate::etcd_files::wal::Position;
+use crate::etcd_files::key_sample::tests::samples_up_to;
+use crate::etcd_files::wal::{Position, WalSpan};
 use crate::op::data_dir::MemberRole;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -73,6 +74,46 @@ fn a_first_key_that_is_only_in_the_log_counts() {
     assert!(assessment.survivor_loss(&data_dirs[0]).is_nothing());
     let rolled_back = StartObstacle::RolledBack { seen: 3, reached: 2, voters: to_strings(&HOSTS) };
     assert_eq!(assess(&cluster, &data_dirs, history_at(3)).start().outcome, Err(rolled_back));
+}
+
+#[test]
+fn equal_databases_are_no_evidence_if_a_quorum_has_lost_its_wal() {
+    let with_corrupt_wals = |count: u64| {
+        [1, 2, 3].map(|number| {
+            let mut data_dir = DataDirState { samples: samples_up_to(30), ..voter_data(number, 30) };
+            if number > 3 - count {
+                data_dir.damage.push("log: crc mismatch".to_owned());
+            }
+            data_dir
+        })
+    };
+    let cluster = cluster();
+
+    let data_dirs = with_corrupt_wals(1);
+    assert!(assess(&cluster, &data_dirs, history_at(30)).restore_loss(&data_dirs[0]).is_nothing());
+
+    let data_dirs = with_corrupt_wals(2);
+    let assessment = assess(&cluster, &data_dirs, history_at(30));
+    let expected = [OtherLoss::InUnreadableWals(to_strings(&HOSTS[1..]))];
+    assert_eq!(assessment.restore_loss(&data_dirs[0]).other, expected);
+    assert_eq!(assessment.survivor_loss(&data_dirs[0]).other, expected);
+}
+
+#[test]
+fn entries_between_a_database_and_its_wal_count_as_lost() {
+    let cluster = cluster();
+    let lost_entries = |wal_begins_after| {
+        let data_dirs = [DataDirState {
+            voters: vec![Id(1)],
+            last_index: 80,
+            commit: 80,
+            damage: vec!["the database ends at entry 50, before the raft snapshot at 80".to_owned()],
+            wal_span: Some(WalSpan { after: wal_begins_after, writes: Vec::new() }),
+            ..voter_data(1, 30)
+        }];
+        assess(&cluster, &data_dirs, History::default()).restore_loss(&data_dirs[0]).entries
+    };
+    assert_eq!([50, 51, 79].map(lost_entries), [0, 1, 29]);
 }
 
 #[test]

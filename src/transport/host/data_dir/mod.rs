@@ -146,7 +146,11 @@ impl HostCall<'_> {
         let mut names: Vec<SegmentName> = dir.listing.segments.keys().copied().collect();
         while !names.is_empty() {
             let judged = match self.check_files(&dir, &names).await {
-                Ok((judged, _)) => judged,
+                Ok((judged, note)) => {
+                    let is_new = |note: &String| !data_dir.notes.contains(note);
+                    data_dir.notes.extend(note.filter(is_new));
+                    judged
+                }
                 Err(error) => {
                     return data_dir.notes.push(format!("failed to read the older WAL entries: {}", error.message));
                 }

@@ -40,13 +40,12 @@ impl HostCall<'_> {
             }
         }
         let applied = found.database.as_ref().map_or(0, |summary| summary.applied_index);
-        let mut names = names.to_vec();
+
         let sizes = &dir.listing.segments;
         let total: u64 = names.iter().filter_map(|name| sizes.get(name)).sum();
-        let note = (total > max_wal_bytes).then(|| {
-            names.drain(..names.len() - 1);
-            format!("only the last segment of the log was read: all of it is {} MB", total >> 20)
-        });
+        let is_too_large = total > max_wal_bytes;
+        let names = if is_too_large { &names[names.len() - 1..] } else { names };
+
         let mut reader = wal::SegmentReader::new(dir.snapshot_index(), applied);
         for (place, name) in names.iter().enumerate() {
             let size = sizes.get(name).copied().unwrap_or_default();
@@ -59,7 +58,17 @@ impl HostCall<'_> {
             }
         }
         found.log = reader.finish();
-        Ok((found, note))
+        if !is_too_large {
+            return Ok((found, None));
+        }
+
+        // Each skipped entry that the database lacks may be a write.
+        if found.database.is_some() {
+            found.log.unapplied.committed += names[0].index.saturating_sub(applied + 1);
+        }
+        let note =
+            format!("the WAL has {} MiB, so only its last segment was checked for corruption and v2 keys", total >> 20);
+        Ok((found, Some(note)))
     }
 
     async fn segment(
