@@ -157,6 +157,9 @@ pub struct Extracted {
     /// etcd has applied them. Otherwise etcdops has estimated their effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub applied_by_etcd: bool,
+    /// Why no etcd could apply them, if that was tried.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_error: Option<String>,
     /// Committed entries of its log that the database had not applied. Their writes are missing.
     pub missing_entries: u64,
     /// Further entries that the log does not mark as committed. They may have been acknowledged.
@@ -283,6 +286,12 @@ impl Manifest {
     pub fn has_estimated_writes(&self) -> bool {
         self.extracted.as_ref().is_some_and(|made| made.applied_entries > 0 && !made.applied_by_etcd)
             || self.salvaged.as_ref().is_some_and(|salvaged| salvaged.has_replay())
+    }
+
+    /// Why no etcd could apply the WAL from which this backup was made.
+    pub fn replay_error(&self) -> Option<&str> {
+        let of_extraction = self.extracted.as_ref().and_then(|extracted| extracted.etcd_error.as_deref());
+        of_extraction.or_else(|| self.salvaged.as_ref()?.etcd_error.as_deref())
     }
 
     /// Whether it has only the keys of another backup, in the form that every version of etcd reads.

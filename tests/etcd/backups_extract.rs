@@ -151,7 +151,8 @@ fn without_a_matching_etcd_a_log_that_leaves_doubt_is_not_applied() {
     let cli = cli_with("3.4.23");
     add(&cli, &etcds, "cold");
     let lacks = "in the log of backup cold had not reached its database";
-    tells(&extract(&cli, &["cold"], 0), &[lacks, "etcdops backups salvage DIRECTORY"]);
+    let reason = "no etcd could apply the WAL: no etcd binary of the member's version was found";
+    tells(&extract(&cli, &["cold"], 0), &[lacks, reason, "etcdops backups salvage DIRECTORY"]);
     assert_eq!(
         fs::read(cli.work().join("library/c/cold-db/snapshot.db")).unwrap(),
         fs::read(etcds.nodes[0].dir.join("data/member/snap/db")).unwrap()

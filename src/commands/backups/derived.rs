@@ -52,6 +52,9 @@ impl BackupCommands<'_> {
             return Ok(Exit::Done);
         }
         ui.info(&backups_view::render_verified(&made));
+        if let Some(reason) = made.manifest.replay_error() {
+            ui.warn(&format!("no etcd could apply the WAL: {reason}"));
+        }
         match made.manifest.lacks() {
             Some(lacks) => ui.warn(&lacks),
             None => ui.info("The backup contains every write in the WAL."),

@@ -198,7 +198,7 @@ impl ChosenDataDir {
         let is_complete = !manifest.lacks_writes()
             && !is_unplanned_estimate
             && manifest.content.store_revision() >= self.promised_revision;
-        if let Some(reason) = manifest.salvaged.as_ref().and_then(|salvaged| salvaged.etcd_error.as_ref()) {
+        if let Some(reason) = manifest.replay_error() {
             restore.restorer.context.ui.warn(&format!("no etcd could apply the WAL of {}: {reason}", self.host));
         }
 

@@ -55,7 +55,11 @@ impl BackupStore {
             Some(entry) => entry,
         };
         let path = draft.dir().join(SNAPSHOT);
-        let exact = self.apply_archived_wal(archive, &backup.manifest, &inspected, draft.dir(), watch).await;
+        let (exact, etcd_error) =
+            match self.apply_archived_wal(archive, &backup.manifest, &inspected, draft.dir(), watch).await {
+                Ok(exact) => (exact, None),
+                Err(error) => (None, Some(error.to_string())),
+            };
         let applied_by_etcd = exact.is_some();
         let copied = block_in_place(|| {
             let replayed = if applied_by_etcd { exact } else { with_log(archive, &inspected, draft.dir())? };
@@ -83,6 +87,7 @@ impl BackupStore {
             from,
             applied_entries,
             applied_by_etcd,
+            etcd_error,
             missing_entries,
             uncertain_entries,
             ..Extracted::default()
@@ -91,7 +96,7 @@ impl BackupStore {
         block_in_place(|| self.store_derived(made, draft, &what, watch))
     }
 
-    /// `None`: there is nothing to apply, or no etcd on this machine can do it. The manifest then says what is missing.
+    /// `None`: there is nothing to apply.
     async fn apply_archived_wal(
         &self,
         archive: &Path,
@@ -99,15 +104,16 @@ impl BackupStore {
         inspected: &Inspected,
         dir: &Path,
         watch: &dyn ProgressSink,
-    ) -> Option<File> {
+    ) -> io::Result<Option<File>> {
         if inspected.unapplied == Unapplied::default() {
-            return None;
+            return Ok(None);
         }
-        let data = DamagedReplica::from_file("", directory::open(archive).ok()?).ok()?;
+        let data = DamagedReplica::from_file("", directory::open(archive)?)?;
+        let database = data.database.as_ref().ok_or_else(|| io::Error::other("the archive has no database"))?;
         let wal = block_in_place(|| Entries::read(data.log.iter().collect()));
 
         let search = EtcdSearch { version: manifest.etcd_version(), hosts: None };
-        self.apply_wal(&wal, Some(data.database.as_ref()?), search, dir, watch).await.ok()
+        self.apply_wal(&wal, Some(database), search, dir, watch).await.map(Some)
     }
 }
 
