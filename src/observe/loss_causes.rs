@@ -165,7 +165,8 @@ mod tests {
         assert!(explains(observed(7, 5, 1), (15, survivor())));
         assert!(!explains(observed(8, 5, 1), (15, survivor())));
         assert!(!explains(observed(8, 5, 3), (9, Effect::ReplacesData)), "it is older than the record");
-        assert!(!explains(observed(8, 5, 3), (40, Effect::ReplacesData)), "it is dated in the future");
+        assert!(explains(observed(8, 5, 3), (30, Effect::ReplacesData)), "the clocks may differ by ten minutes");
+        assert!(!explains(observed(8, 5, 3), (31, Effect::ReplacesData)), "it is dated in the future");
     }
 
     #[test]

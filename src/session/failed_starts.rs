@@ -14,13 +14,17 @@ use crate::procedures::health::verdict::Health;
 /// Runbooks that do no more than start etcd.
 pub(super) const START_RUNBOOKS: [&str; 3] = ["start", "restart", "recover-start"];
 /// After this time another attempt may succeed.
-pub(super) const RETRY_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
+const RETRY_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
+
+/// Whether a run that was last active at this time still says something about the next attempt.
+pub(super) fn is_recent(last: Timestamp, now: Timestamp) -> bool {
+    now.duration_since(last) < RETRY_AFTER
+}
 
 /// Replaces the advice to start members whose start has just failed.
 pub(crate) fn replace_advice(runs: &KnownRuns, now: Timestamp, health: &mut Health) {
     // A run that was refused has started nothing.
-    let attempts =
-        runs.summaries().filter(|run| run.progress.changes_began && now.duration_since(run.last) < RETRY_AFTER);
+    let attempts = runs.summaries().filter(|run| run.progress.changes_began && is_recent(run.last, now));
     let attempts: Vec<&RunSummary> = attempts.collect();
     for problem in health.problems_mut() {
         if let Some(hint) = advice_after_failure(&problem.hint, &attempts) {
@@ -35,7 +39,7 @@ pub(crate) fn recent_runs(context: &Context, cluster: &str, limit: usize) -> imp
     let runs = store.list().unwrap_or_default().into_iter().take(limit);
     runs.filter_map(move |run| store.load(&run).ok()).filter(move |run| {
         let last = run.events.last().map(|event| event.at);
-        run.plan.cluster.name == cluster && last.is_some_and(|last| context.now().duration_since(last) < RETRY_AFTER)
+        run.plan.cluster.name == cluster && last.is_some_and(|last| is_recent(last, context.now()))
     })
 }
 

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::adopt::{self, AdoptedRun};
-use super::failed_starts::{RETRY_AFTER, START_RUNBOOKS};
+use super::failed_starts::{self, START_RUNBOOKS};
 use super::runs::{self, LocalRuns};
 use super::{Context, Exit, Failure, abandon, pins};
 use crate::cluster::host::ClusterConfig;
@@ -151,7 +151,7 @@ impl FailedRecoveries {
         transport: &dyn Transport,
     ) -> Self {
         let starts = |run: &RunSummary| run.is_recovery() || START_RUNBOOKS.contains(&run.runbook.as_str());
-        let is_recent = |run: &RunSummary| context.now().duration_since(run.last) < RETRY_AFTER;
+        let is_recent = |run: &RunSummary| failed_starts::is_recent(run.last, context.now());
         let counts = |run: &RunSummary| {
             let is_relevant = if is_part_of_recovery(run) {
                 is_recent(run) || !run.is_closed()

@@ -64,6 +64,7 @@ mod ssh_limits;
 mod statefulset;
 mod survivor;
 mod team;
+mod thresholds;
 mod units;
 mod upgrade;
 mod v2;

@@ -116,6 +116,20 @@ fn requests_that_the_database_lacks_are_counted() {
 }
 
 #[test]
+fn a_lock_is_found_after_any_number_of_leased_keys() {
+    let mut writer = Writer::begin(0);
+    for index in 1..=5000 {
+        let put = format!("\x22\x0c\x0a\x08key{index:05}\x18\x07");
+        writer.entry(1, index, put.as_bytes());
+    }
+    writer.entry(1, 5001, b"\x22\x0c\x0a\x08a/leader\x18\x08");
+
+    let log = read(&[writer.with_tail(64)], 1 << 20).unwrap();
+
+    assert_eq!(log.leased, [(String::new(), 7), ("a/leader".to_owned(), 8)].into());
+}
+
+#[test]
 fn a_transaction_is_unapplied_only_if_it_can_write() {
     // The nested transaction compares a key, puts it, or deletes it.
     for (request, expected) in [

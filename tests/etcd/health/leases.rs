@@ -39,8 +39,8 @@ fn has_lost_keys(cli: &Cli) -> bool {
 #[tokio::test]
 async fn leases_that_end_are_no_loss() {
     let (_etcds, cli, mut client) = cluster(5, "").await;
-    // Of 300 leases, only a sample is read.
-    for (leases, keys_of_each) in [(1, 200), (300, 1)] {
+    // Of more than 128 leases, only a sample is read.
+    for (leases, keys_of_each) in [(1, 200), (128, 1), (129, 1), (300, 1)] {
         let ids = register(&mut client, leases, keys_of_each).await;
         assert!(!has_lost_keys(&cli));
         for id in ids {
@@ -66,4 +66,18 @@ async fn leased_keys_hide_no_loss_and_accepting_it_clears_the_backups_since() {
     assert_eq!((is_suspect(&before), is_suspect(&after)), (false, true));
     let _ = cli.run(["health", "--no-ssh", "--accept-state"]).code(0).stderr_contains(&["No longer suspect", &after]);
     assert!(!is_suspect(&after) && !has_lost_keys(&cli));
+}
+
+/// A sample of the leases gives a range for the other keys, and a loss is reported only if the whole range shows it.
+#[tokio::test]
+async fn a_loss_among_many_leased_keys_is_found_up_to_128_leases() {
+    for (leases, permanent, is_found) in [(128, 60, true), (129, 60, false), (129, 700, true)] {
+        let (_etcds, cli, mut client) = cluster(permanent, "").await;
+        register(&mut client, leases, 1).await;
+        assert!(!has_lost_keys(&cli));
+
+        client.delete("config/", Some(DeleteOptions::new().with_prefix())).await.unwrap();
+
+        assert_eq!(has_lost_keys(&cli), is_found, "{leases} leases and {permanent} other keys");
+    }
 }

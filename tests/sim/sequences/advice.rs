@@ -72,6 +72,20 @@ fn a_failed_safety_check_blames_no_host() {
 }
 
 #[test]
+fn a_host_on_which_a_recovery_has_failed_is_avoided_for_an_hour() {
+    play(Setup::THREE, &[(58, true), (61, false)], |cluster, (minutes, is_avoided)| {
+        cluster.given(&[Write(5), On(vec![2, 3], Wipe), On(vec![1], Break)]);
+        cluster.expect(0, "recover --full", 1, "");
+        cluster.expect(0, "runs abandon", 0, "");
+
+        cluster.testbed.world.pass(std::time::Duration::from_mins(minutes));
+
+        let plan = cluster.testbed.run(0, &["recover", "--plan"]).output;
+        assert_eq!(plan.contains("--without etcd-1"), is_avoided, "{plan}");
+    });
+}
+
+#[test]
 fn the_hint_does_not_declare_a_host_dead_that_has_come_back() {
     play(Setup { members: 1, ..Setup::THREE }, &[()], |cluster, ()| {
         cluster.given(&[On(vec![1], PowerOff), disturb_after("recover --full", 5, On(vec![1], PowerOn))]);

@@ -110,3 +110,24 @@ fn an_expired_undo_record_stays_while_an_unfinished_undo_needs_it() {
     store.remove_pin(&undo).unwrap();
     assert!(list_after_pruning().is_empty());
 }
+
+#[test]
+fn an_undo_record_is_kept_for_14_days() {
+    let root = tempfile::tempdir().unwrap();
+    let store = backup_store(root.path());
+    let limit = crate::base::clock::now() - jiff::SignedDuration::from_hours(14 * 24);
+    let margin = jiff::SignedDuration::from_mins(10);
+    for (name, taken) in [("expired", limit - margin), ("kept", limit + margin)] {
+        let directory = store.undo_records().dir.join(name);
+        std::fs::create_dir_all(&directory).unwrap();
+        let manifest = Manifest { size: 1, ..sample(name, taken).manifest };
+        write_private(&directory.join(backup_list::MANIFEST), &take::to_json(&manifest)).unwrap();
+        write_private(&directory.join("snapshot.db"), &[0]).unwrap();
+    }
+    assert_eq!(store.undoable().len(), 2);
+
+    drop(store.begin_undo_record(&RunId::from_parts(Timestamp::UNIX_EPOCH, 1)).unwrap());
+
+    let names: Vec<String> = store.undoable().into_iter().map(|record| record.manifest.name).collect();
+    assert_eq!(names, ["kept"]);
+}
