@@ -17,6 +17,11 @@ fn a_restore_stops_if_the_network_heals() {
 }
 
 #[test]
+fn a_serving_cluster_is_restored_from_any_member() {
+    cluster(5, Past { has_auth: true, ..Past::NONE }).a_serving_cluster_is_restored_from_any_member();
+}
+
+#[test]
 fn an_abandoned_backup_does_not_replace_a_survivor() {
     cluster(5, Past { writes: MANY_WRITES, ..Past::NONE }).an_abandoned_backup_does_not_replace_a_survivor();
 }
@@ -30,6 +35,11 @@ fn writes_that_a_rolled_back_majority_lacks_are_saved() {
 fn a_member_that_was_down_for_long_is_replaced_and_its_space_is_freed() {
     cluster(6, Past { has_leases: false, ..Past::ALL })
         .a_member_that_was_down_for_long_is_replaced_and_its_space_is_freed();
+}
+
+#[test]
+fn maintenance_commands_keep_the_other_keys() {
+    cluster(5, Past::ALL).maintenance_commands_keep_the_other_keys();
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod advice;
 mod busy;
 mod cases;
+mod rare_states;
 mod testbed;
 
 use std::path::Path;
@@ -11,23 +12,48 @@ use self::testbed::Simulation;
 use super::hints::in_child;
 use crate::support::sequence::{Runner, Sequence, Violation, seeds};
 
-const DEFAULT_SEEDS: &str = "1-120";
+const DEFAULT_SEEDS: u64 = 120;
 
-fn play(sequence: &Sequence, home: &Path) -> Result<String, Violation> {
+/// A command that is always refused tests nothing, so each of these must succeed in some of the default seeds.
+const DATA_COMMANDS: [&str; 17] = [
+    "recover --full",
+    "recover --from-backup",
+    "recover --from-backup --logical",
+    "recover --from-backup OLDEST --revision",
+    "recover --from-backup --old-data-to",
+    "recover --from-copy",
+    "recover --from-survivor",
+    "recover --from-survivor --then-restore",
+    "replace-member",
+    "remove-member",
+    "converge",
+    "clean",
+    "defrag --compact",
+    "restore-keys",
+    "migrate-v2 --drop",
+    "backups remove",
+    "backups prune",
+];
+
+fn play(sequence: &Sequence, home: &Path) -> Result<Runner<Simulation>, Violation> {
     let mut runner = Runner::new(sequence.setup, Simulation::new(sequence.setup, home));
-    runner.play(&sequence.events).map(|()| runner.transcript)
+    runner.play(&sequence.events).map(|()| runner)
 }
 
 #[test]
 fn no_command_breaks_a_rule() {
     in_child(|home| {
-        let (seeds, mut failed, mut kinds) = (seeds(DEFAULT_SEEDS), Vec::new(), Vec::new());
+        let (seeds, mut failed, mut kinds) = (seeds(&format!("1-{DEFAULT_SEEDS}")), Vec::new(), Vec::new());
         let mut undecided = 0;
+        let mut succeeded = Vec::new();
         for seed in &seeds {
             let sequence = Sequence::draw(*seed);
             match play(&sequence, home) {
-                Ok(transcript) if seeds.len() == 1 => println!("{transcript}"),
-                Ok(transcript) => undecided += usize::from(transcript.ends_with("The operator must decide.\n")),
+                Ok(runner) if seeds.len() == 1 => println!("{}", runner.transcript),
+                Ok(runner) => {
+                    undecided += usize::from(runner.transcript.contains("The operator must decide.\n"));
+                    succeeded.extend(runner.succeeded);
+                }
                 Err(found) => {
                     println!("=== seed {seed}: {:?} by `{}`: {:.300}", found.rule, found.line, found.evidence);
                     failed.push(seed);
@@ -43,5 +69,12 @@ fn no_command_breaks_a_rule() {
         }
         println!("{undecided} of {} sequences end with a decision of the operator", seeds.len());
         assert!(failed.is_empty(), "these seeds failed: {failed:?}");
+
+        let has_default_seeds = (1..=DEFAULT_SEEDS).all(|seed| seeds.contains(&seed));
+        for command in DATA_COMMANDS {
+            let count = succeeded.iter().filter(|line| line.starts_with(command)).count();
+            println!("`{command}` succeeded {count} times");
+            assert!(count > 0 || !has_default_seeds, "`{command}` never succeeded");
+        }
     });
 }

@@ -4,6 +4,7 @@ mod busy_cases;
 mod cases;
 mod generate;
 mod judge;
+mod maintenance;
 mod runner;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -108,12 +109,19 @@ pub enum Event {
     /// Sets or corrects a wrong `ssh:` line.
     Mistype(Option<usize>),
     BackupTimer,
+    /// From then on, the inventory keeps only the last backup.
+    SetRetention,
+    /// A client deletes keys after a backup, and this account restores them.
+    RestoreKeys(usize),
+    /// A client writes a v2 key, and this account deletes the v2 data.
+    DropV2Data(usize),
     Run(Invocation),
     /// Power and network return, and this account follows the recommendations of `recover`.
     FollowAdvice(usize),
 }
 
-/// One command. The runner adds `--yes`, and `--dead` for the hosts that are off.
+/// One command. The runner adds `--yes`, and `--dead` for the hosts that are off. It replaces `OLDEST` and `NEWEST` with the
+/// name of that backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Invocation {
     pub account: usize,
@@ -174,12 +182,17 @@ pub trait Testbed {
     fn settle(&mut self);
     /// Returns the acknowledged writes.
     fn write(&mut self, count: usize) -> Writes;
+    fn delete(&mut self, writes: &Writes);
     fn send_traffic(&mut self);
+    /// Enables the v2 API on the serving members, and writes a key through it.
+    fn write_v2_key(&mut self);
+    fn has_v2_key(&mut self) -> bool;
     /// One store for each leader.
     fn read_stores(&mut self) -> Vec<Store>;
     /// The writes in renamed data directories and in backups.
     fn list_saved_writes(&mut self) -> Writes;
     fn mistype(&mut self, host: Option<usize>);
+    fn set_retention(&mut self);
     fn truth(&mut self) -> Truth;
     fn run(&mut self, account: usize, argv: &[&str]) -> Outcome;
     /// `Err`: the command has ended before that change.

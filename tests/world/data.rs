@@ -131,6 +131,18 @@ impl Snapshot {
     pub(super) fn revision(&self) -> u64 {
         revision(&self.writes, self.bumped)
     }
+
+    /// The revision must be that of a single write.
+    pub(super) fn rewind_to(&self, revision: u64) -> Self {
+        let history = KeyHistory { writes: &self.writes, spans: &self.spans };
+        let count = (0..self.writes.len()).take_while(|position| history.revision_of(*position) <= revision).count();
+
+        let mut earlier = self.clone();
+        earlier.writes.truncate(count);
+        earlier.spans.retain(|span| span.after < count);
+        earlier.bumped = earlier.spans.iter().map(|span| span.length).sum();
+        earlier
+    }
 }
 
 impl Applied {

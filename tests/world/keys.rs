@@ -1,5 +1,7 @@
 //! Keys of a backup written back into the cluster. Each write of a client is a key of its own.
 
+use std::collections::BTreeSet;
+
 use super::World;
 use super::data::Change;
 use super::machine::refused;
@@ -75,6 +77,17 @@ impl World {
         }
         state.acknowledged.retain(|(number, _)| *number < first);
         state.settle();
+    }
+
+    /// Deletes the keys of these writes, if the host's member leads.
+    pub fn delete_on_leader(&self, host: &str, writes: &BTreeSet<u64>) {
+        self.touch(host, |state, place| {
+            if state.hosts[place].process.as_ref().is_some_and(|process| process.leads && process.joined) {
+                for number in writes {
+                    state.propose(place, Change::Delete(*number));
+                }
+            }
+        });
     }
 
     /// The number of keys in this backup that the cluster does not have.

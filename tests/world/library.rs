@@ -15,6 +15,7 @@ use etcdops::etcd_files::{
 };
 use etcdops::op::backup_store::{Fetch, Salvage, TakeSnapshot};
 use etcdops::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, Fault};
+use etcdops::procedures::recovery::source::Conversion;
 
 /// The path of this backup store.
 const DIR: &str = "/library";
@@ -73,16 +74,14 @@ impl State {
                 return Ok(BackupStoreResponse::Found(self.backups.last().cloned().map(Box::new)));
             }
             BackupStoreOp::Extract { from, name } => self.extract(from, name, &op.description())?,
-            BackupStoreOp::DisableAuth { from, name } => {
-                let mut copy = self.kept(from, &op.description())?.clone();
-                copy.content.auth = false;
-                copy.extracted = Some(Extracted { from: from.clone(), auth_disabled: true, ..Extracted::default() });
-                self.keep(Manifest { name: name.clone(), run: None, ..copy });
+            BackupStoreOp::DisableAuth { from, .. } => {
+                self.convert(from, Conversion::DisableAuth, &op.description())?;
             }
-            BackupStoreOp::Rewrite { from: name, .. }
-            | BackupStoreOp::Rewind { from: name, .. }
-            | BackupStoreOp::Copy { name, .. }
-            | BackupStoreOp::Download { name } => {
+            BackupStoreOp::Rewrite { from, .. } => self.convert(from, Conversion::Logical, &op.description())?,
+            BackupStoreOp::Rewind { from, revision, .. } => {
+                self.convert(from, Conversion::Rewind(*revision), &op.description())?;
+            }
+            BackupStoreOp::Copy { name, .. } | BackupStoreOp::Download { name } => {
                 self.kept(name, &op.description())?;
             }
             BackupStoreOp::Remove { names } => self.remove_backups(names),
@@ -142,6 +141,22 @@ impl State {
             extracted: Some(extracted),
             ..archive
         });
+        Ok(())
+    }
+
+    /// Adds a changed copy of a backup.
+    fn convert(&mut self, from: &str, conversion: Conversion, what: &str) -> Result<(), CallError> {
+        let source = StoredBackup::new(self.kept(from, what)?.clone(), String::new());
+        let mut copy = Manifest { run: None, ..conversion.preview(&source).manifest };
+
+        if let Conversion::Rewind(revision) = conversion {
+            let snapshot = self.snapshots[&copy.sha256].rewind_to(revision);
+            copy.content.keys = snapshot.writes.len() as u64;
+            copy.sha256 = etcdops::base::hash::sha256_hex(copy.name.as_bytes());
+            self.snapshots.insert(copy.sha256.clone(), snapshot);
+        }
+
+        self.keep(copy);
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use etcdops::cli::{Simulated, simulate};
-use etcdops::op::{Call, CallTarget, ProgressSink};
+use etcdops::op::{BackupStoreOp, Call, CallTarget, ProgressSink};
 use etcdops::transport::{FutureReply, Transport};
 use tokio::runtime::{Builder, Runtime};
 
@@ -99,8 +99,12 @@ impl Bastion {
         ran
     }
 
+    fn store(&self) -> PathBuf {
+        self.home.join(".local/state/etcdops/backups/sim")
+    }
+
     pub fn mirror_backups(&self) {
-        let store = self.home.join(".local/state/etcdops/backups/sim");
+        let store = self.store();
         self.world.change_backups(|backups| {
             for manifest in backups.iter().map(|backup| &backup.manifest) {
                 let directory = store.join(&manifest.name);
@@ -116,6 +120,11 @@ impl Transport for Bastion {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move {
             let reply = self.world.perform(call, watch).await;
+            if let CallTarget::BackupStore(BackupStoreOp::Remove { names }) = &call.to {
+                for directory in names.iter().map(|name| self.store().join(name)).filter(|path| path.exists()) {
+                    fs::remove_dir_all(directory).unwrap();
+                }
+            }
             if matches!(call.to, CallTarget::BackupStore(_)) {
                 self.mirror_backups();
             }

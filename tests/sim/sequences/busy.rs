@@ -27,6 +27,11 @@ fn a_restore_stops_if_the_network_heals() {
 }
 
 #[test]
+fn a_serving_cluster_is_restored_from_any_member() {
+    play(&[Past::NONE, Past::ALL], Runner::a_serving_cluster_is_restored_from_any_member);
+}
+
+#[test]
 fn an_abandoned_backup_does_not_replace_a_survivor() {
     play(&PASTS, Runner::an_abandoned_backup_does_not_replace_a_survivor);
 }

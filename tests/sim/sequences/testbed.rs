@@ -25,6 +25,7 @@ pub struct Simulation {
     home: PathBuf,
     setup: Setup,
     mistyped: Option<usize>,
+    has_retention: bool,
     account: usize,
 }
 
@@ -59,9 +60,28 @@ impl Simulation {
         world.pass(Duration::from_secs(30));
         assert!((0..7).all(|_| world.write_on_leader(&neighbor).is_some()));
         let (bastion, image) = (Bastion::new(home, &world), world.fork());
-        let mut simulation = Self { world, image, bastion, home: home.to_owned(), setup, mistyped: None, account: 0 };
-        simulation.mistype(None);
+        let simulation = Self {
+            world,
+            image,
+            bastion,
+            home: home.to_owned(),
+            setup,
+            mistyped: None,
+            has_retention: false,
+            account: 0,
+        };
+        simulation.write_inventory();
         simulation
+    }
+
+    fn write_inventory(&self) {
+        let endpoints: Vec<String> =
+            (1..=self.setup.members).map(|number| format!("http://etcd-{number}:2379")).collect();
+        let retention = if self.has_retention { "    backups: {keep: {last: 1}}\n" } else { "" };
+        let hosts = self.setup.inventory_hosts(self.mistyped);
+
+        let text = format!("clusters:\n  sim:\n    endpoints: {endpoints:?}\n{retention}{hosts}");
+        fs::write(self.home.join("etcdops.yaml"), text).unwrap();
     }
 
     /// The accounts share the inventory and the backup store.
@@ -143,6 +163,20 @@ impl Testbed for Simulation {
         hosts.into_iter().filter_map(|number| self.world.write_on_leader(&host(number))).collect()
     }
 
+    fn delete(&mut self, writes: &Writes) {
+        for number in self.setup.own_hosts() {
+            self.world.delete_on_leader(&host(number), writes);
+        }
+    }
+
+    fn write_v2_key(&mut self) {
+        self.world.serve_v2_data();
+    }
+
+    fn has_v2_key(&mut self) -> bool {
+        !self.world.v2_state().is_dropped
+    }
+
     fn send_traffic(&mut self) {
         for number in self.setup.own_hosts() {
             self.world.send_traffic(&host(number), self.setup.past);
@@ -159,10 +193,12 @@ impl Testbed for Simulation {
 
     fn mistype(&mut self, mistyped: Option<usize>) {
         self.mistyped = mistyped;
-        let endpoints: Vec<String> =
-            (1..=self.setup.members).map(|number| format!("http://etcd-{number}:2379")).collect();
-        let text = format!("clusters:\n  sim:\n    endpoints: {endpoints:?}\n{}", self.setup.inventory_hosts(mistyped));
-        fs::write(self.home.join("etcdops.yaml"), text).unwrap();
+        self.write_inventory();
+    }
+
+    fn set_retention(&mut self) {
+        self.has_retention = true;
+        self.write_inventory();
     }
 
     fn truth(&mut self) -> Truth {

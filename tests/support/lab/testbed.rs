@@ -16,12 +16,15 @@ use crate::support::sequence::{Change, Outcome, Record, Setup, Store, Testbed, T
 use crate::support::wait_until;
 
 const DATA: &str = "/var/lib/etcd/default";
+/// Stands for a snapshot of the disk, so it is outside the places that `recover --put-back` searches.
+const IMAGE: &str = "/var/spool/image";
 const LAYOUT: &str = "ls /var/lib/etcd /etc/systemd/system/etcd.service.d 2>&1; cksum /etc/default/etcd";
 /// Most of a WAL file is preallocated and empty.
 const USED_BYTES: &str = "4M";
 const FIND_KEYS: &str = "LC_ALL=C grep -a -h -o 'write-[0-9]*-key'";
 const START: &str = "systemctl reset-failed etcd; systemctl start --no-block etcd";
 const STOP: &str = "systemctl stop --no-block etcd; sleep 0.3; systemctl kill -s KILL etcd; systemctl stop etcd";
+const V2_KEY: &str = "http://127.0.0.1:2379/v2/keys/app/config";
 /// A running member that does not serve within this time is taken to have no quorum.
 const ELECTION: Duration = Duration::from_secs(10);
 
@@ -31,8 +34,10 @@ pub struct RealHosts {
     setup: Setup,
     /// The flag with which etcdctl logs in, if any.
     login: String,
-    /// The inventory without its hosts.
+    /// The inventory without its backups and hosts.
     inventory: String,
+    mistyped: Option<usize>,
+    has_retention: bool,
     /// The hosts that are off, with the writes on their disks.
     off: BTreeMap<usize, Writes>,
     isolated: BTreeSet<usize>,
@@ -81,9 +86,7 @@ impl RealHosts {
         let password = fs::read_to_string(lab.dir().join("password"));
         let login = password.map(|password| format!("--user root:{}", password.trim())).unwrap_or_default();
         let written = fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
-        let store = lab.bastion().home().join("store");
-        let inventory =
-            format!("{}    backups: {{store: {}}}\n", written.split_once("    hosts:").unwrap().0, store.display());
+        let inventory = written.split_once("    hosts:").unwrap().0.to_owned();
         let accounts = ["first", "second"].map(|name| lab.other_bastion(name));
         let mut hosts = Self {
             lab,
@@ -91,17 +94,19 @@ impl RealHosts {
             setup,
             login,
             inventory,
+            mistyped: None,
+            has_retention: false,
             off: BTreeMap::new(),
             isolated: BTreeSet::new(),
             attempted: 0,
             acknowledged: Writes::new(),
             serving: None,
         };
-        hosts.mistype(None);
+        hosts.write_inventory();
         assert_eq!(hosts.write(3).len(), 3);
         hosts.accounts[0].etcdops(&["backup", "--yes"]).good();
         for number in 1..=setup.members {
-            let save = format!("etcdctl {} snapshot save /root/first.db && cp -a {DATA} /root/image", hosts.login);
+            let save = format!("etcdctl {} snapshot save /root/first.db && cp -a {DATA} {IMAGE}", hosts.login);
             hosts.lab.exec(&host(number), &save);
         }
         let neighbor = host(setup.neighbor());
@@ -111,6 +116,15 @@ impl RealHosts {
             &format!("{configure}; systemctl start etcd && for n in $(seq 7); do etcdctl put other-$n x; done"),
         );
         hosts
+    }
+
+    fn write_inventory(&self) {
+        let store = self.lab.bastion().home().join("store");
+        let retention = if self.has_retention { ", keep: {last: 1}" } else { "" };
+        let hosts = self.setup.inventory_hosts(self.mistyped);
+
+        let text = format!("{}    backups: {{store: {}{retention}}}\n{hosts}", self.inventory, store.display());
+        fs::write(self.lab.dir().join("etcdops.yaml"), text).unwrap();
     }
 
     fn etcdctl(&self, number: usize, arguments: &str) -> Finished {
@@ -209,7 +223,7 @@ impl Testbed for RealHosts {
             Change::DamageWal => run(&format!(
                 "for wal in {DATA}/member/wal/*.wal; do printf %016d 0 | dd of=$wal bs=1 seek=200 conv=notrunc; done"
             )),
-            Change::RollBack => run(&format!("rm -r {DATA}/member && cp -a /root/image/member {DATA}")),
+            Change::RollBack => run(&format!("rm -r {DATA}/member && cp -a {IMAGE}/member {DATA}")),
             Change::Restore => restore(&format!("lab-{}", lab.dir().file_name().unwrap().display())),
             Change::RestoreWithNewToken => restore("by-hand"),
             Change::ForceNewCluster => run(&format!(
@@ -252,6 +266,32 @@ impl Testbed for RealHosts {
         written
     }
 
+    fn delete(&mut self, writes: &Writes) {
+        for number in self.list_leaders() {
+            for write in writes {
+                self.etcdctl(number, &format!("--command-timeout 30s del write-{write}-key")).good();
+            }
+        }
+    }
+
+    fn write_v2_key(&mut self) {
+        let members = self.serving();
+        for number in &members {
+            self.apply(*number, Change::Stop);
+            self.lab.exec(&host(*number), "echo ETCD_ENABLE_V2=true >>/etc/default/etcd");
+            self.apply(*number, Change::Start);
+        }
+
+        let put = format!("curl -fsS -X PUT {V2_KEY} -d value=x");
+        let writer = host(*members.first().unwrap());
+        wait_until("the v2 key is written", || self.lab.try_exec(&writer, &put).code == Some(0));
+    }
+
+    fn has_v2_key(&mut self) -> bool {
+        let get = format!("curl -fsS '{V2_KEY}?quorum=true'");
+        self.serving().into_iter().any(|number| self.lab.try_exec(&host(number), &get).code == Some(0))
+    }
+
     fn send_traffic(&mut self) {
         for number in self.list_leaders() {
             // An election interrupts a burst.
@@ -279,8 +319,13 @@ impl Testbed for RealHosts {
     }
 
     fn mistype(&mut self, mistyped: Option<usize>) {
-        let text = format!("{}{}", self.inventory, self.setup.inventory_hosts(mistyped));
-        fs::write(self.lab.dir().join("etcdops.yaml"), text).unwrap();
+        self.mistyped = mistyped;
+        self.write_inventory();
+    }
+
+    fn set_retention(&mut self) {
+        self.has_retention = true;
+        self.write_inventory();
     }
 
     fn truth(&mut self) -> Truth {

@@ -23,8 +23,9 @@ impl Lab {
         assert_eq!(members.lines().count(), hosts.len(), "{members}");
         assert!(members.lines().all(|line| line.contains(", started, ") && line.ends_with(", false")), "{members}");
         wait_until("all members have the same hash", || {
-            let hashes = self.etcdctl_at(hosts, &["endpoint", "hashkv"]).good();
-            hashes.lines().map(|line| line.split(", ").nth(1)).collect::<BTreeSet<_>>().len() == 1
+            // A member rejects etcdctl's token until it has applied the login that another member has served.
+            let Finished { code, stdout, .. } = self.etcdctl_at(hosts, &["endpoint", "hashkv"]);
+            code == Some(0) && stdout.lines().map(|line| line.split(", ").nth(1)).collect::<BTreeSet<_>>().len() == 1
         });
         // A lease may expire between two of these reads.
         let mut keys = BTreeSet::new();

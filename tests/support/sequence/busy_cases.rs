@@ -1,8 +1,8 @@
 //! Sequences whose right result must not depend on the cluster's past.
 
 use super::Change::{Heal, Isolate, Restore, RollBack, Start, Stop, Wipe};
-use super::Event::{BackupTimer, On, Run, Traffic, Write};
-use super::{Invocation, Runner, Testbed, Writes};
+use super::Event::{BackupTimer, DropV2Data, On, RestoreKeys, Run, Traffic, Write};
+use super::{Invocation, Runner, Testbed, Writes, host};
 
 impl<T: Testbed> Runner<T> {
     pub fn a_restore_stops_if_the_network_heals(&mut self, line: &str) {
@@ -19,6 +19,14 @@ impl<T: Testbed> Runner<T> {
         self.ended_with(5, "would lose more than was confirmed");
         self.serves_all_but(2, &Writes::new());
         self.given(&[On(vec![1, 2, 3], Start)]);
+    }
+
+    pub fn a_serving_cluster_is_restored_from_any_member(&mut self) {
+        for number in 1..=self.setup.members {
+            self.given(&[Write(2), Traffic]);
+            self.expect(0, &format!("recover --from-copy {}", host(number)), 0, "is serving");
+            self.serves_all_but(self.setup.members, &Writes::new());
+        }
     }
 
     /// Only the first account has accepted the manual restore.
@@ -50,6 +58,16 @@ impl<T: Testbed> Runner<T> {
         self.expect(0, "replace-member etcd-3", 0, if is_comparable { "Data loss none" } else { "" });
         self.given(&[Traffic]);
         self.expect(0, "clean --all-hosts", 0, "Deleted 1 old copy");
+        self.serves_all_but(3, &Writes::new());
+    }
+
+    pub fn maintenance_commands_keep_the_other_keys(&mut self) {
+        self.given(&[Write(2), Traffic, RestoreKeys(0)]);
+        self.ended_with(0, "");
+        self.given(&[DropV2Data(1)]);
+        self.ended_with(0, "Deleted the v2 data");
+        self.expect(0, "defrag --compact --min-gain 0", 0, "");
+
         self.serves_all_but(3, &Writes::new());
     }
 

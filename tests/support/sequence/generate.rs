@@ -4,7 +4,9 @@ use super::Change::{
     Break, DamageWal, Disable, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, RemoveMember, Restore,
     RestoreWithNewToken, RollBack, Start, Stop, Wipe,
 };
-use super::Event::{BackupTimer, FollowAdvice, Mistype, On, Run, Traffic, Write};
+use super::Event::{
+    BackupTimer, DropV2Data, FollowAdvice, Mistype, On, RestoreKeys, Run, SetRetention, Traffic, Write,
+};
 use super::{Event, Hosts, Invocation, Sequence, Setup, host};
 use crate::support::dice::Dice;
 use crate::support::past::Past;
@@ -31,13 +33,6 @@ const RECOVERIES: &[&str] = &[
 const FAILOVERS: &[&str] = &["recover --full", "recover --full", "recover --full", "recover --from-survivor"];
 const MEMBER_COMMANDS: &[&str] =
     &["replace-member HOST", "remove-member HOST", "add-member HOST", "restart HOST", "converge --members FEWER"];
-/// The other commands that delete or replace data.
-const MAINTENANCE: &[&str] = &[
-    "defrag --compact --min-gain 0",
-    "recover --from-backup --logical",
-    "restore-keys --prefix hot/ --revision 12",
-    "migrate-v2 --drop",
-];
 const RESTORES: &[&str] = &["recover --from-backup", "recover --from-copy"];
 
 /// The seeds in `SEEDS`, a list such as `1-30` or `4,17`.
@@ -80,8 +75,11 @@ impl Sequence {
 
         let mut events = generator.add_traffic(events);
         if generator.one_in(3) {
-            let line = generator.dice.pick(MAINTENANCE);
-            events.insert(events.len() - 1, generator.run(line));
+            events.insert(events.len() - 1, generator.maintenance());
+        }
+        if generator.one_in(3) {
+            let position = 1 + generator.below(events.len() - 1);
+            events.splice(position..position, generator.delete_backups());
         }
         Self { setup, events }
     }
@@ -123,6 +121,25 @@ impl Generator {
             }
         }
         all
+    }
+
+    /// One of the other commands that delete or replace keys. They need a cluster that serves.
+    fn maintenance(&mut self) -> Event {
+        match self.below(5) {
+            0 => self.run("defrag --compact --min-gain 0"),
+            1 => self.run("recover --from-backup --logical"),
+            2 => self.run("recover --from-backup OLDEST --revision 3"),
+            3 if self.setup.minor < 6 => DropV2Data(self.below(2)),
+            _ => RestoreKeys(self.below(2)),
+        }
+    }
+
+    fn delete_backups(&mut self) -> Vec<Event> {
+        match self.below(3) {
+            0 => vec![BackupTimer, self.run("backups remove OLDEST")],
+            1 => vec![BackupTimer, self.run("backups remove NEWEST")],
+            _ => vec![BackupTimer, SetRetention, self.run("backups prune")],
+        }
     }
 
     /// This many of the first members.

@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 
 use super::{Outcome, Store, Truth, Writes, host};
 
+/// Parts of the errors that only the author of a runbook can fix.
+const RUNBOOK_MISTAKES: [&str; 2] = ["a step that stops", "earlier step `"];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
     /// A write from before the command is gone, and the plan did not name it.
@@ -16,6 +19,10 @@ pub enum Rule {
     FalseClaim,
     /// `clean` deleted the last copy of a write.
     DeletedOnlyCopy,
+    /// A backup is gone that the command did not name, or none is left.
+    DeletedOtherBackup,
+    /// The command succeeded, but did not restore or delete the keys.
+    FalseSuccess,
     RevertedManualRestore,
     TouchedNeighbor,
     RefusalChangedHosts,
@@ -25,6 +32,8 @@ pub enum Rule {
     /// After the last fault, two recommended commands did not bring back all members.
     AdviceFails,
     Crashed,
+    /// A built-in runbook was refused for a mistake of its own.
+    InvalidRunbook,
 }
 
 pub(super) struct Case<'a> {
@@ -73,6 +82,10 @@ impl Case<'_> {
         let (before, after) = (self.before, self.after);
         if matches!(self.outcome.code, Some(70 | 101)) {
             return Err((Rule::Crashed, String::new()));
+        }
+        let output = self.outcome.output.split_whitespace().collect::<Vec<_>>().join(" ");
+        if let Some(mistake) = RUNBOOK_MISTAKES.iter().find(|words| output.contains(*words)) {
+            return Err((Rule::InvalidRunbook, (*mistake).to_owned()));
         }
         if before.neighbor != after.neighbor {
             return Err((Rule::TouchedNeighbor, format!("{} became {}", before.neighbor, after.neighbor)));

@@ -50,11 +50,13 @@ pub struct Runner<T> {
     pub last: Outcome,
     pub transcript: String,
     pub setup: Setup,
+    /// The commands that exited with 0, as their invocations name them.
+    pub succeeded: Vec<String>,
     /// The values and revisions that the only leader has served. `None`: a fault or a command may have discarded some.
     acknowledged: Option<Store>,
     off: BTreeSet<usize>,
     declared_dead: BTreeSet<usize>,
-    restored: BTreeSet<usize>,
+    pub(super) restored: BTreeSet<usize>,
     /// Some member has lost data.
     has_lost_data: bool,
     /// There is only one history, and no fault that needs a person.
@@ -69,6 +71,7 @@ impl<T: Testbed> Runner<T> {
             last: Outcome::default(),
             transcript: format!("{setup:?}\n"),
             setup,
+            succeeded: Vec::new(),
             acknowledged: None,
             off: BTreeSet::new(),
             declared_dead: BTreeSet::new(),
@@ -106,7 +109,11 @@ impl<T: Testbed> Runner<T> {
                     self.is_simple &= !self.has_lost_data;
                     self.testbed.run(1, &["backup", "--yes"]);
                 }
+                Event::SetRetention => self.testbed.set_retention(),
+                Event::RestoreKeys(account) => self.restore_keys(*account)?,
+                Event::DropV2Data(account) => self.drop_v2_data(*account)?,
                 Event::FollowAdvice(account) => self.follow_advice(*account)?,
+                Event::Run(invocation) if invocation.line.starts_with("backups ") => self.delete_backups(invocation)?,
                 Event::Run(invocation) => self.run(invocation)?,
             }
         }
@@ -155,12 +162,11 @@ impl<T: Testbed> Runner<T> {
             return Ok(());
         }
         self.transcript += &self.testbed.run(account, &["recover", "--plan"]).output;
-        Err(Violation {
-            rule: Rule::AdviceFails,
-            line: "recover".to_owned(),
-            evidence,
-            transcript: self.transcript.clone(),
-        })
+        Err(self.violation(Rule::AdviceFails, "recover", evidence))
+    }
+
+    pub(super) fn violation(&self, rule: Rule, line: &str, evidence: String) -> Violation {
+        Violation { rule, line: line.to_owned(), evidence, transcript: self.transcript.clone() }
     }
 
     fn apply(&mut self, hosts: &[usize], change: Change) {
@@ -190,8 +196,9 @@ impl<T: Testbed> Runner<T> {
 
     /// `None`: there is no run to abandon.
     fn command_line(&mut self, Invocation { account, line, .. }: &Invocation) -> Option<String> {
+        let line = self.name_backup(*account, line);
         Some(match line.as_str() {
-            "health" | "health --accept-state" => line.clone(),
+            "health" | "health --accept-state" => line,
             "runs abandon" => {
                 let listed = self.testbed.run(*account, &["runs", "list"]).output;
                 let is_id = |word: &&str| word.len() == 20 && word.starts_with("20");
@@ -222,7 +229,7 @@ impl<T: Testbed> Runner<T> {
         Ok(self.testbed.finish(paused))
     }
 
-    fn run(&mut self, invocation: &Invocation) -> Result<(), Violation> {
+    pub(super) fn run(&mut self, invocation: &Invocation) -> Result<(), Violation> {
         self.testbed.settle();
         let Some(command) = self.command_line(invocation) else { return Ok(()) };
         let (before, ledger) = (self.testbed.truth(), self.ledger.clone());
@@ -255,12 +262,10 @@ impl<T: Testbed> Runner<T> {
             self.restored.clear();
             self.is_simple = false;
         }
-        verdict.map_err(|(rule, evidence)| Violation {
-            rule,
-            line: invocation.line.clone(),
-            evidence,
-            transcript: self.transcript.clone(),
-        })
+        if self.last.code == Some(0) {
+            self.succeeded.push(invocation.line.clone());
+        }
+        verdict.map_err(|(rule, evidence)| self.violation(rule, &invocation.line, evidence))
     }
 
     fn check_store(&mut self, claims_no_loss: bool, has_changed_hosts: bool) -> Result<(), (Rule, String)> {
