@@ -9,7 +9,9 @@ const ONE: [&str; 1] = ["etcd-1"];
 fn grow_wal_to(lab: &Lab, segment: u32) {
     let refused =
         "head -c 1400000 /dev/zero | tr '\\0' x | etcdctl --command-timeout 60s put large --lease 7 2>/dev/null";
-    in_data(lab, "etcd-1", &format!("until [ -e member/wal/{segment:016x}-*.wal ]; do {refused} || true; done"));
+    for next in 1..=segment {
+        in_data(lab, "etcd-1", &format!("until [ -e member/wal/{next:016x}-*.wal ]; do {refused} || true; done"));
+    }
 }
 
 #[test]
@@ -59,6 +61,7 @@ fn the_best_of_many_moved_data_directories_is_put_back() {
     // The copies of the older data have later modification times.
     let copies = "for n in $(seq 10); do mkdir ../copy-$n; cp -a /root/older ../copy-$n/member; touch ../copy-$n/member/snap/db; done";
     in_data(&lab, "etcd-1", &format!("systemctl stop etcd; mkdir ../newest; mv member ../newest; sleep 1; {copies}"));
+    in_data(&lab, "etcd-1", "chown -R etcd: ..");
 
     let output = run(&lab, "recover --put-back --yes", 0);
 
