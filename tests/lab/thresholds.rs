@@ -7,10 +7,15 @@ const ONE: [&str; 1] = ["etcd-1"];
 
 /// Sends requests that etcd logs and refuses, until it begins the WAL segment with this number.
 fn grow_wal_to(lab: &Lab, segment: u32) {
-    let refused =
-        "head -c 1400000 /dev/zero | tr '\\0' x | etcdctl --command-timeout 60s put large --lease 7 2>/dev/null";
+    let tls =
+        "--endpoints https://127.0.0.1:2379 --cacert $ETCD_TRUSTED_CA_FILE --cert $ETCD_CERT_FILE --key $ETCD_KEY_FILE";
+    let send =
+        format!("head -c 1400000 /dev/zero | tr '\\0' x | etcdctl {tls} --command-timeout 60s put large --lease 7");
+    let refused = format!("{send} 2>&1 | grep -q 'lease not found'");
+
     for next in 1..=segment {
-        in_data(lab, "etcd-1", &format!("until [ -e member/wal/{next:016x}-*.wal ]; do {refused} || true; done"));
+        let is_begun = format!("[ -e member/wal/{next:016x}-*.wal ]");
+        in_data(lab, "etcd-1", &format!(". /etc/default/etcd; until {is_begun}; do {refused}; done"));
     }
 }
 
