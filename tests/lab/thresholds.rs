@@ -21,7 +21,7 @@ fn grow_wal_to(lab: &Lab, segment: u32) {
 
 #[test]
 fn writes_in_the_unread_segments_of_a_large_wal_are_kept() {
-    let note = "only its last segment was checked";
+    let note = "only its last two segments were checked";
     let lab = Lab::up(&["--members", "1", "--etcd", "3.5", "--condition", "noexec-var"]);
     put(&lab, 0..5);
     in_data(&lab, "etcd-1", "systemctl stop etcd; cp -a member/snap/db /root/db; systemctl start etcd");

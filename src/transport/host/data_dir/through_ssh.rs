@@ -21,7 +21,7 @@ const TRIES: usize = 6;
 const FIRST_PIECE: u64 = 256 << 10;
 /// The bytes of each further part.
 const PIECE: u64 = 4 << 20;
-/// If more than this would have to be read of the log, in bytes, only its last segment is read.
+/// If more than this would have to be read of the log, in bytes, only its last two segments are read.
 pub(super) const LONGEST_LOG: u64 = 512 << 20;
 
 impl HostCall<'_> {
@@ -44,7 +44,8 @@ impl HostCall<'_> {
         let sizes = &dir.listing.segments;
         let total: u64 = names.iter().filter_map(|name| sizes.get(name)).sum();
         let is_too_large = total > max_wal_bytes;
-        let names = if is_too_large { &names[names.len() - 1..] } else { names };
+        // A new segment has no entries yet, so the last entry may be in the one before it.
+        let names = if is_too_large { &names[names.len().saturating_sub(2)..] } else { names };
 
         let mut reader = wal::SegmentReader::new(dir.snapshot_index(), applied);
         for (place, name) in names.iter().enumerate() {
@@ -66,8 +67,10 @@ impl HostCall<'_> {
         if found.database.is_some() {
             found.log.unapplied.committed += names[0].index.saturating_sub(applied + 1);
         }
-        let note =
-            format!("the WAL has {} MiB, so only its last segment was checked for corruption and v2 keys", total >> 20);
+        let note = format!(
+            "the WAL has {} MiB, so only its last two segments were checked for corruption and v2 keys",
+            total >> 20
+        );
         Ok((found, Some(note)))
     }
 
