@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{Outcome, Store, Truth, Writes, host};
 
-/// Parts of the errors that only the author of a runbook can fix.
-const RUNBOOK_MISTAKES: [&str; 2] = ["a step that stops", "earlier step `"];
+/// The start of an error that only the author of a runbook can fix.
+const RUNBOOK_MISTAKE: &str = "a step that stops";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
@@ -47,7 +47,7 @@ pub(super) struct Case<'a> {
     pub late: &'a Writes,
     /// The hosts that an operator has ever declared dead.
     pub declared_dead: &'a BTreeSet<usize>,
-    /// All members were restored by hand, and no command has changed them since.
+    /// All members were restored by hand, no command has changed them since, and at least one is powered on.
     pub is_restored: bool,
     pub is_disturbed: bool,
 }
@@ -84,8 +84,8 @@ impl Case<'_> {
             return Err((Rule::Crashed, String::new()));
         }
         let output = self.outcome.output.split_whitespace().collect::<Vec<_>>().join(" ");
-        if let Some(mistake) = RUNBOOK_MISTAKES.iter().find(|words| output.contains(*words)) {
-            return Err((Rule::InvalidRunbook, (*mistake).to_owned()));
+        if output.contains(RUNBOOK_MISTAKE) {
+            return Err((Rule::InvalidRunbook, output));
         }
         if before.neighbor != after.neighbor {
             return Err((Rule::TouchedNeighbor, format!("{} became {}", before.neighbor, after.neighbor)));

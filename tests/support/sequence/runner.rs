@@ -128,6 +128,14 @@ impl<T: Testbed> Runner<T> {
         }
     }
 
+    /// If another history has taken over since the last write, the next command is not to blame for that.
+    fn forget_store_of_other_leader(&mut self) {
+        let Some(acknowledged) = &self.acknowledged else { return };
+        if self.testbed.read_stores().iter().any(|store| store.check_against(acknowledged).is_err()) {
+            self.acknowledged = None;
+        }
+    }
+
     /// No recommended command may be refused, and two must be enough for full strength.
     fn follow_advice(&mut self, account: usize) -> Result<(), Violation> {
         let all = self.setup.own_hosts();
@@ -233,6 +241,7 @@ impl<T: Testbed> Runner<T> {
         self.testbed.settle();
         let Some(command) = self.command_line(invocation) else { return Ok(()) };
         let (before, ledger) = (self.testbed.truth(), self.ledger.clone());
+        self.forget_store_of_other_leader();
         let saved = if invocation.line.starts_with("clean") { self.testbed.list_saved_writes() } else { Writes::new() };
         self.last = self.execute(invocation, &command.split(' ').collect::<Vec<_>>())?;
         self.transcript += &format!(
@@ -249,7 +258,7 @@ impl<T: Testbed> Runner<T> {
             ledger: &ledger,
             late: &(&self.ledger - &ledger),
             declared_dead: &self.declared_dead,
-            is_restored: self.restored.len() == self.setup.members,
+            is_restored: self.restored.len() == self.setup.members && !self.restored.is_subset(&self.off),
             is_disturbed: invocation.pause_at.is_some(),
         };
         let claims_no_loss = case.claims_no_loss();
