@@ -41,7 +41,9 @@ fn damaged_data_dir_with_intact_database_is_restored() {
     ]);
     let choices = all.choices(&cluster(), &[backup(400)], None);
     assert!(choices.all[0].refusal().unwrap().contains("no voter has intact data"));
-    let wanted = ("from-copy", "etcdops recover --from-copy etcd-2", "nothing".to_owned());
+    // None of these has a `wal_span`, so no WAL was read to its end.
+    let loss = "any writes that were only in the WAL on etcd-1, etcd-2 and etcd-3 (corrupt or missing)";
+    let wanted = ("from-copy", "etcdops recover --from-copy etcd-2", loss.to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
     let none = [1, 2, 3].map(|number| broken(number, "database: page 45: calls itself page 7", false));
