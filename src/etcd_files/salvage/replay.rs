@@ -11,7 +11,7 @@ use prost::Message;
 
 use super::super::proto::fields;
 use super::super::source::FileSource;
-use super::super::wal::Entries;
+use super::super::wal::{AUTH_READS, Entries};
 use super::admission::{Admission, Verdict};
 use super::request::{Delete, Put, RaftRequest, Txn, TxnStep};
 use super::state::{KeyState, UncertainEffect};
@@ -343,10 +343,8 @@ impl<'k> Replay<'k> {
 
 /// Whether the request changes users or roles (fields 1000 to 1299).
 fn changes_users(message: &[u8]) -> bool {
-    /// A login, the status, and queries of users and roles.
-    const READS: [u64; 6] = [1012, 1013, 1102, 1106, 1107, 1202];
     let mut numbers = fields(message).map_while(|field| field.map(|(number, _)| number));
-    numbers.any(|number| (1000..1300).contains(&number) && !READS.contains(&number))
+    numbers.any(|number| (1000..1300).contains(&number) && !AUTH_READS.contains(&number))
 }
 
 /// Whether one of them is true; `None`: unknown.

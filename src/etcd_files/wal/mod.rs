@@ -35,7 +35,7 @@ pub use message::{HardState, MemberChange};
 pub use name::{SegmentName, SnapName, needed};
 pub use reader::{Broken, Demand, SegmentReader};
 #[cfg(not(etcdops_reader))]
-pub use replay::is_store_request;
+pub use replay::{AUTH_READS, is_store_request};
 pub use replay::{Position, ReplayedLog, Unapplied};
 #[cfg(not(etcdops_reader))]
 pub use snap::{Snap, read_snap};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::super::proto::numbers;
+use super::super::proto::{number, numbers};
 use super::leases;
 use super::message::{ENTRY_CONF_CHANGE, HardState, LogEntry, MemberChange, OldRequest, kind};
 use super::span::WalSpan;
@@ -183,7 +183,7 @@ impl ReplayedLog {
         if entry.index > self.covered {
             self.v2_requests.apply(entry.index, entry.data);
         }
-        if entry.index > self.applied && is_v3_request(entry.data) && !is_read_only_transaction(entry.data) {
+        if entry.index > self.applied && is_v3_request(entry.data) && !is_read_only(entry.data) {
             self.requests.push(entry.index);
             leases::collect(entry.data, &mut self.leased);
         }
@@ -209,7 +209,22 @@ fn may_create_revision(data: &[u8]) -> bool {
         && !is_read_only_transaction(data)
 }
 
-/// Up to etcd 3.4, the consistent index is saved only with a write, so a test write would look like data that the database lacks.
+/// The fields of the requests that log in, read the status of authentication, or query users and roles.
+pub const AUTH_READS: [u64; 6] = [1012, 1013, 1102, 1106, 1107, 1202];
+
+/// Whether the request passes through Raft, but changes no data. etcd saves the consistent index only with a write or at
+/// a shutdown, so the logins and probes of a health check would look like data that the database lacks.
+fn is_read_only(request: &[u8]) -> bool {
+    const ALARM: u64 = 10;
+    const ALARM_ACTION: u64 = 1;
+    const LIST_ALARMS: u64 = 0;
+
+    let is_query = |(field, message): (u64, &[u8])| {
+        AUTH_READS.contains(&field) || field == ALARM && number(message, ALARM_ACTION) == Some(LIST_ALARMS)
+    };
+    leases::messages(request).any(is_query) || is_read_only_transaction(request)
+}
+
 fn is_read_only_transaction(request: &[u8]) -> bool {
     fn only_reads(transaction: &[u8], depth: u8) -> bool {
         let branches = leases::messages(transaction).filter(|(field, _)| matches!(field, 2 | 3));

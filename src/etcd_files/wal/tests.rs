@@ -130,12 +130,19 @@ fn a_lock_is_found_after_any_number_of_leased_keys() {
 }
 
 #[test]
-fn a_transaction_is_unapplied_only_if_it_can_write() {
-    // The nested transaction compares a key, puts it, or deletes it.
+fn a_request_is_unapplied_only_if_it_can_write() {
     for (request, expected) in [
+        // The nested transaction compares a key, puts it, or deletes it.
         (&b"\x32\x09\x1a\x07\x22\x05\x0a\x03\x1a\x01k"[..], 0),
         (b"\x32\x0b\x1a\x09\x22\x07\x12\x05\x12\x03\x0a\x01k", 1),
         (b"\x32\x0b\x1a\x09\x22\x07\x1a\x05\x1a\x03\x0a\x01k", 1),
+        // A login, a list of users, and a new user.
+        (b"\xa2\x3f\x03\x0a\x01u", 0),
+        (b"\x92\x45\x00", 0),
+        (b"\xe2\x44\x03\x0a\x01u", 1),
+        // A list of alarms, and a new alarm.
+        (b"\x52\x00", 0),
+        (b"\x52\x04\x08\x01\x18\x01", 1),
     ] {
         let mut writer = Writer::begin(0);
         writer.entry(1, 1, request);
@@ -144,7 +151,7 @@ fn a_transaction_is_unapplied_only_if_it_can_write() {
         let mut reader = SegmentReader::new(0, 0);
         reader.open(SegmentName { seq: 0, index: 0 }, segment.len() as u64, true);
         reader.feed(&segment).unwrap();
-        assert_eq!(reader.finish().unapplied.committed, expected);
+        assert_eq!(reader.finish().unapplied.committed, expected, "{request:x?}");
     }
 }
 
