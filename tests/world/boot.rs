@@ -159,7 +159,10 @@ impl State {
         let member_data = if get("initial-cluster-state") == "existing" {
             self.data_of_joiner(host, &listed, mine)?
         } else {
-            self.data_of_founder(host, &listed, mine, get("initial-cluster-token"))?
+            // All founders must write the same first entries, so none uses its own name in those from DNS.
+            let founders =
+                if get("discovery-srv").is_empty() { listed.clone() } else { self.in_dns(host, &host.to_string()) };
+            self.data_of_founder(host, &founders, mine, get("initial-cluster-token"))?
         };
         self.data_dirs.push(member_data);
         let place = self.data_dirs.len() - 1;
@@ -260,7 +263,7 @@ impl State {
     ) -> Result<MemberData, Refusal> {
         if let Some((_, known)) = self.ask_peers(host, listed, mine)
             && let Some(member) = known.iter().find(|member| same(mine, &member.peer_urls))
-            && member.started()
+            && !member.client_urls.is_empty()
         {
             return Err((1, format!("member {} has already been bootstrapped", member.id)));
         }
@@ -303,10 +306,10 @@ pub(super) fn founder(
     version: etcdops::cluster::version::Version,
 ) -> MemberData {
     let members: Vec<Member> = listed
-        .values()
-        .map(|urls| Member {
+        .iter()
+        .map(|(name, urls)| Member {
             id: Id(id_of(urls, token)),
-            name: String::new(),
+            name: name.clone(),
             peer_urls: urls.clone(),
             client_urls: Vec::new(),
             learner: false,

@@ -45,8 +45,10 @@ impl State {
         if learner && !matches!(op, EtcdOp::Status | EtcdOp::Snapshot { .. }) {
             return fail("etcdserver: rpc not supported for learner");
         }
-        // A login is a Raft proposal.
-        if (waits_for_a_leader(op) || self.latent.has_auth) && process.leader.is_none() {
+        // A login is a Raft proposal. etcd 3.4 reports its status and its members without one.
+        let is_public = process.version < Version::new(3, 5, 0) && matches!(op, EtcdOp::Status | EtcdOp::MemberList);
+        let needs_login = self.latent.has_auth && !is_public;
+        if (waits_for_a_leader(op) || needs_login) && process.leader.is_none() {
             let text = "context deadline exceeded";
             return Err(CallError::new(Fault::Timeout, what, endpoint, text));
         }

@@ -59,6 +59,17 @@ impl State {
             .is_some_and(|member| member.peer_urls.iter().any(|url| theirs.serves_peers(url)))
     }
 
+    /// A member that has missed the addition of the leader learns its address from its requests, and catches up.
+    fn leads_outdated_member(&self, leader: usize, other: usize) -> bool {
+        let (Some(leading), Some(outdated)) = (&self.hosts[leader].process, &self.hosts[other].process) else {
+            return false;
+        };
+        let applied = &self.data_dirs[outdated.data].applied;
+        let has_heard_of_leader =
+            applied.members.contains_key(&leading.member) || applied.removed.contains(&leading.member);
+        leading.leads && self.knows(leader, other) && !has_heard_of_leader
+    }
+
     fn relink(&mut self) -> bool {
         let mut moved = false;
         for one in 0..self.hosts.len() {
@@ -72,8 +83,9 @@ impl State {
                     && self.talks(other)
                     && self.hosts_reach(one, other)
                     && self.is_or_can_be_connected(one, other)
-                    && self.knows(one, other)
-                    && self.knows(other, one);
+                    && (self.knows(one, other) && self.knows(other, one)
+                        || self.leads_outdated_member(one, other)
+                        || self.leads_outdated_member(other, one));
                 for (here, there) in [(one, other), (other, one)] {
                     let now = self.now;
                     let Some(process) = &mut self.hosts[here].process else {
