@@ -162,13 +162,7 @@ steps:
             with: *prepare
           - {id: aside, hosts: "${{ facts.restore.other_data }}", do: {file.move_aside: {path: "${{ facts.etcd.data_dir }}"}}}
           - {id: wal_aside, hosts: "${{ facts.restore.other_logs }}", do: {file.move_aside: {path: "${{ facts.etcd.wal_dir }}"}}}
-          - id: new
-            phase:
-              title: Start etcd with the restored data
-              running: Starting etcd with the restored data
-              done: Started etcd with the restored data
-            include: parts/use-restored-data
-            with: {hosts: "${{ members }}", initial_cluster: "${{ new_cluster }}"}
+          # After an interruption, a recovery starts restored data as it finds it. The settings must be in place by then.
           - id: configure
             title: Configure the hosts that are new to the cluster
             hosts: ${{ facts.restore.newcomers }}
@@ -178,6 +172,13 @@ steps:
                 state: new
                 name: "${{ facts.etcd.name }}"
                 token: "etcdops-${{ run.id }}"
+          - id: new
+            phase:
+              title: Start etcd with the restored data
+              running: Starting etcd with the restored data
+              done: Started etcd with the restored data
+            include: parts/use-restored-data
+            with: {hosts: "${{ members }}", initial_cluster: "${{ new_cluster }}"}
           - id: revoke
             when: facts.restore.revoke is not none
             hosts: ${{ members }}
