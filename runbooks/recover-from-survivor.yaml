@@ -165,7 +165,7 @@ let:
   # Downloading a large archive between two joins would delay the third member.
   downloads_early: ${{ archived and joiners | length > 1 and facts.rebuild.size < 134217728 }}
   downloads_late: ${{ archived and not downloads_early }}
-  archived: ${{ facts.rebuild.has_room }}
+  archived: ${{ facts.rebuild.has_room and facts.rebuild.stopped | length > 0 }}
   stopped: ${{ facts.rebuild.stopped | sort | join(', ') }}
   files: ${{ 'data directory' if archived else 'database' }}
   saved: ${{ 'its ' ~ files if stopped == survivor_host else 'the ' ~ files ~ ' of ' ~ survivor_host }}

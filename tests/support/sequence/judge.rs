@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::{Outcome, Store, Truth, Writes, host};
 
-/// The start of an error that only the author of a runbook can fix.
-const RUNBOOK_MISTAKE: &str = "a step that stops";
+/// The beginnings of errors that only the author of a runbook can fix.
+const RUNBOOK_MISTAKES: [&str; 2] = ["a step that stops", "earlier step `"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rule {
@@ -84,7 +84,7 @@ impl Case<'_> {
             return Err((Rule::Crashed, String::new()));
         }
         let output = self.outcome.output.split_whitespace().collect::<Vec<_>>().join(" ");
-        if output.contains(RUNBOOK_MISTAKE) {
+        if RUNBOOK_MISTAKES.iter().any(|mistake| output.contains(mistake)) {
             return Err((Rule::InvalidRunbook, output));
         }
         if before.neighbor != after.neighbor {
