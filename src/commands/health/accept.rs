@@ -9,16 +9,20 @@ use crate::session::settings::Settings;
 use crate::session::{Context, accepted};
 
 /// Reports the result, passes the state on to other accounts, and clears the marks of backups that have its data.
-pub(super) fn finish(context: &Context, settings: &Settings, evidence: &Evidence, record: Option<&LastKnown>) {
+pub(super) fn finish(
+    context: &Context,
+    settings: &Settings,
+    evidence: &Evidence,
+    record: Option<&LastKnown>,
+    obstacle: Option<String>,
+) {
     let (ui, cluster) = (&context.ui, &settings.cluster);
     let name = &cluster.name;
-    if evidence.observed.is_forked() {
-        return ui.warn(&format!("cannot accept the state of {name}: it is split"));
+    if let Some(reason) = obstacle {
+        return ui.warn(&format!("cannot accept the state of {name}: {reason}"));
     }
-    let Some(record) = record.filter(|_| evidence.observed.is_identified()) else {
-        return ui
-            .warn(&format!("cannot accept the state of {name}: no member reports the cluster ID and member list"));
-    };
+    let Some(record) = record else { return };
+
     ui.info(&format!("Accepted the current state of {name}."));
     accepted::share_accepted_state(context, cluster, record);
     let Some(store) = BackupStore::for_cluster(cluster) else { return };

@@ -17,6 +17,7 @@ use crate::observe::known_runs::{HostLeftovers, KnownRuns};
 use crate::observe::record::LastKnown;
 use crate::observe::{Depth, Evidence};
 use crate::op::v2::V2Content;
+use crate::procedures::health::acceptance;
 use crate::procedures::health::examine::{self, Examined, HostResponse, Request, host_gap};
 use crate::procedures::health::notes::{self, Note};
 use crate::procedures::health::verdict::{ClusterVerdict, Health};
@@ -122,7 +123,8 @@ pub(super) async fn examine(
         remembered::save_if_changed(context, before.as_ref(), record);
     }
     if mode == Mode::Accepting {
-        super::accept::finish(context, settings, &evidence, record.as_ref());
+        let obstacle = acceptance::find_obstacle(cluster, &evidence.observed, before.as_ref(), &own_runs);
+        super::accept::finish(context, settings, &evidence, record.as_ref(), obstacle);
         rounds.backup_store = BackupStoreReading::default();
         rounds.backup_store.query(settings);
     }

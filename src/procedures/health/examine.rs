@@ -19,8 +19,8 @@ use super::problems::lost_host::spares;
 use super::risk;
 use super::verdict::{Circumstances, Health, verdict};
 use super::{
-    addresses, certificates, compaction, data_disks, data_files, leftovers, next_start, package_defaults, peer_links,
-    requirements,
+    acceptance, addresses, certificates, compaction, data_disks, data_files, leftovers, next_start, package_defaults,
+    peer_links, requirements,
 };
 use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
@@ -229,10 +229,15 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
     let voters = evidence.apply_last_known_members(cluster, request.before.map_or(&[][..], |record| &record.members));
     let current =
         CurrentState { cluster, observed: &evidence.observed, keys: evidence.key_count(), now: transport.now() };
-    let mut record = if request.accept && current.observed.is_identified() && !current.observed.is_forked() {
+
+    let no_runs = KnownRuns::default();
+    let runs = request.runs.unwrap_or(&no_runs);
+    let accepts =
+        request.accept && acceptance::find_obstacle(cluster, current.observed, request.before, runs).is_none();
+    let mut record = if accepts {
         Some(LastKnown::accepted(request.before, &current))
     } else {
-        request.runs.unwrap_or(&KnownRuns::default()).updated_record(request.before, &current, request.is_explained)
+        runs.updated_record(request.before, &current, request.is_explained)
     };
     compare_members(&mut evidence, &mut record, cluster, transport, (remaining(), request.hashing)).await;
     let around = Circumstances { now: transport.now(), inventory: request.inventory, voters };

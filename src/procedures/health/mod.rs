@@ -4,6 +4,7 @@
 //!
 //! Health checks change nothing, so they have no runbooks or steps.
 
+pub mod acceptance;
 mod addresses;
 mod alert;
 mod certificates;
