@@ -21,6 +21,7 @@ use crate::engine::run::store::StoredRun;
 use crate::observe::known_runs::{KnownRun, KnownRuns};
 use crate::procedures::health::leftovers;
 use crate::procedures::recovery::planner::FailedAttempt;
+use crate::step::outside_cause;
 use crate::transport::Transport;
 
 /// The runbooks with which a recovery of several runs begins.
@@ -176,15 +177,19 @@ impl FailedRecoveries {
             let is_local = |call: &PlannedCall| {
                 !["member.", "backup.", "leader."].iter().any(|area| call.action.name.starts_with(area))
             };
-            let errors = plan.calls().filter(|(_, call)| is_local(call)).filter_map(|(step, call)| {
-                // A call that a safety check has held back says nothing about its host.
-                match &state.call(&step.path, call.host.as_deref()).filter(|call| call.attempts > 0)?.end {
-                    Some(CallEnd::Failed { why: reason, .. }) => {
-                        Some((call.host.clone()?, plan.replace_member_ids(reason)))
+            // Somebody may have started etcd again. Unlike a fence, a plain stop writes nothing to the host.
+            let is_plain_stop =
+                |call: &PlannedCall| call.action.name == "service.stop" && call.action.with["fence"] != true;
+            let errors =
+                plan.calls().filter(|(_, call)| is_local(call) && !is_plain_stop(call)).filter_map(|(step, call)| {
+                    // A call that a safety check has held back says nothing about its host.
+                    match &state.call(&step.path, call.host.as_deref()).filter(|call| call.attempts > 0)?.end {
+                        Some(CallEnd::Failed { why: reason, .. }) if !outside_cause::is_named_in(reason) => {
+                            Some((call.host.clone()?, plan.replace_member_ids(reason)))
+                        }
+                        _ => None,
                     }
-                    _ => None,
-                }
-            });
+                });
             let mut disarms =
                 plan.steps.iter().filter(|step| step.calls.iter().any(|call| call.action.name == "etcd.alarm_disarm"));
             let stayed_full = disarms.any(|step| state.steps.get(&step.path) == Some(&Outcome::Failed));

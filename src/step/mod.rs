@@ -15,6 +15,7 @@ pub mod majority;
 pub mod membership;
 pub mod observation;
 mod output;
+pub mod outside_cause;
 pub mod peer_links;
 pub mod sides;
 pub mod snapshot_restore;

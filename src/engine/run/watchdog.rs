@@ -16,6 +16,7 @@ use crate::engine::plan::types::PlannedStep;
 use crate::host::service::ServiceState;
 use crate::op::{self, CallError, Observations};
 use crate::step::condition::progress::WaitContext;
+use crate::step::outside_cause::NO_QUORUM;
 
 /// Most waits end before the first check.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -158,10 +159,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         failed_hosts.extend(causes.iter().map(|failure| failure.host.clone()));
         self.has_reported_quorum_loss = is_quorum_lost;
         let reason = causes.iter().map(|failure| failure.reason.as_str()).collect::<Vec<_>>().join(". ");
-        Some(DeadEnd {
-            reason: if is_quorum_lost { format!("the cluster has no quorum because {reason}") } else { reason },
-            hint,
-        })
+        Some(DeadEnd { reason: if is_quorum_lost { format!("{NO_QUORUM} {reason}") } else { reason }, hint })
     }
 
     fn record_check(&mut self, failures: &[Failure], observations: &Observations, began: Timestamp) {

@@ -10,6 +10,7 @@ use crate::host::service::ServiceState;
 use crate::op::{self, Call, Observations};
 use crate::step::condition::progress::WaitContext;
 use crate::step::explain::{describe_exit, fill_member_hint, specific_cause};
+use crate::step::outside_cause::STOPPED_AFTER_START;
 use crate::step::{Action, ActionKind, NotDone, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// The step fails after this many restarts, even if the cause is unknown.
@@ -146,6 +147,11 @@ pub(crate) fn check_start_failure(
     if service.is_active() && !is_permanent_crash_loop(service) {
         return Ok(());
     }
+
+    if service.was_stopped_on_request() {
+        return Err(NotDone::Conflict(format!("{STOPPED_AFTER_START}. Find out who or what stopped it on {host}")));
+    }
+
     let (ending, cause) = WaitContext { context, latest, periodic: latest }.explain_exit(host, service);
     let remedy =
         cause.map(|cause| format!("\nTo fix it: {}", fill_member_hint(&cause.hint, host, host))).unwrap_or_default();

@@ -23,6 +23,7 @@ use crate::host::settings::next_start::StartOutcome;
 use crate::op::{Observation, Observations, Query};
 use crate::step::checks::next_start::{self, NEXT_START};
 use crate::step::explain::missing_data_dir;
+use crate::step::outside_cause::NO_MEMBER_LIST;
 use crate::step::{Invocation, Probe, ReleaseWhen, Risk};
 
 /// The time limit for a guard to become true, for example after a leader change or the start of a member.
@@ -170,8 +171,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
             };
             // If the others have no quorum on their own, none of them may respond until this member serves.
             let is_silent = !observed.member_list_known && guard::mark_down(model, &[self.target_name()]).has_quorum();
-            let silence =
-                || is_silent.then(|| "the member list was not checked, because no member responds".to_owned());
+            let silence = || is_silent.then(|| NO_MEMBER_LIST.to_owned());
             let Some(reason) = guard::describe_removed_members(model, observed).or_else(silence) else {
                 return Ok(end);
             };
