@@ -103,7 +103,7 @@ impl Action for ServiceStop {
         Ok(())
     }
 
-    fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+    fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
         let service = observations.service(context.host_name())?;
         if !self.accepts_mask(service) {
             observation::require_unit(context, observations)?;
@@ -123,7 +123,9 @@ impl Action for ServiceStop {
         if self.must_arm_timer(context) {
             return not_yet("stopped, but not yet for as long as this step needs");
         }
-        let killed = describe_kill(service).filter(|_| context.attempts > 0);
+
+        let was_stopped_before = before.is_some_and(|before| before["running"] == false);
+        let killed = describe_kill(service).filter(|_| context.attempts > 0 && !was_stopped_before);
         Ok(json!({ "data_dir": service.data_dir, "fenced": service.fenced, SUMMARY_KEY: killed }))
     }
 
@@ -180,6 +182,8 @@ impl Action for ServiceStop {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::ServiceStop;
     use crate::base::duration::Span;
     use crate::host::service::ServiceState;
@@ -187,7 +191,7 @@ mod tests {
 
     use crate::op::{self, CallTarget, Observation};
     use crate::step::membership::tests::{ActionTestExt, with_context};
-    use crate::step::{NotDone, StepContext};
+    use crate::step::{NotDone, SUMMARY_KEY, StepContext};
 
     #[test]
     fn already_stopped_unit_is_still_disabled() {
@@ -214,6 +218,27 @@ mod tests {
                 assert!(stop.probe_with(context, None, &seen(enabled)).is_ok());
             }
         });
+    }
+
+    #[test]
+    fn a_kill_is_reported_only_if_etcd_ran_before_the_step() {
+        let stop = ServiceStop { fence: true, ..ServiceStop::default() };
+        let observations = [Observation::Host(HostResponse::Service(Box::new(ServiceState {
+            exists: true,
+            active: "failed".to_owned(),
+            exit_status: Some(137),
+            fenced: true,
+            ..ServiceState::default()
+        })))];
+
+        for (was_running, summary) in [(true, json!("etcd was killed")), (false, json!(null))] {
+            let before = json!({ "enabled": false, "running": was_running });
+            with_context(|context| {
+                let called = StepContext { attempts: 1, ..*context };
+                let output = stop.probe_with(&called, Some(&before), &observations).unwrap();
+                assert_eq!(output[SUMMARY_KEY], summary);
+            });
+        }
     }
 
     #[test]
