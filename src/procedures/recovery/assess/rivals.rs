@@ -186,6 +186,8 @@ impl<'a> Assessment<'a> {
             other.cluster == data_dir.cluster && other.member.is_some_and(|id| data_dir.voters.contains(&id))
         };
         let behind = self.data_dirs().hosts(|_, other| votes(other) && is_behind(other));
-        is_behind(data_dir) && behind.len() >= quorum_size(data_dir.voters.len())
+        // Whoever has restored this host may also have restored those that cannot be read.
+        let unread = if data_dir.is_restored_by_hand() { self.absent_voters(data_dir).len() } else { 0 };
+        is_behind(data_dir) && behind.len() + unread >= quorum_size(data_dir.voters.len())
     }
 }
