@@ -76,7 +76,7 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         refused_writes: urls(|endpoint| endpoint.refused_writes),
         stalled_endpoints: urls(is_stalled),
         not_ready: urls(is_not_ready),
-        leaderless: urls(|endpoint| endpoint.status_ok().is_some_and(|status| status.leader.is_none())),
+        leaderless: urls(is_leaderless),
         read_denied: endpoints
             .iter()
             .any(|endpoint| matches!(&endpoint.read, Some(Err(error)) if error.fault == Fault::Auth)),
@@ -93,6 +93,14 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         logs,
         other_member_lists,
         ..Evidence::default()
+    }
+}
+
+/// From etcd 3.5, the status may require a login, which requires a leader. Only `/health` responds then.
+fn is_leaderless(endpoint: &EndpointResponses) -> bool {
+    match endpoint.status_ok() {
+        Some(status) => status.leader.is_none(),
+        None => is_not_ready(endpoint),
     }
 }
 

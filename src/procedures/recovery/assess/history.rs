@@ -56,6 +56,12 @@ impl History {
         self
     }
 
+    /// Counts the data that a recovery has left behind again, because it may complete the quorum of the old data.
+    #[must_use]
+    pub fn for_put_back(self) -> Self {
+        Self { retired: BTreeMap::new(), ..self }
+    }
+
     /// The highest revision that certainly belongs to the present cluster.
     pub(super) fn current_revision(&self) -> u64 {
         let current = self.backups.iter().filter(|backup| backup.standing == BackupStanding::Current);

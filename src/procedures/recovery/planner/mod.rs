@@ -31,7 +31,7 @@ pub use self::obstacle::Obstacle;
 pub use self::revision_drop::RevisionDrop;
 pub use self::sequence::{Gap, Impasse, Sequence};
 use self::states::{Reach, Service, Situation};
-use super::assess::{Assessment, Loss};
+use super::assess::{Assessment, History, Loss};
 pub use super::assess::{Basis, HostFault};
 use super::method::Method;
 use crate::cluster::host::ClusterConfig;
@@ -143,9 +143,19 @@ impl<'a> Planner<'a> {
     }
 
     fn assess_hosts(self, is_wanted: impl Fn(&String) -> bool) -> Assessment<'a> {
+        self.assess_with(self.findings.history(self.backups, self.record), is_wanted)
+    }
+
+    /// The assessment that the runbook `recover-put-back` makes.
+    fn assess_put_back(self) -> Assessment<'a> {
+        let history = self.findings.history(self.backups, self.record).for_put_back();
+        self.assess_with(history, |host| !self.goal.dead.contains(host))
+    }
+
+    fn assess_with(self, history: History, is_wanted: impl Fn(&String) -> bool) -> Assessment<'a> {
         let data_dirs = self.findings.data_dirs.iter().filter(|(host, _)| is_wanted(host));
         let data_dirs = data_dirs.map(|(host, data_dir)| (host.as_str(), data_dir.as_ref()));
-        Assessment::new(self.cluster, data_dirs, self.findings.history(self.backups, self.record))
+        Assessment::new(self.cluster, data_dirs, history)
     }
 
     /// Abandons a faulty host automatically only if the other hosts can provide all voters. Otherwise the host stays a

@@ -1,7 +1,7 @@
 //! The methods that regain quorum, each with its loss and with what prevents it.
 
 use super::states::{Data, MemberCondition, Process, Reach, Service, Situation};
-use super::{Basis, Choice, HostFault, Obstacle, Planner};
+use super::{Basis, Choice, HostFault, Impasse, Obstacle, Planner};
 use crate::base::quote::quote;
 use crate::op::data_dir::DataDirState;
 use crate::procedures::recovery::assess::text::{dead_flags, list, peer_urls_gone, without_flags};
@@ -26,13 +26,15 @@ impl Planner<'_> {
             _ => self.list_data_in_place(assessment, situation, can_start),
         };
         let has_data = all.iter().any(|choice| choice.can_complete);
-        all.extend(assessment.old_data(None, |_| true).into_iter().map(offer_put_back));
+        all.extend(self.assess_put_back().old_data(None, |_| true).into_iter().map(offer_put_back));
         all.extend(self.list_backups(assessment, situation, has_data));
 
         // A quorum that is only fenced, or that runs without electing a leader, still has all data.
         let (is_fenced, runs) = (assessment.data_dirs().quorum_stays_fenced(), assessment.quorum_runs());
         let foreign = situation.names(|member| member.data == Data::Foreign);
         let startable = situation.names(MemberCondition::can_start);
+        // A member that joins the serving cluster gives up its own data, which may be the correct one.
+        let is_disputed = self.check_service() == Err(Impasse::Disputed);
         for choice in &mut all {
             self.apply_host_faults(choice, situation);
             let is_needed = match situation.service {
@@ -40,6 +42,7 @@ impl Planner<'_> {
                     choice.starts.iter().all(|host| !foreign.contains(host))
                 }
                 Service::Down => !runs || assessment.peer_urls_are_gone(),
+                Service::Up if is_disputed => false,
                 Service::Up => {
                     choice.method == Method::Start && choice.starts.iter().all(|host| startable.contains(host))
                 }

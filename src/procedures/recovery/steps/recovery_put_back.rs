@@ -11,7 +11,6 @@ use super::revisions;
 use crate::cluster::member::Member;
 use crate::cluster::model::quorum_size;
 use crate::cluster::observed::LastKnownState;
-use crate::cluster::runs::placement::Placement;
 use crate::etcd_files::leased::Leased;
 use crate::op::Observations;
 use crate::op::data_dir::{DataDirState, SetAsideData};
@@ -80,9 +79,7 @@ impl Action for RecoveryPutBack {
 
     /// If no old data can be put back, the condition `old_copies` refuses the plan and gives the reason.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        // The data that a recovery has left in place may complete the old quorum.
-        let known = LastKnownState { placement: Placement::default(), ..self.known.clone() };
-        let history = history(context, &known, observations.backup_list().ok());
+        let history = history(context, &self.known, observations.backup_list().ok()).for_put_back();
         let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());
         let found = assessment.old_data(named, |host| self.on.iter().any(|on| on == host));
