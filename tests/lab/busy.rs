@@ -2,7 +2,9 @@
 
 use crate::support::lab::RealHosts;
 use crate::support::past::{MANY_WRITES, Past};
-use crate::support::sequence::{Runner, Setup};
+use crate::support::sequence::Change::Stop;
+use crate::support::sequence::Event::{On, Write};
+use crate::support::sequence::{Runner, Setup, Testbed};
 
 fn cluster(minor: u8, past: Past) -> Runner<RealHosts> {
     let setup = Setup { minor, past, ..Setup::THREE };
@@ -45,4 +47,29 @@ fn maintenance_commands_keep_the_other_keys() {
 #[test]
 fn the_source_of_a_restore_does_not_rejoin_its_twin() {
     cluster(5, Past::NONE).the_source_of_a_restore_does_not_rejoin_its_twin();
+}
+
+#[test]
+fn logins_are_not_counted_as_writes() {
+    let mut cluster = cluster(6, Past { has_auth: true, ..Past::NONE });
+    cluster.given(&[Write(2)]);
+    cluster.expect(0, "health", 0, "");
+    cluster.given(&[On(vec![1, 2], Stop)]);
+    cluster.expect(0, "health", 11, "no quorum");
+
+    let listed = cluster.testbed.run(0, &["recover", "--plan"]).output;
+    let revisions = listed.lines().filter_map(|line| line.split_once("  intact  ")).map(|(_, rest)| rest.trim());
+    let revisions: Vec<&str> = revisions.collect();
+    assert_eq!(revisions, [revisions[0]; 3], "{listed}");
+}
+
+#[test]
+fn a_manual_restore_stays_if_its_other_hosts_are_dead() {
+    cluster(6, Past { has_auth: true, ..Past::NONE }).a_manual_restore_stays_if_its_other_hosts_are_dead();
+}
+
+#[test]
+fn a_neighbor_is_neither_accepted_nor_recovered() {
+    let setup = Setup { lists_neighbor: true, ..Setup::THREE };
+    Runner::new(setup, RealHosts::new(setup)).a_neighbor_is_neither_accepted_nor_recovered();
 }

@@ -1,8 +1,9 @@
 //! The recommendation after a second event.
 
 use super::cases::play;
+use crate::support::past::Past;
 use crate::support::sequence::Change::{
-    Break, ForceNewCluster, PowerOff, PowerOn, Restore, RestoreWithNewToken, RollBack, Start, Stop, Wipe,
+    Break, DamageWal, ForceNewCluster, PowerOff, PowerOn, Restore, RestoreWithNewToken, RollBack, Start, Stop, Wipe,
 };
 use crate::support::sequence::Event::{FollowAdvice, On, Run, Write};
 use crate::support::sequence::{Event, Invocation, Setup, Testbed, Writes};
@@ -32,14 +33,23 @@ fn all_dead_hosts_rejoin_a_cluster_that_has_moved_to_a_spare_host() {
     });
 }
 
-#[test]
-fn a_member_that_the_others_have_forgotten_is_the_source() {
-    play(Setup::THREE, &[()], |cluster, ()| {
+fn recover_from_a_forgotten_member(past: Past) {
+    play(Setup { past, ..Setup::THREE }, &[()], |cluster, ()| {
         cluster.given(&[On(vec![2, 3], PowerOff)]);
         cluster.expect(0, "recover --full", 0, "spare host etcd-4");
         cluster.given(&[On(vec![1], RollBack), On(vec![1], Start), FollowAdvice(1)]);
         cluster.serves_all_but(3, &Writes::new());
     });
+}
+
+#[test]
+fn a_member_that_the_others_have_forgotten_is_the_source() {
+    recover_from_a_forgotten_member(Past::NONE);
+}
+
+#[test]
+fn a_forgotten_member_is_the_source_although_its_status_requires_a_login() {
+    recover_from_a_forgotten_member(Past { has_auth: true, ..Past::NONE });
 }
 
 #[test]
@@ -68,6 +78,70 @@ fn a_failed_safety_check_blames_no_host() {
         cluster.ended_with(1, "recommended now: etcdops recover --full");
         cluster.given(&[FollowAdvice(0)]);
         assert_eq!(Vec::from_iter(cluster.testbed.truth().serving), [1, 2, 3]);
+    });
+}
+
+#[test]
+fn a_member_that_somebody_stops_during_a_restore_is_not_blamed() {
+    play(TWO, &(1..=20).collect::<Vec<_>>(), |cluster, change| {
+        cluster.given(&[disturb_after("recover --from-backup", change, On(vec![2], Stop))]);
+
+        let plan = cluster.testbed.run(0, &["recover", "--plan"]).output;
+        assert!(!plan.contains("has failed on"), "{}{plan}", cluster.transcript);
+
+        cluster.given(&[FollowAdvice(0)]);
+        assert_eq!(Vec::from_iter(cluster.testbed.truth().serving), [1, 2], "{}", cluster.transcript);
+    });
+}
+
+#[test]
+fn members_that_somebody_stops_before_a_resume_are_not_blamed() {
+    let setup = Setup { members: 5, past: Past { has_auth: true, ..Past::NONE }, ..Setup::THREE };
+    play(setup, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![2, 3], Stop), kill_after("recover --start", 2), On(vec![1, 2, 3, 4, 5], Stop)]);
+        cluster.expect(0, "resume", 1, "etcd was stopped after it started");
+
+        cluster.given(&[FollowAdvice(0)]);
+        assert_eq!(Vec::from_iter(cluster.testbed.truth().serving), [1, 2, 3, 4, 5], "{}", cluster.transcript);
+    });
+}
+
+#[test]
+fn no_start_is_recommended_while_the_serving_data_is_disputed() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[On(vec![2, 3], DamageWal)]);
+        cluster.expect(0, "recover --from-survivor --then-restore", 0, "");
+        cluster.given(&[On(vec![1, 2, 3], RollBack), On(vec![2, 3], Start), Write(0)]);
+
+        let output = cluster.testbed.run(0, &["recover", "-o", "json"]).output;
+        assert!(output.contains("\"recommended_command\": null"), "{output}");
+    });
+}
+
+#[test]
+fn a_member_that_somebody_starts_during_its_stop_is_not_blamed() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[disturb_after("recover --from-copy etcd-3", 1, On(vec![3], Start))]);
+        cluster.ended_with(1, "failed to stop etcd");
+
+        cluster.given(&[On(vec![3], Wipe), FollowAdvice(0)]);
+        assert_eq!(Vec::from_iter(cluster.testbed.truth().serving), [1, 2, 3], "{}", cluster.transcript);
+    });
+}
+
+#[test]
+fn old_data_that_may_not_be_the_newest_is_not_recommended() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.expect(0, "health", 0, "");
+        cluster.given(&[Write(1), On(vec![2, 3], PowerOff), On(vec![1], Wipe)]);
+        cluster.expect(0, "recover --full", 0, "spare host etcd-4");
+        cluster.given(&[On(vec![2, 3], PowerOn)]);
+        cluster.expect(0, "remove-member etcd-1", 0, "");
+        cluster.given(&[On(vec![2, 3], Stop), Write(0)]);
+
+        let plan = cluster.testbed.run(0, &["recover", "--plan"]).output;
+        assert!(plan.contains("recover-put-back --set of_cluster=") && !plan.contains("recover --put-back"), "{plan}");
+        cluster.given(&[FollowAdvice(0)]);
     });
 }
 

@@ -78,6 +78,17 @@ fn a_manual_restore_stays() {
 }
 
 #[test]
+fn a_manual_restore_stays_if_its_other_hosts_are_dead() {
+    play(Setup::THREE, &[()], |cluster, ()| cluster.a_manual_restore_stays_if_its_other_hosts_are_dead());
+}
+
+#[test]
+fn a_neighbor_is_neither_accepted_nor_recovered() {
+    let setup = Setup { lists_neighbor: true, ..Setup::THREE };
+    play(setup, &[()], |cluster, ()| cluster.a_neighbor_is_neither_accepted_nor_recovered());
+}
+
+#[test]
 fn a_mistyped_ssh_line_changes_nothing() {
     play(Setup::THREE, &[()], |cluster, ()| cluster.a_mistyped_ssh_line_changes_nothing());
 }

@@ -1,7 +1,7 @@
 //! Sequences with one right result, for the simulation and the lab.
 
-use super::Change::{Disable, ForceNewCluster, PowerOff, PowerOn, Restore, Start, Stop};
-use super::Event::{Mistype, On, Run, Write};
+use super::Change::{Disable, ForceNewCluster, Heal, Isolate, PowerOff, PowerOn, Restore, Start, Stop};
+use super::Event::{BackupTimer, Mistype, On, Run, Write};
 use super::{Event, Hosts, Invocation, Runner, Testbed, Writes};
 
 impl<T: Testbed> Runner<T> {
@@ -94,6 +94,31 @@ impl<T: Testbed> Runner<T> {
         self.expect(0, "recover", 3, "");
         self.expect(0, "recover --start", 0, "5 revisions");
         self.serves_all_but(3, &unwanted);
+    }
+
+    pub fn a_manual_restore_stays_if_its_other_hosts_are_dead(&mut self) {
+        let unwanted = self.given(&[Write(5), BackupTimer]);
+        self.given(&[On(vec![1, 2, 3], Restore), On(vec![2, 3], PowerOff)]);
+
+        self.expect(1, "recover --full", 3, "several histories");
+        self.expect(1, "recover --from-copy etcd-1", 0, "5 revisions");
+        self.serves_all_but(1, &unwanted);
+    }
+
+    /// The inventory must list the neighbor. It is the only cluster with a leader, so `health` reports on it.
+    pub fn a_neighbor_is_neither_accepted_nor_recovered(&mut self) {
+        for (fault, repair) in [(Isolate, Heal), (Stop, Start)] {
+            self.given(&[On(vec![1, 2, 3], fault), Write(0)]);
+            let output = self.testbed.run(0, &["health", "--accept-state"]).output;
+            assert!(output.contains("cannot accept the state") && !output.contains("Accepted"), "{output}");
+
+            for line in ["recover --from-backup", "recover --full"] {
+                self.expect(0, line, 3, "cannot confirm that the cluster on etcd-5");
+            }
+            self.given(&[On(vec![1, 2, 3], repair), Write(1)]);
+        }
+
+        self.expect(0, "recover --from-backup", 0, "Stop and fence etcd on etcd-1, etcd-2, etcd-3 3.");
     }
 
     pub fn a_mistyped_ssh_line_changes_nothing(&mut self) {
