@@ -300,8 +300,12 @@ fn a_cluster_comes_back_on_fewer_and_on_other_hosts() {
     assert!(told["header"]["revision"].as_u64() > Some(1_000_000_000), "{told}");
     let health = lab.etcdops(&["health"]);
     let message = format!("{}{}", health.stdout, health.stderr);
-    assert!(message.contains("etcd is fenced on etcd-2 and etcd-3"), "{message}");
+    // The restore has left these hosts out on purpose, so their fence is no problem.
+    assert!(!message.contains("is fenced"), "{message}");
     for host in ["etcd-2", "etcd-3"] {
+        let started = lab.try_exec(host, "timeout 10 systemctl start etcd");
+        assert!(started.stderr.contains("Assertion failed"), "{started:?}");
+
         let done = lab.etcdops(&["add-member", host, "--yes"]);
         assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
     }
