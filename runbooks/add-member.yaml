@@ -1,6 +1,6 @@
 title: Add ${{ host.name }} to ${{ cluster.name }}
 description: |
-  Adds a member on a host where etcd is installed and stopped. On etcd 3.4 and newer it joins as a
+  Adds a member on a host where etcd is installed. On etcd 3.4 and newer it joins as a
   learner and is promoted when it has caught up. An existing data directory is renamed, never
   deleted. A verified backup is taken first. A host that already has a started member is not
   changed.

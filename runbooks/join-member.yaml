@@ -3,7 +3,7 @@ description: |
   The steps that `add-member` and `replace-member` share. All checks run before the first change. On
   etcd 3.4 and newer the member joins as a learner and is promoted when it has caught up. An
   existing data directory is renamed, never deleted. The member gets the cluster's quota,
-  compaction and request limits.
+  compaction and request limits, and its TLS settings with new certificates if it has none.
 parameters:
   host: {type: host, help: The host for the new member.}
   recovering: {type: bool, default: false, help: Earlier steps of the same plan restore the quorum.}
@@ -28,10 +28,17 @@ let:
   # Somebody else may have listed the member as a voter.
   needs_promotion: ${{ cluster.has_learners and not (host.is_member and not host.member.learner) }}
   role: ${{ 'learner' if needs_promotion else 'voter' }}
+  unprepared: ${{ facts.tls.needed or facts.unused.running }}
+  peer_hosts: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list }}
+  peer_urls: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='peer_urls') | list }}
+  # Members dial a listed host, whether it has started or not; those of an earlier cluster still dial a host that has its data.
+  is_dialled: ${{ dialled or host.is_member or not (facts.etcd.data_dir_empty or facts.unused.running) }}
 facts:
   data: {do: {members.compare: {}}}
   etcd: {hosts: "${{ host }}", do: {service.inspect: {}}}
   settings: {hosts: "${{ host }}", do: {settings.inherit: {like: "${{ like }}", size: "${{ size }}"}}}
+  tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ like }}"}}}
+  unused: {hosts: "${{ host }}", do: {service.unused: {}}}
   # Asked only where another learner may be in the way.
   members:
     hosts: "${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list if cluster.learners else [] }}"
@@ -43,7 +50,7 @@ requires:
       no_name: ${{ called }}
       no_peer_url: ${{ none if host.is_member else host.peer_url }}
       no_learner: ${{ not host.is_member and learners == 1 }}
-  - service: {on: "${{ host }}", exists: true, running: false}
+  - service: {on: "${{ host }}", exists: true, running: "${{ none if facts.unused.running else false }}"}
   - service: {on: "${{ host }}", may_begin: true}
   - listens: {on: "${{ host }}", at: "${{ host.peer_url }}", clients_at: "${{ host.client_url }}"}
   - version: {of: "${{ host }}", may_join: "${{ not recovering }}"}
@@ -52,21 +59,24 @@ requires:
   - clock: {of: ["${{ host }}"], within: 60s}
   - disk: {of: ["${{ host }}"], found: "${{ facts.etcd.all }}", free: "${{ room }}", log: 134217728}
   - peers:
-      between: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='host') | list }}
-      urls: ${{ cluster.members | selectattr('up') | selectattr('host') | map(attribute='peer_urls') | list }}
+      between: ${{ peer_hosts }}
+      urls: ${{ peer_urls }}
       strangers: ${{ cluster.members | selectattr('up') | rejectattr('host') | map(attribute='peer_urls') | list }}
       and: ${{ host }}
       at: ${{ host.peer_url }}
       tls: ${{ host.peer_url is startingwith('https:') }}
       silent: ${{ recovering or several }}
-      # Members dial a listed host, whether it has started or not; those of an earlier cluster still dial a host that has its data.
-      dialled: ${{ dialled or host.is_member or not facts.etcd.data_dir_empty }}
+      dialled: ${{ is_dialled }}
+      unprepared: ${{ unprepared }}
 steps:
   - {id: inherited, do: {plan.diff: {lines: "${{ facts.settings.diff }}"}}}
   - {id: not_inherited, do: {plan.warn: {text: "${{ facts.settings.warnings }}"}}}
   - id: old_data
-    when: not recovering and not facts.etcd.data_dir_empty
+    when: not recovering and not facts.etcd.data_dir_empty and not facts.unused.running
     do: {plan.warn: {text: "The old data directory on ${{ host.name }} is renamed, not deleted."}}
+  - id: unused
+    when: facts.unused.running
+    do: {plan.warn: {text: "etcd on ${{ host.name }} is running but has no client data. It is stopped, and its data directory is renamed."}}
   # The new member receives the leader's data.
   - id: source
     phase: &add
@@ -80,6 +90,24 @@ steps:
     hosts: ${{ host }}
     hold: {config.freeze: {at_most: 4h}}
     steps:
+      - {id: tls, include: parts/set-up-tls, with: {host: "${{ host }}", like: "${{ like }}"}}
+      - {id: stop_unused, phase: *add, when: facts.unused.running, do: {service.stop: {fence: true}}, within: 2m}
+      - id: reachable
+        phase: *add
+        title: Verify that ${{ host.name }} and the members reach each other's peer ports
+        when: unprepared
+        if_stuck: "if the peer ports work in spite of this, abandon the run and repeat the command with --accept peers"
+        do: {wait: {}}
+        expect:
+          - peers:
+              between: ${{ peer_hosts }}
+              urls: ${{ peer_urls }}
+              and: ${{ host }}
+              at: ${{ host.peer_url }}
+              tls: ${{ host.peer_url is startingwith('https:') }}
+              silent: ${{ recovering or several }}
+              dialled: ${{ is_dialled }}
+        within: 1m
       - id: aside
         phase: *add
         title: Make sure that ${{ host.name }} joins without old data

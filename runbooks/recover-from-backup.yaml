@@ -103,6 +103,10 @@ steps:
     hosts: ${{ facts.restore.stopped }}
     hold: {config.freeze: {at_most: 8h}}
     steps:
+      - id: fresh
+        for_each: facts.restore.newcomers
+        steps:
+          - {id: tls, include: parts/set-up-tls, with: {host: "${{ item }}"}}
       - id: clients
         hold: {clients.stop: {}}
         also: {hosts: "${{ facts.plane.hosts }}", hold: {control_plane.stop: {}}}

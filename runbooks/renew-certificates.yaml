@@ -10,7 +10,7 @@ parameters:
     type: text
     default: none
     help: >-
-      The CA's private key, as a local file or HOST:FILE (default: next to the CA certificate on each host).
+      The CA's private key, as a local file or HOST:FILE (default: tls.ca_key, or next to the CA certificate on a host or here).
   ca: {type: text, default: none, help: "Issue the certificates from this CA, as PEM."}
   command: {type: text, default: none, help: "Run this shell command on each host to replace the files, instead of signing with a key."}
   valid_for: {type: duration, default: 8760h, help: How long the new certificates are valid.}

@@ -229,7 +229,7 @@ impl RealTransport {
         };
         let sendable = self.sendable(op)?;
         let op = sendable.as_ref().map_or(op, |(op, _)| op);
-        let access = HostAccess { hosts, dialer: &self.dialer, host, timeout, watch };
+        let access = HostAccess { hosts, dialer: &self.dialer, host, tls: &self.cluster.tls, timeout, watch };
         let call = Box::pin(async {
             match Box::pin(access.perform(op, tag)).await {
                 Some(ended) => ended,

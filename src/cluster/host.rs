@@ -13,6 +13,7 @@ use cluster::{omit_command, omit_optional_command};
 
 pub use cluster::{
     AuthUser, Backups, Clients, ClusterConfig, Credentials, Discovery, Encrypt, Keep, Route, TlsFiles, cluster_word,
+    is_on_host,
 };
 pub use engine::Engine;
 pub use install::Install;

@@ -62,7 +62,7 @@ pub struct RenewArgs {
     /// Renew this machine's client certificate instead
     #[arg(long, conflicts_with_all = ["hosts", "command", "ending_in", "plan_out", "manual", "dead", "accept"])]
     pub client: bool,
-    /// Sign with this CA key, a local FILE or HOST:FILE (default: the key next to the CA certificate on the hosts)
+    /// Sign with this CA key, a local FILE or HOST:FILE (default: tls.ca_key, or the key next to the CA certificate)
     #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with = "command")]
     pub ca_key: Option<String>,
     /// Renew by running COMMAND as root on each host

@@ -40,6 +40,7 @@ mod peer_probe;
 pub mod peer_reach;
 pub mod put_file;
 pub mod raise_revision;
+pub mod read_certificates;
 pub mod read_config;
 pub mod read_data_dir;
 pub mod read_journal;
@@ -101,6 +102,7 @@ pub use log::LogState;
 pub use old_data::OldDataState;
 pub use old_data_dirs::{OldDataDir, OldDataDirList};
 pub use peer::{PeerState, PeerVerification};
+pub use read_certificates::PemFiles;
 pub use read_part::FilePart;
 pub use reboot::BOOT_ID;
 pub use renew_certificates::{Issuer, Renewed};
@@ -246,6 +248,7 @@ operations! {
         detached::Detached,
         disk::Disk,
         find_ca::FindCa,
+        find_ca::FindLocalCa,
         freeze_check::FreezeCheck,
         inspect_control_plane::InspectControlPlane,
         inspect_for_upgrade::InspectForUpgrade,
@@ -259,6 +262,7 @@ operations! {
         old_data::OldData,
         peer_listen::PeerListen,
         peer_reach::PeerReach,
+        read_certificates::ReadCertificates,
         read_config::ReadConfig,
         read_data_dir::ReadCurrentData,
         read_data_dir::ReadV2Names,

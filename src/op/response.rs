@@ -146,6 +146,7 @@ host_responses! {
     OldData(OldDataState),
     Part(FilePart),
     Peer(PeerState),
+    PemFiles(super::host::PemFiles),
     Pod(super::host::PodState),
     RecentLog(RecentLog),
     Sample(super::host::sample::HostSample, in Box<super::host::sample::HostSample>),

@@ -1,6 +1,7 @@
 //! Reads the certificate arguments of `certs` and `create-cluster`.
 
 use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
+use crate::cluster::host::is_on_host;
 use crate::session::Failure;
 use std::path::Path;
 
@@ -9,7 +10,7 @@ pub(crate) const DEFAULT_VALIDITY: &str = "365d";
 
 /// Makes a local path absolute, because the run may be resumed from another directory. `HOST:FILE` is unchanged.
 pub(crate) fn resolve_key_location(given: &str) -> Result<String, Failure> {
-    if given.split_once(':').is_some_and(|(host, path)| !host.contains('/') && path.starts_with('/')) {
+    if is_on_host(given) {
         return Ok(given.to_owned());
     }
     let absolute = std::fs::canonicalize(given);

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::dial::Dialer;
 use super::host::Hosts;
+use crate::cluster::host::TlsFiles;
 use crate::op::ProgressSink;
 
 /// Access to one host, for its certificates and its DNS.
@@ -11,6 +12,8 @@ pub(crate) struct HostAccess<'a> {
     pub(crate) hosts: &'a Hosts,
     pub(crate) dialer: &'a Dialer,
     pub(crate) host: &'a str,
+    /// The cluster's files on this machine.
+    pub(crate) tls: &'a TlsFiles,
     pub(crate) timeout: Duration,
     pub(crate) watch: &'a dyn ProgressSink,
 }

@@ -41,7 +41,7 @@ pub fn configured(endpoints: Vec<String>, tls: TlsFiles) -> ClusterConfig {
 pub fn cluster_of(etcds: &Etcds) -> ClusterConfig {
     let tls = etcds.ca.as_ref().map_or_else(TlsFiles::default, |ca| {
         let (cert, key) = ca.client();
-        TlsFiles { ca: Some(ca.certificate.clone()), cert: Some(cert), key: Some(key), server_name: None }
+        TlsFiles { ca: Some(ca.certificate.clone()), cert: Some(cert), key: Some(key), ..TlsFiles::default() }
     });
     configured(etcds.urls(), tls)
 }

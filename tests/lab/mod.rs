@@ -21,6 +21,7 @@ mod dist;
 mod examples;
 mod faulty_hosts;
 mod freeze;
+mod fresh_host;
 mod full_recovery;
 mod gameday;
 mod guards;

@@ -49,7 +49,7 @@ const LAYERS: [&str; 36] = [
 const GROUPS: [&str; 4] = ["", "host", "procedures", "engine"];
 
 /// The modules at or above `transport` that decide without I/O. `*` matches any name.
-const PURE: [&str; 20] = [
+const PURE: [&str; 21] = [
     "step",
     "procedures/*/steps",
     "procedures/*/checks",
@@ -66,6 +66,7 @@ const PURE: [&str; 20] = [
     "procedures/backup/off_site_retention",
     "procedures/keys/command",
     "procedures/certs/expiry",
+    "procedures/certs/inherit",
     "engine/registry",
     "engine/runbook",
     "engine/plan",

@@ -10,6 +10,7 @@ mod defrag;
 mod doubt;
 mod findings;
 mod first;
+mod fresh_host;
 mod logging;
 mod meanwhile;
 mod moving;

@@ -8,7 +8,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use super::World;
 use super::state::{SimHost, State, time_at};
 use etcdops::cluster::certificate::{Certificate, CertificateAuthority, Terms, decode_pem, encode_pem};
-use etcdops::op::host::{CaKey, CaState, CertificateState, Issuer, ServedCertificate};
+use etcdops::op::host::{CaKey, CaState, CertificateState, FileState, Issuer, PemFiles, ServedCertificate};
 use etcdops::op::{self, Fault};
 
 /// etcd's own certificate, for clients and for peers.
@@ -136,9 +136,17 @@ impl State {
         let known = known.ok_or_else(|| (Fault::Missing, format!("{}: No such file or directory", making.ca_key)))?;
         let terms = Terms { names: &making.names, now: self.host_time(host), valid_for: making.valid_for };
         let target = &mut self.hosts[host];
-        target.space_for(op::MakeCertificates::KEY)?;
-        let made = known.ca().and_then(|ca| ca.issue(&target.name, terms));
+        let made = known.ca().and_then(|ca| ca.issue(&making.common_name, terms));
         let made = made.map_err(|reason| (Fault::Refused, reason))?;
+        if !making.is_new_cluster {
+            target.as_it_was(&making.cert_file, Some(&FileState::Absent))?;
+        }
+        target.write_file(&making.key_file, &made.key, Some("600"), None)?;
+        target.write_file(&making.cert_file, &made.certificate, None, None)?;
+        if !making.is_new_cluster {
+            return Ok(());
+        }
+
         target.certificates = ["peer-cert-file", "peer-trusted-ca-file", "cert-file", "trusted-ca-file"]
             .map(|setting| CertificateState {
                 setting: setting.to_owned(),
@@ -154,6 +162,17 @@ impl State {
         target.certificates_written(op::MakeCertificates::CERTIFICATE, &made.certificate);
         target.certificates_written(op::MakeCertificates::CA, &making.ca);
         Ok(())
+    }
+
+    pub(super) fn read_certificates(&self, host: usize, paths: &[String]) -> PemFiles {
+        let mut found = PemFiles { now: self.host_time(host), ..PemFiles::default() };
+        for path in paths {
+            match self.hosts[host].files.get(path) {
+                Some(file) => drop(found.certificates.insert(path.clone(), encode_pem(&decode_pem(&file.content)))),
+                None => found.missing.push(path.clone()),
+            }
+        }
+        found
     }
 
     /// No running member may have a certificate that another one does not trust.
@@ -213,6 +232,16 @@ impl World {
             }
             host.trusted = host.trusts_at_start();
         }
+    }
+
+    /// Reverts `secure` on one host.
+    pub fn remove_certificates(&self, host: &str) {
+        self.touch(host, |state, place| {
+            let host = &mut state.hosts[place];
+            host.certificates.clear();
+            host.trusted = None;
+            host.files.retain(|path, _| path != OWN && path != TRUSTED);
+        });
     }
 
     /// etcd makes its own certificates on all hosts.

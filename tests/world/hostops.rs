@@ -141,6 +141,8 @@ impl State {
             }),
             HostOp::ServedCertificates(_) => HostResponse::ServedCertificates(target.shown_certificates()),
             HostOp::FindCa(op::FindCa(key)) => HostResponse::Ca(find_ca(key)?),
+            HostOp::FindLocalCa(_) => HostResponse::Ca(find_ca(&op::host::CaKey::default())?),
+            HostOp::ReadCertificates(read) => self.read_certificates(host, &read.paths).into(),
             HostOp::ServiceRecords(_) => {
                 HostResponse::ServiceRecords(self.hosts.iter().map(|host| format!("{}:2380", host.name)).collect())
             }

@@ -34,6 +34,9 @@ pub struct TlsFiles {
     /// Replaces the host of a configured endpoint in SNI and in the verification of its certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
+    /// The CA's private key, as an absolute local path or `HOST:FILE`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_key: Option<String>,
 }
 
 impl TlsFiles {
@@ -41,6 +44,11 @@ impl TlsFiles {
     pub fn is_used(&self) -> bool {
         self.ca.is_some() || self.cert.is_some() || self.server_name.is_some()
     }
+}
+
+/// Whether the location of a key has the form `HOST:FILE`.
+pub fn is_on_host(location: &str) -> bool {
+    location.split_once(':').is_some_and(|(host, path)| !host.contains('/') && path.starts_with('/'))
 }
 
 /// Our identity for etcd. The password itself is in `Credentials`, outside plans and journals.

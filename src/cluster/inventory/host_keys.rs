@@ -5,13 +5,24 @@ use super::keys::{self, Key};
 use super::kubernetes::read_file_or_secret;
 use super::reader::{Fields, InventoryReader, Node};
 use crate::base::expr::Template;
-use crate::cluster::host::{Become, Engine, FreezeCommands, Host, Route, Service, ServiceKind, Shell, TlsFiles};
+use crate::cluster::host::{
+    Become, Engine, FreezeCommands, Host, Route, Service, ServiceKind, Shell, TlsFiles, is_on_host,
+};
 
 /// Reads the keys of a host and of its cluster. Origins are recorded below the path of its own keys.
 pub(super) struct HostKeys<'r, 'a> {
     pub(super) reader: &'r InventoryReader<'a>,
     pub(super) own: &'r Fields<'a>,
     pub(super) cluster: &'r Fields<'a>,
+}
+
+/// Makes a local path absolute, because a run may be resumed from another directory.
+fn read_key_location<'a>(reader: &InventoryReader<'a>, node: &Node<'a>) -> Option<String> {
+    if node.value.as_str().is_some_and(is_on_host) {
+        return reader.text(node);
+    }
+    let path = reader.local_path(node)?;
+    Some(std::path::absolute(&path).unwrap_or(path).display().to_string())
 }
 
 impl<'a> HostKeys<'_, 'a> {
@@ -39,7 +50,8 @@ impl<'a> HostKeys<'_, 'a> {
         let file = |key| self.reader.given(&tls, key, |reader, node| read_file_or_secret(reader, self.cluster, node));
         let server_name =
             self.reader.given(&tls, "server_name", |reader, node| reader.valid_text(node, address::server_name));
-        TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key"), server_name }
+        let ca_key = self.reader.given(&tls, "ca_key", read_key_location);
+        TlsFiles { ca: file("ca"), cert: file("cert"), key: file("key"), server_name, ca_key }
     }
 
     fn service(&self) -> Service {

@@ -108,6 +108,7 @@ pub(super) const TLS: &[Key] = &[
     Key("ca", Text, "The certificate authority of the members."),
     Key("cert", Text, "The client certificate."),
     Key("key", Text, "Its private key."),
+    Key("ca_key", Text, "The CA's private key, for issuing certificates: a file or `HOST:FILE`."),
     Key("server_name", Text, "The name in the certificate of the endpoints (default: the host in the URL)."),
 ];
 

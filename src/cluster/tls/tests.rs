@@ -29,7 +29,7 @@ fn files(ca: Option<&PathBuf>, pair: Option<(&PathBuf, &PathBuf)>) -> TlsFiles {
         ca: ca.cloned(),
         cert: pair.map(|(cert, _)| cert.clone()),
         key: pair.map(|(_, key)| key.clone()),
-        server_name: None,
+        ..TlsFiles::default()
     }
 }
 

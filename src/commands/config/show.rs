@@ -68,6 +68,7 @@ impl List<'_> {
         self.add(format!("{path}tls.ca"), &files.ca);
         self.add(format!("{path}tls.cert"), &files.cert);
         self.add(format!("{path}tls.key"), &files.key);
+        self.add(format!("{path}tls.ca_key"), &files.ca_key);
         self.add(format!("{path}tls.server_name"), &files.server_name);
     }
 

@@ -1,10 +1,11 @@
 //! The certificate authority of a new cluster, and this machine's own client certificate.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::CreateClusterArgs;
 use crate::base::files::{write_private, write_public};
 use crate::cluster::certificate::{CertificateAuthority, Terms, decode_pem, new_ca};
+use crate::cluster::host::is_on_host;
 use crate::session::cert_args::{read_text_file, resolve_key_location};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::settings::Settings;
@@ -31,15 +32,18 @@ pub(super) async fn prepare(
         return Err(Failure::usage("the inventory does not say where this machine keeps the certificates")
             .hint("write `tls: {ca: pki/ca.crt, cert: pki/client.crt, key: pki/client.key}` under the cluster"));
     };
-    if let Some(plain) = settings.cluster.hosts.iter().find(|host| {
+    let mut hosts =
+        settings.cluster.hosts.iter().filter(|host| args.hosts.is_empty() || args.hosts.contains(&host.name));
+    if let Some(plain) = hosts.find(|host| {
         let urls = [&host.peer_url, &host.client_url];
         !urls.iter().all(|url| url.as_ref().is_some_and(|url| url.starts_with("https:")))
     }) {
         let what = format!("{} needs a `peer_url` and a `client_url` that begin with https:", plain.name);
         return Err(Failure::usage(what).hint("etcdops config show"));
     }
-    let own = ca.with_extension("key");
-    let ca_key = args.ca_key.clone().unwrap_or_else(|| own.display().to_string());
+    let own =
+        tls.ca_key.as_ref().filter(|key| !is_on_host(key)).map_or_else(|| ca.with_extension("key"), PathBuf::from);
+    let ca_key = args.ca_key.as_ref().or(tls.ca_key.as_ref()).cloned().unwrap_or_else(|| own.display().to_string());
     if ca.exists() && cert.exists() {
         return Ok(ClusterCa { certificate: read_text_file(ca)?, key: resolve_key_location(&ca_key)?, written: true });
     }

@@ -78,7 +78,8 @@ impl<'a> Questions<'a> {
             let Some(key) = self.text("Client key file", key_beside(&cert).as_deref()).await? else {
                 return Ok(None);
             };
-            let files = TlsFiles { ca: None, cert: Some(path_of(&cert)), key: Some(path_of(&key)), server_name: None };
+            let files =
+                TlsFiles { ca: None, cert: Some(path_of(&cert)), key: Some(path_of(&key)), ..TlsFiles::default() };
             match usable(&files) {
                 Ok(()) => return Ok(files.cert.zip(files.key)),
                 Err(reason) => self.explain(&format!("  {reason}")),

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use super::request::{Refusal, Request};
 use crate::cluster::host::{ClusterConfig, Host};
-use crate::cluster::inventory::address::parse_url;
+use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::member_lookup::host_of;
 use crate::cluster::observed::Observed;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::host::service::ServiceState;
+use crate::host::settings::understood::Known;
 use crate::op::{self, DataDirState, Fault, Observation, Observations, Query};
 use crate::procedures::recovery::assess::{Assessment, Footprint, History};
 
@@ -112,6 +113,8 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
     let policy = UrlPolicy::of(&before);
     let urls = before.hosts.iter().flat_map(|host| [&host.peer_url, &host.client_url]);
     let mut taken: BTreeSet<String> = urls.flatten().cloned().collect();
+    let usual_client_url = policy.pick(members.iter().flat_map(|member| &member.client_urls));
+    let usual_client_url = usual_client_url.or_else(|| policy.pick(&before.endpoints));
     for host in &mut cluster.hosts {
         let here = |member: &&&Member| host_of(&before, member, observed) == Some(host.name.as_str());
         let member = members.iter().find(here).copied();
@@ -132,7 +135,20 @@ fn add_urls(cluster: &mut ClusterConfig, observed: &Observed, members: &[&Member
         fill(peer_url, listed.map(String::as_str), setting("initial-advertise-peer-urls").next());
         let listed = member.and_then(|member| policy.pick(&member.client_urls));
         fill(client_url, listed, policy.pick(setting("advertise-client-urls")));
+
+        let derived = service.and_then(|service| derive_client_url(service, peer_url.as_deref()?, usual_client_url?));
+        fill(client_url, None, derived.as_deref());
     }
+}
+
+/// The client URL of a host whose etcd has none configured: the address of its peer URL, with the cluster's scheme and
+/// port.
+fn derive_client_url(service: &ServiceState, peer_url: &str, usual: &str) -> Option<String> {
+    let is_unset = |key| service.config.known(key) == Known::Unset;
+    if !service.config.exists || !is_unset("listen-client-urls") || !is_unset("advertise-client-urls") {
+        return None;
+    }
+    Some(Address { host: parse_url(peer_url)?.host, ..parse_url(usual)? }.url())
 }
 
 /// Rejects loopback URLs. They come from a package's sample configuration, unless the whole cluster runs on one

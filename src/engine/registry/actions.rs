@@ -4,7 +4,7 @@ use crate::procedures::backup::steps::{
     backup_copy, backup_fetch, backup_prune, backup_salvage, backup_send, backup_take, backup_verify,
 };
 use crate::procedures::certs::steps::{
-    authorities_inspect, authorities_trust, certificates_inspect, certificates_make, certificates_renew,
+    authorities_inspect, authorities_trust, certificates_inspect, certificates_make, certificates_renew, tls_inherit,
 };
 use crate::procedures::keys::steps::{keys_compare, keys_restore};
 use crate::procedures::maintenance::steps::{
@@ -12,6 +12,7 @@ use crate::procedures::maintenance::steps::{
 };
 use crate::procedures::membership::steps::{
     member_add, member_order, member_promote, member_remove, member_update, members_tell, service_listen,
+    service_unused,
 };
 use crate::procedures::recovery::steps::{
     self, cluster_report, etcd_delete_data, etcd_force_new_cluster, etcd_prove, etcd_restore, etcd_restore_for,
@@ -44,6 +45,7 @@ pub static ACTIONS: &[ActionKind] = &[
     members_compare::KIND,
     members_tell::KIND,
     service_listen::KIND,
+    service_unused::KIND,
     service_override::KIND,
     etcd_log_level::KIND,
     config_freeze::CONFIG_FREEZE,
@@ -70,6 +72,7 @@ pub static ACTIONS: &[ActionKind] = &[
     certificates_inspect::KIND,
     certificates_make::KIND,
     certificates_renew::KIND,
+    tls_inherit::KIND,
     authorities_inspect::KIND,
     authorities_trust::KIND,
     etcd_upgrade_path::KIND,

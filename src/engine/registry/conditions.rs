@@ -1,7 +1,7 @@
 //! The list of all conditions.
 
 use crate::procedures::backup::checks::backup;
-use crate::procedures::certs::checks::{certificates, served};
+use crate::procedures::certs::checks::{certificates, served, tls_available};
 use crate::procedures::keys::checks::{encryption_key, service_address, terminating};
 use crate::procedures::maintenance::checks::{below_quota, defrag_room, room, way_back};
 use crate::procedures::membership::checks::{
@@ -61,6 +61,7 @@ pub static CONDITIONS: &[ConditionKind] = &[
     v2_data::KIND,
     clock::KIND,
     certificates::KIND,
+    tls_available::KIND,
     version::KIND,
     http::KIND,
     command::KIND,

@@ -90,7 +90,7 @@ impl<'a> PodTemplate<'a> {
         let of_server = of_server.filter(|_| variables.contains_key("ETCD_TRUSTED_CA_FILE"));
         let (cert, key) = find("ETCDCTL_CERT").zip(find("ETCDCTL_KEY")).or(of_server).unzip();
         let [ca, cert, key] = [ca, cert, key].map(|secret| Some(secret?.to_path()));
-        TlsFiles { ca, cert, key, server_name: None }
+        TlsFiles { ca, cert, key, ..TlsFiles::default() }
     }
 
     /// The Secret with the password of root, under the variable names of Bitnami's chart.

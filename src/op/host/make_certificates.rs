@@ -7,15 +7,20 @@ use crate::base::duration::Span;
 pub struct MakeCertificates {
     /// The CA's private key, as a local path or `HOST:FILE`.
     pub ca_key: String,
-    /// The CA certificate, as PEM.
+    /// The CA certificate and those of the CAs above it, as PEM.
     pub ca: String,
+    pub cert_file: String,
+    pub key_file: String,
+    /// Also write the CA to [`Self::CA`], and replace an existing certificate.
+    pub is_new_cluster: bool,
+    pub common_name: String,
     /// DNS names and addresses that clients and peers use for etcd.
     pub names: Vec<String>,
     pub valid_for: Span,
 }
 
 impl MakeCertificates {
-    /// The paths of etcd's certificate, its private key and the CA certificate.
+    /// The default paths of etcd's certificate, its private key and the CA certificate.
     pub const CERTIFICATE: &str = "/etc/etcd/pki/server.crt";
     pub const KEY: &str = "/etc/etcd/pki/server.key";
     pub const CA: &str = "/etc/etcd/pki/ca.crt";

@@ -1,13 +1,14 @@
-//! Lists and renews certificates, and replaces their CA. `renewal` does the I/O.
+//! Lists, issues and renews certificates, and replaces their CA. `renewal` does the I/O.
 //!
 //! - Commands: `certs`
 //! - Runbooks: `renew-certificates`, `replace-ca`, `retire-ca`
 //! - Actions: `authorities.inspect`, `authorities.trust`, `certificates.inspect`, `certificates.make`,
-//!   `certificates.renew`
-//! - Conditions: `certificates`, `served`
+//!   `certificates.renew`, `tls.inherit`
+//! - Conditions: `certificates`, `served`, `tls_available`
 
 pub mod checks;
 pub mod expiry;
+mod inherit;
 pub mod listing;
 mod renewal;
 pub mod steps;

@@ -6,9 +6,12 @@ mod signer;
 
 use std::time::{Duration, Instant};
 
+use rustls::pki_types::CertificateDer;
+
 use self::signer::{Signer, issuers};
+use crate::base::files::{MAX_TEXT_FILE_SIZE, read_limited};
 use crate::base::hash::sha256_hex;
-use crate::cluster::certificate::{Certificate, Terms, encode_pem};
+use crate::cluster::certificate::{Certificate, Terms, decode_pem, encode_pem};
 use crate::host::service::ServiceState;
 use crate::op::host::{
     CaKey, CaState, CertificatesState, Command, FileState, Issuer, PathState, Renewed, ServedCertificate,
@@ -22,16 +25,15 @@ const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(250);
 /// The most that is read of a key file, in bytes.
 const LONGEST_KEY: u64 = 65536;
+const READ_KEY: &str = "read the CA key";
 
 impl HostAccess<'_> {
     /// `None`: the operation has nothing to do with certificates or DNS.
     pub(crate) async fn perform(&self, op: &HostOp, tag: Option<&Tag>) -> Option<Result<HostResponse, CallError>> {
         Some(match op {
             HostOp::ServedCertificates(_) => self.served_certificates().await.map(HostResponse::ServedCertificates),
-            HostOp::FindCa(op::FindCa(key)) => self.signer(key, "").await.map(|signer| {
-                let pem = encode_pem(&[signer.ca.certificate]);
-                HostResponse::Ca(CaState { pem, key: signer.key_location })
-            }),
+            HostOp::FindCa(op::FindCa(key)) => self.signer(key, "").await.map(describe_signer),
+            HostOp::FindLocalCa(_) => self.local_signer().await.map(describe_signer),
             HostOp::IssueCertificate(issue) => self.issued(issue).await.map(HostResponse::Ca),
             HostOp::RenewCertificates(renewal) => Box::pin(self.renew(renewal, tag)).await.map(|()| HostResponse::Done),
             HostOp::ServiceRecords(op::ServiceRecords { name }) => {
@@ -84,7 +86,6 @@ impl HostAccess<'_> {
 
     /// The CA that a key belongs to. `client` is the certificate file of a client, which may contain an intermediate CA.
     async fn signer(&self, wanted: &CaKey, client: &str) -> Result<Signer, CallError> {
-        let what = "read the CA key";
         let files = self.ask(op::Certificates).await?.files;
         let (trusted, own): (Vec<_>, Vec<_>) = files.iter().partition(|file| file.setting.ends_with("trusted-ca-file"));
         let among = issuers(
@@ -92,20 +93,52 @@ impl HostAccess<'_> {
             trusted.iter().map(|file| file.pem.as_str()),
             own.iter().map(|file| file.pem.as_str()).chain([client]),
         );
-        if let Some(place) = &wanted.key {
-            let key = self.key(place).await?;
-            return Signer::new(&key, place, &among).map_err(|reason| self.refused(what, format!("{place}: {reason}")));
+        match &wanted.key {
+            Some(place) => self.load_signer(place, &among).await,
+            None => self.search_signer(trusted.iter().map(|file| file.path.as_str()).collect(), &among).await,
         }
-        for path in key_candidates(trusted.iter().map(|file| file.path.as_str())) {
-            let place = format!("{}:{path}", self.host);
-            if let Ok(key) = self.key(&place).await
-                && let Ok(signer) = Signer::new(&key, &place, &among)
-            {
+    }
+
+    /// The CA in the inventory's `tls.ca` whose key is available.
+    async fn local_signer(&self) -> Result<Signer, CallError> {
+        let what = "read the CA certificate";
+        let path = self.tls.ca.as_ref().ok_or_else(|| self.refused(what, "the inventory has no `tls.ca`"))?;
+        let bytes = read_limited(path, MAX_TEXT_FILE_SIZE)
+            .map_err(|error| self.refused(what, format!("{}: {error}", path.display())))?;
+        self.search_signer(Vec::new(), &decode_pem(&String::from_utf8_lossy(&bytes))).await
+    }
+
+    async fn load_signer(&self, place: &str, among: &[CertificateDer<'static>]) -> Result<Signer, CallError> {
+        let key = self.key(place).await?;
+        Signer::new(&key, place, among).map_err(|reason| self.refused(READ_KEY, format!("{place}: {reason}")))
+    }
+
+    /// Tries `tls.ca_key`, the usual paths next to the host's CA files, and those next to `tls.ca`.
+    async fn search_signer(&self, ca_files: Vec<&str>, among: &[CertificateDer<'static>]) -> Result<Signer, CallError> {
+        let reason = "no CA key was found next to the CA certificates, on the host or on this machine";
+        let mut failure = CallError::new(Fault::Missing, READ_KEY, self.host, reason);
+        if let Some(place) = &self.tls.ca_key {
+            match self.load_signer(place, among).await {
+                Ok(signer) => return Ok(signer),
+                // Peers and clients may have different CAs.
+                Err(error) => failure = error,
+            }
+        }
+
+        let mut places = key_candidates(ca_files.into_iter());
+        for path in &mut places {
+            *path = format!("{}:{path}", self.host);
+        }
+        // The path is absolute, because the run may be resumed from another directory.
+        let local = self.tls.ca.as_ref().and_then(|path| std::path::absolute(path).ok());
+        places.extend(key_candidates(local.iter().filter_map(|path| path.to_str())));
+
+        for place in places {
+            if let Ok(signer) = self.load_signer(&place, among).await {
                 return Ok(signer);
             }
         }
-        let reason = "no key was found next to the CA certificates that etcd trusts";
-        Err(CallError::new(Fault::Missing, what, self.host, reason))
+        Err(failure)
     }
 
     async fn issued(&self, issue: &op::IssueCertificate) -> Result<CaState, CallError> {
@@ -116,12 +149,11 @@ impl HostAccess<'_> {
     }
 
     async fn key(&self, place: &str) -> Result<Vec<u8>, CallError> {
-        let what = "read the CA key";
         let on_host = place.split_once(':').filter(|(_, path)| path.starts_with('/'));
         let Some((host, path)) = on_host else {
             let read = std::fs::read(place);
             return read
-                .map_err(|error| CallError::new(Fault::Missing, what, THIS_MACHINE, format!("{place}: {error}")));
+                .map_err(|error| CallError::new(Fault::Missing, READ_KEY, THIS_MACHINE, format!("{place}: {error}")));
         };
         let part = self.hosts.read_part(host, (path, 0, LONGEST_KEY), self.timeout, self.watch);
         part.await.map(|(bytes, _)| bytes)
@@ -222,6 +254,10 @@ impl HostAccess<'_> {
             tokio::time::sleep(PAUSE).await;
         }
     }
+}
+
+fn describe_signer(signer: Signer) -> HostResponse {
+    HostResponse::Ca(CaState { pem: encode_pem(&[signer.ca.certificate]), key: signer.key_location })
 }
 
 /// Whether the file still contains the certificate that is to be replaced.

@@ -131,8 +131,13 @@ impl Borrowed {
         let chain = encode_pem(&certificate.certificates).into_bytes();
         let certificate = CopiedFile::new(CERTIFICATE, vec![format!("{host}:{}", certificate.path)], chain);
         let key = CopiedFile::new(KEY, vec![format!("{host}:{key_path}")], key);
-        if Tls::load(&TlsFiles { ca: None, cert: Some(certificate.path()), key: Some(key.path()), server_name: None })
-            .is_err()
+        if Tls::load(&TlsFiles {
+            ca: None,
+            cert: Some(certificate.path()),
+            key: Some(key.path()),
+            ..TlsFiles::default()
+        })
+        .is_err()
         {
             return false;
         }

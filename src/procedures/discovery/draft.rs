@@ -85,7 +85,7 @@ impl ClusterDraft {
             line("api", "ssh".to_owned());
         }
         let path = |path: &Path| path.display().to_string();
-        let TlsFiles { ca, cert, key, server_name } = &self.tls;
+        let TlsFiles { ca, cert, key, server_name, .. } = &self.tls;
         let files = [("ca", ca), ("cert", cert), ("key", key)];
         let files = files.map(|(name, file)| Some((name, path(file.as_ref()?))));
         if self.tls != TlsFiles::default() {

@@ -5,7 +5,7 @@
 //! - Runbooks: `add-member`, `join-member`, `remove-member`, `replace-member`, `promote-member`, `update-member`,
 //!   `converge`, `create-cluster`
 //! - Actions: `member.add`, `member.order`, `member.promote`, `member.remove`, `member.update`, `members.tell`,
-//!   `service.listen`
+//!   `service.listen`, `service.unused`
 //! - Conditions: `bootstrap`, `dns`, `listens`, `members`, `members_listen`, `peers`, `spares`, `unused`, `version`
 
 pub mod checks;

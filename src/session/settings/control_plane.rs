@@ -215,7 +215,7 @@ fn tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
         certificate.is_some_and(|certificate| certificate.validity_error(clock::now()).is_none())
     };
     let (cert, key) = usable.iter().find(is_valid).or(usable.first()).cloned().unzip();
-    Ok(TlsFiles { ca, cert, key, server_name: None })
+    Ok(TlsFiles { ca, cert, key, ..TlsFiles::default() })
 }
 
 #[cfg(test)]

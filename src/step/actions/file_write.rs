@@ -22,6 +22,9 @@ pub struct FileWrite {
     /// `user` or `user:group`. Default: the owner of the replaced file.
     #[serde(default)]
     pub owner: Option<String>,
+    /// Fail if the file exists with other content.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keep_existing: bool,
 }
 
 pub const KIND: ActionKind =
@@ -43,6 +46,9 @@ impl Action for FileWrite {
             _ => {}
         }
         if stat.sha256.as_deref() != Some(sha256_hex(text.as_bytes()).as_str()) {
+            if self.keep_existing {
+                return conflict(format!("{path} has other content, and is not overwritten"));
+            }
             return not_yet("it has other content");
         }
         if self.mode.as_ref().is_some_and(|mode| !same_mode(mode, &stat.mode)) {

@@ -17,7 +17,7 @@ use crate::engine::plan::request::{FailedCheck, Refusal, RefusalDetail};
 use crate::procedures::recovery::assess::{Basis, HostFault};
 
 /// The conditions that check whether a host can run etcd, each with the parameter that names the hosts.
-const HOST_CONDITIONS: [(&str, &str); 11] = [
+const HOST_CONDITIONS: [(&str, &str); 12] = [
     ("certificates", "of"),
     ("clock", "of"),
     ("configurable", "of"),
@@ -28,6 +28,7 @@ const HOST_CONDITIONS: [(&str, &str); 11] = [
     ("quota", "of"),
     ("restorable", "on"),
     ("service", "on"),
+    ("tls_available", "of"),
     ("version", "of"),
 ];
 

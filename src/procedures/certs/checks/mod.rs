@@ -2,3 +2,4 @@
 
 pub mod certificates;
 pub mod served;
+pub mod tls_available;

@@ -3,7 +3,7 @@
 use rustls::pki_types::CertificateDer;
 
 use crate::cluster::certificate::{
-    CertificateAuthority, Terms, build_chain, decode_pem, encode_pem, is_issued_by, is_self_signed,
+    CertificateAuthority, Issued, Terms, build_chain, decode_pem, encode_pem, is_issued_by, is_self_signed,
 };
 
 /// A CA with its private key.
@@ -44,6 +44,13 @@ impl Signer {
         let mut intermediates = build_chain(&ca.certificate, among);
         intermediates.retain(|certificate| !is_self_signed(certificate));
         Ok(Self { ca, key_location: key_location.to_owned(), intermediates })
+    }
+
+    /// A certificate for a new key, followed by its intermediate CAs.
+    pub(super) fn issue(&self, common_name: &str, terms: Terms<'_>) -> Result<Issued, String> {
+        let mut issued = self.ca.issue(common_name, terms)?;
+        issued.certificate.push_str(&encode_pem(&self.intermediates));
+        Ok(issued)
     }
 
     /// The text of a certificate file with its first certificate renewed. The rest is kept if the issuer stays the same.

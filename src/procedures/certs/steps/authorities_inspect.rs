@@ -144,10 +144,15 @@ fn stale_key(context: &StepContext<'_>, observations: &Observations, changes: &[
     if changes.is_empty() {
         return None;
     }
-    let found =
-        observations.query_host(context.host_name(), op::FindCa(CaKey { key: None, certificate: None })).ok()?;
-    let is_kept = |bundle: &Bundle| decode_pem(&found.pem).iter().any(|ca| decode_pem(&bundle.content).contains(ca));
-    (!changes.iter().any(is_kept)).then(|| found.key.clone())
+    let host = context.host_name();
+    let files = &observations.query_host(host, op::Certificates).ok()?.files;
+    let mut dropped: Vec<_> =
+        files.iter().filter(|file| is_trusted(file)).flat_map(|file| decode_pem(&file.pem)).collect();
+    dropped.retain(|ca| changes.iter().all(|bundle| !decode_pem(&bundle.content).contains(ca)));
+
+    let find = op::FindCa(CaKey { key: None, certificate: Some(encode_pem(&dropped)) });
+    let found = observations.query_host(host, find).ok()?;
+    found.key.starts_with(&format!("{host}:")).then(|| found.key.clone())
 }
 
 fn subjects<'c>(certificates: impl Iterator<Item = &'c CertificateDer<'static>>) -> impl Iterator<Item = String> {

@@ -20,7 +20,7 @@ use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepCont
 pub struct CertificatesInspect {
     /// Select only certificates that expire within this time.
     pub ending_in: Option<Span>,
-    /// The CA's private key: a local file or `HOST:FILE`. Default: next to the host's trusted CA file.
+    /// The CA's private key: a local file or `HOST:FILE`. Default: `tls.ca_key`, or next to a CA certificate.
     pub ca_key: Option<String>,
     /// A different CA to issue the certificates, in PEM format.
     pub ca: Option<String>,

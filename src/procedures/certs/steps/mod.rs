@@ -5,3 +5,4 @@ pub mod authorities_trust;
 pub mod certificates_inspect;
 pub mod certificates_make;
 pub mod certificates_renew;
+pub mod tls_inherit;

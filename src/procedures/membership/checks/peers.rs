@@ -39,6 +39,9 @@ pub struct Peers {
     /// open instead of counting connections.
     #[serde(default)]
     pub dialled: bool,
+    /// Later steps set up TLS on the new host, or stop an unused etcd there. Only the ports are tested.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unprepared: bool,
 }
 
 pub const KIND: ConditionKind = ConditionKind::new::<Peers>("peers").overridable();
@@ -84,7 +87,7 @@ impl Peers {
                 url: url.to_owned(),
                 address: place.host,
                 port: place.port,
-                tls: place.is_https,
+                tls: place.is_https && !self.unprepared,
                 to_new,
             })
         };
@@ -111,7 +114,12 @@ impl Peers {
     fn listener(&self, paths: &[PeerPath<'_>]) -> Option<op::PeerListen> {
         let towards: Vec<&PeerPath<'_>> = paths.iter().filter(|path| path.to_new).collect();
         let (path, connections) = (towards.first()?, u32::try_from(towards.len()).ok().filter(|_| !self.dialled));
-        Some(op::PeerListen { address: path.address.clone(), port: path.port, connections, tls: self.tls })
+        Some(op::PeerListen {
+            address: path.address.clone(),
+            port: path.port,
+            connections,
+            tls: self.tls && !self.unprepared,
+        })
     }
 
     /// The message about members whose host is unknown: no connection from there can be tested.
@@ -165,6 +173,9 @@ impl Peers {
     /// Describes how the connections were verified.
     fn describe_verification(&self, listening: &PeerState, reached: &[(&PeerPath<'_>, &PeerState)]) -> String {
         let all = format!("{} connections work", reached.len());
+        if self.unprepared {
+            return format!("{all}; TCP only, until {} is set up", self.and);
+        }
         let weak: Vec<&str> = reached
             .iter()
             .filter(|(_, state)| state.verification != PeerVerification::Tls)
@@ -198,7 +209,7 @@ impl Peers {
 
 impl Condition for Peers {
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        let how = if self.tls { " over TLS" } else { "" };
+        let how = if self.tls && !self.unprepared { " over TLS" } else { "" };
         let others: Vec<&str> = self.between.iter().filter(|host| **host != self.and).map(String::as_str).collect();
         let at = self.at.as_ref().map(|url| format!(" at {url}")).unwrap_or_default();
         let others = match others.as_slice() {
@@ -233,8 +244,11 @@ impl Condition for Peers {
             return Ok("there are no other members to reach".to_owned());
         }
         // Both sides are asked together: the listener is there only while the others connect.
-        // An etcd in a restart loop would compete with it for the port, so then only the route is tested.
-        let loops = self.dialled && observations.service(&self.and).is_ok_and(ServiceState::is_in_restart_loop);
+        // An unused etcd or one in a restart loop would compete with it for the port, so then only the route is tested.
+        let competes = |service: &ServiceState| {
+            self.dialled && service.is_in_restart_loop() || self.unprepared && service.is_active()
+        };
+        let loops = (self.dialled || self.unprepared) && observations.service(&self.and).is_ok_and(competes);
         let verification = if loops { PeerVerification::Intermittent } else { PeerVerification::None };
         let no_listener = PeerState { verification, ..PeerState::default() };
         let listener = self.listener(&paths).filter(|_| !loops);
@@ -285,7 +299,7 @@ impl Condition for Peers {
 }
 
 impl PeerPath<'_> {
-    /// `loops`: etcd on the new host is in a restart loop.
+    /// `loops`: no test listener runs on the new host, because etcd may have the port.
     fn attempt(&self, loops: bool) -> op::PeerReach {
         let (tls, retry_refused) = if self.to_new && loops { (false, false) } else { (self.tls, self.to_new) };
         op::PeerReach { address: self.address.clone(), port: self.port, tls, retry_refused }
@@ -329,6 +343,7 @@ mod tests {
             tls: true,
             silent: false,
             dialled: false,
+            unprepared: false,
         };
         let mut verdict = None;
         with_context(|context| {

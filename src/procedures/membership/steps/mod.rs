@@ -7,3 +7,4 @@ pub mod member_remove;
 pub mod member_update;
 pub mod members_tell;
 pub mod service_listen;
+pub mod service_unused;

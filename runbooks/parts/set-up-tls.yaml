@@ -1,0 +1,43 @@
+title: Set up TLS on ${{ host.name }}
+description: |
+  Gives a host with `https://` URLs but without TLS settings those of a member, its CAs, and new certificates. Existing
+  certificates and keys are used, never overwritten. A host that has TLS settings is not changed.
+parameters:
+  host: {type: host, help: The host that is about to become a member.}
+  like: {type: host, default: none, help: "The host whose settings to copy, for when no member responds."}
+facts:
+  tls: {hosts: "${{ host }}", do: {tls.inherit: {like: "${{ like }}"}}}
+requires:
+  - tls_available: {of: "${{ [host.name] if facts.tls.needed else [] }}", like: "${{ like }}"}
+steps:
+  - id: tls
+    when: facts.tls.set | length > 0
+    phase:
+      title: Set up TLS on ${{ host.name }}
+      running: Setting up TLS on ${{ host.name }}
+      done: Set up TLS on ${{ host.name }}
+    hosts: ${{ host }}
+    steps:
+      - {id: changes, do: {plan.diff: {lines: "${{ facts.tls.diff }}"}}}
+      - {id: warnings, do: {plan.warn: {text: "${{ facts.tls.warnings }}"}}}
+      - id: ca
+        for_each: facts.tls.bundles | list
+        steps:
+          - id: write
+            do:
+              file.write:
+                path: ${{ facts.tls.bundles[item].path }}
+                content: ${{ facts.tls.bundles[item].content }}
+                keep_existing: true
+      - id: certificates
+        for_each: facts.tls.certificates | list
+        steps:
+          - id: make
+            do:
+              certificates.make:
+                ca: ${{ facts.tls.certificates[item].ca }}
+                ca_key: ${{ facts.tls.certificates[item].ca_key }}
+                files: ${{ facts.tls.certificates[item].files }}
+                valid_for: 8760h
+      # The settings come last, so that a host that has them also has the files.
+      - {id: settings, do: {etcd.configure: {settings: "${{ facts.tls.set }}"}}}

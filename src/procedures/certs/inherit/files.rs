@@ -1,0 +1,292 @@
+//! Decides which TLS files a new host already has, which ones etcdops creates, and which ones the operator must provide.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::source::{CA_FILES, KEY_PAIRS, Source, read_value};
+use super::{Side, refusal};
+use crate::cluster::certificate::{Certificate, build_chain, chains_to, decode_pem, encode_pem, is_issued_by};
+use crate::cluster::inventory::address::parse_url;
+use crate::op::host::{CaKey, PemFiles};
+use crate::op::{self, Observations};
+use crate::procedures::certs::steps::certificates_make::NewKeyPair;
+use crate::step::StepContext;
+use crate::step::condition::Unmet;
+
+/// The files that etcdops creates, each by the first flag that names it.
+#[derive(Debug, Default)]
+pub(crate) struct Files {
+    pub(crate) bundles: BTreeMap<String, Bundle>,
+    pub(crate) certificates: BTreeMap<String, Issuance>,
+}
+
+/// A file of trusted CAs.
+#[derive(Debug, Serialize)]
+pub(crate) struct Bundle {
+    path: String,
+    content: String,
+}
+
+/// The parameters of `certificates.make`.
+#[derive(Debug, Serialize)]
+pub(crate) struct Issuance {
+    ca: String,
+    pub(crate) ca_key: String,
+    pub(crate) files: NewKeyPair,
+}
+
+/// A certificate that the settings name.
+struct Needed {
+    /// The first flag that names it.
+    flag: String,
+    files: NewKeyPair,
+}
+
+/// A CA with the location of its key.
+struct Issuer {
+    /// Its certificate and those of the CAs above it.
+    chain: String,
+    key: String,
+}
+
+struct Planner<'a> {
+    context: &'a StepContext<'a>,
+    source: &'a Source<'a>,
+    observations: &'a Observations,
+    /// The files on the new host.
+    own: &'a PemFiles,
+    /// The content of the source's files, by flag.
+    theirs: BTreeMap<&'a str, &'a str>,
+    files: Files,
+    /// Existing files that do not fit.
+    conflicts: Vec<String>,
+    /// The files that the operator must provide.
+    missing: Vec<String>,
+    /// Why a certificate cannot be issued.
+    key_error: Option<String>,
+}
+
+impl Files {
+    pub(super) fn plan(
+        context: &StepContext<'_>,
+        source: &Source<'_>,
+        settings: &BTreeMap<String, String>,
+        observations: &Observations,
+    ) -> Result<Self, Unmet> {
+        let paths: Vec<(&String, &String)> = settings.iter().filter(|(flag, _)| flag.ends_with("-file")).collect();
+        if paths.is_empty() {
+            return Ok(Self::default());
+        }
+
+        let read = op::ReadCertificates { paths: paths.iter().map(|(_, path)| (*path).clone()).collect() };
+        let own = observations.query_host(context.host_name(), read);
+        let flags: Vec<&str> = paths.iter().map(|(flag, _)| flag.as_str()).collect();
+        let theirs = read_source_files(source, &flags, observations)?;
+        let mut planner = Planner {
+            context,
+            source,
+            observations,
+            own: own?,
+            theirs,
+            files: Self::default(),
+            conflicts: Vec::new(),
+            missing: Vec::new(),
+            key_error: None,
+        };
+
+        for needed in list_needed(context, settings) {
+            planner.plan_certificate(needed);
+        }
+        for (flag, path) in paths {
+            if CA_FILES.iter().any(|name| flag.ends_with(name)) {
+                planner.plan_bundle(flag, path);
+            } else if flag.ends_with("crl-file") && planner.own.get(path).is_none() {
+                planner.require(format!("{path}: the revocation list of the members"));
+            }
+        }
+        planner.finish()
+    }
+}
+
+fn read_source_files<'a>(
+    source: &Source<'_>,
+    flags: &[&'a str],
+    observations: &'a Observations,
+) -> Result<BTreeMap<&'a str, &'a str>, Unmet> {
+    let (Some(host), Some(config)) = (source.hosts.first(), source.config) else { return Ok(BTreeMap::new()) };
+    let named: Vec<(&str, &str)> = flags.iter().filter_map(|flag| Some((*flag, read_value(config, flag)?))).collect();
+    let paths = named.iter().map(|(_, path)| (*path).to_owned()).collect();
+    let found = observations.query_host(host, op::ReadCertificates { paths })?;
+
+    let contents = named.into_iter().filter_map(|(flag, path)| Some((flag, found.get(path)?)));
+    Ok(contents.filter(|(_, pem)| !decode_pem(pem).is_empty()).collect())
+}
+
+/// One entry for each certificate file, with the names that all its uses require.
+fn list_needed(context: &StepContext<'_>, settings: &BTreeMap<String, String>) -> Vec<Needed> {
+    let first_allowed = |flag: &str| settings.get(flag).and_then(|list| list.split(',').next()).map(str::to_owned);
+    let mut all: Vec<Needed> = Vec::new();
+    for side in [Side::Peer, Side::Client] {
+        for (cert_flag, key_flag) in KEY_PAIRS {
+            let flag = side.flag(cert_flag);
+            let (Some(cert), Some(key)) = (settings.get(&flag), settings.get(&side.flag(key_flag))) else { continue };
+            let mut files = NewKeyPair { cert: cert.clone(), key: key.clone(), common_name: None, names: Vec::new() };
+            if cert_flag == "cert-file" {
+                files.names.extend(side.url(context).and_then(parse_url).map(|address| address.host));
+            }
+            if side == Side::Peer {
+                files.names.extend(first_allowed("peer-cert-allowed-hostname"));
+                files.common_name = first_allowed("peer-cert-allowed-cn");
+            }
+
+            match all.iter_mut().find(|known| known.files.cert == *cert) {
+                Some(known) => {
+                    files.names.retain(|name| !known.files.names.contains(name));
+                    known.files.names.extend(files.names);
+                }
+                None => all.push(Needed { flag, files }),
+            }
+        }
+    }
+    all
+}
+
+impl Planner<'_> {
+    fn require(&mut self, line: String) {
+        if !self.missing.contains(&line) {
+            self.missing.push(line);
+        }
+    }
+
+    fn plan_certificate(&mut self, needed: Needed) {
+        let NewKeyPair { cert, key, .. } = &needed.files;
+        match (self.own.get(cert), self.own.get(key).is_some()) {
+            (Some(pem), true) => {
+                let fault = self.find_fault(&needed, pem);
+                self.conflicts.extend(fault.map(|fault| format!("{cert} {fault}")));
+            }
+            (Some(_), false) => self.conflicts.push(format!("{cert} exists without its key {key}")),
+            (None, true) => self.conflicts.push(format!("{key} exists without its certificate {cert}")),
+            (None, false) => match self.find_issuer(&needed.flag) {
+                Ok(Issuer { chain, key }) => {
+                    self.files
+                        .certificates
+                        .insert(needed.flag, Issuance { ca: chain, ca_key: key, files: needed.files });
+                }
+                Err(reason) => {
+                    self.key_error.get_or_insert(reason);
+                    self.require(format!("{cert}: {}", self.describe_certificate(&needed)));
+                    self.require(format!("{key}: its private key"));
+                }
+            },
+        }
+    }
+
+    /// Why etcd could not join with an existing certificate.
+    fn find_fault(&self, needed: &Needed, pem: &str) -> Option<String> {
+        let Some(certificate) = Certificate::first_from_pem(pem) else {
+            return Some("contains no certificate".to_owned());
+        };
+        if let Some(error) = certificate.validity_error(self.own.now) {
+            return Some(error);
+        }
+        if let Some(name) = needed.files.names.iter().find(|name| !has_name(&certificate, name)) {
+            return Some(format!("is not valid for {name}"));
+        }
+
+        let trusted = decode_pem(self.theirs.get("peer-trusted-ca-file").filter(|_| needed.flag.starts_with("peer-"))?);
+        let is_trusted = trusted.iter().any(|ca| chains_to(pem, ca, &[]) || decode_pem(pem).contains(ca));
+        (!is_trusted).then(|| format!("was issued by {}, which the members do not trust", certificate.issuer))
+    }
+
+    /// Finds the key of the CA that issued the source's certificate for this flag.
+    fn find_issuer(&self, flag: &str) -> Result<Issuer, String> {
+        let model = self.theirs.get(flag).copied();
+        let known: Vec<_> = self.theirs.values().flat_map(|pem| decode_pem(pem)).collect();
+        let leaf = model.and_then(|pem| decode_pem(pem).into_iter().next());
+        let chain = leaf.map(|leaf| build_chain(&leaf, &known).split_off(1)).unwrap_or_default();
+
+        // A CA that only the clients trust is not on the members.
+        if chain.is_empty() {
+            let found = self.observations.query_host(self.context.host_name(), op::FindLocalCa);
+            let found = found.map_err(|error| error.message.clone())?;
+            if model.is_some_and(|model| !decode_pem(&found.pem).iter().any(|ca| is_issued_by(model, ca))) {
+                return Err(format!("{} belongs to another CA", found.key));
+            }
+            return Ok(Issuer { chain: found.pem.clone(), key: found.key.clone() });
+        }
+
+        let chain = encode_pem(&chain);
+        let find = op::FindCa(CaKey { key: None, certificate: Some(chain.clone()) });
+        let results = self.observations.query_hosts(self.source.hosts.iter().copied(), &find);
+        if let Some(found) = results.iter().find_map(|(_, found)| found.ok()) {
+            return Ok(Issuer { chain, key: found.key.clone() });
+        }
+        Err(results.iter().find_map(|(_, found)| found.err()).map(|error| error.message.clone()).unwrap_or_default())
+    }
+
+    fn describe_certificate(&self, needed: &Needed) -> String {
+        let mut parts = vec!["a server and client certificate".to_owned()];
+        if !needed.files.names.is_empty() {
+            parts.push(format!("for {}", needed.files.names.join(" and ")));
+        }
+        parts.extend(needed.files.common_name.iter().map(|name| format!("with the common name {name}")));
+        let model = self.theirs.get(needed.flag.as_str()).and_then(|pem| Certificate::first_from_pem(pem));
+        parts.extend(model.map(|model| format!("from the CA {}", model.issuer)));
+        parts.join(" ")
+    }
+
+    fn plan_bundle(&mut self, flag: &str, path: &str) {
+        let theirs = self.theirs.get(flag).copied();
+        if let Some(own) = self.own.get(path) {
+            let own = decode_pem(own);
+            let fits = theirs.map_or(!own.is_empty(), |pem| decode_pem(pem).iter().all(|ca| own.contains(ca)));
+            let conflict = format!("{path} lacks a CA that the members trust");
+            if !fits && !self.conflicts.contains(&conflict) {
+                self.conflicts.push(conflict);
+            }
+            return;
+        }
+        if self.files.bundles.values().any(|bundle| bundle.path == path) {
+            return;
+        }
+
+        let issuer = self.files.certificates.values().next().filter(|_| self.source.config.is_none());
+        match theirs.or(issuer.map(|issuance| issuance.ca.as_str())) {
+            Some(pem) => {
+                let content = encode_pem(&decode_pem(pem));
+                self.files.bundles.insert(flag.to_owned(), Bundle { path: path.to_owned(), content });
+            }
+            None => self.require(format!("{path}: the CA certificates that etcd trusts")),
+        }
+    }
+
+    fn finish(self) -> Result<Files, Unmet> {
+        let host = self.context.host_name();
+        if !self.conflicts.is_empty() {
+            let detail = format!("on {host}, {}. etcdops overwrites no certificate or key", self.conflicts.join(". "));
+            return Err(refusal(
+                detail,
+                format!("correct or remove these files on {host}, then run the command again"),
+            ));
+        }
+        if self.missing.is_empty() {
+            return Ok(self.files);
+        }
+
+        let provide = format!("put these files on {host}, then run the command again:\n{}", self.missing.join("\n"));
+        Err(match self.key_error {
+            Some(reason) => refusal(
+                format!("cannot issue a certificate for {host}: {reason}"),
+                format!("set `tls.ca_key` in the inventory to the CA's key, as FILE or HOST:FILE\nor {provide}"),
+            ),
+            None => refusal(format!("{host} lacks files that etcdops cannot create"), provide),
+        })
+    }
+}
+
+fn has_name(certificate: &Certificate, name: &str) -> bool {
+    let wildcard = name.split_once('.').map(|(_, domain)| format!("*.{domain}"));
+    certificate.names.iter().any(|own| own.eq_ignore_ascii_case(name) || Some(own) == wildcard.as_ref())
+}
