@@ -63,6 +63,7 @@ mod slow_link;
 mod smoke;
 mod ssh_limits;
 mod statefulset;
+mod story_etcd_manager;
 mod survivor;
 mod team;
 mod thresholds;
