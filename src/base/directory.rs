@@ -2,7 +2,11 @@
 //!
 //! Paths into a store pass through plans and operations as text. Each store is therefore registered once with
 //! [`register_store`], and [`Entry::at`] opens every path into it one level at a time. The operating system resolves
-//! all other paths, including that of the store's root, which the operator has chosen.
+//! all other paths, including that of the store's root, which the operator has chosen. If no group is set up to share the
+//! store, the directory of a cluster may be a trusted link.
+
+#[cfg(target_os = "linux")]
+mod trusted_link;
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -16,6 +20,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat};
 use rustix::io::Errno;
+
+const SETGID: u32 = 0o2000;
 
 /// The directories of clusters in backup stores, and whether the inventory shares each with a group.
 static STORES: Mutex<BTreeMap<PathBuf, bool>> = Mutex::new(BTreeMap::new());
@@ -46,15 +52,30 @@ enum Zone {
     PrivateStore,
     /// Other accounts can replace this level or a level above it.
     SharedStore,
+    /// The directory of a cluster in a root that other accounts can write to, but that no group is set up to share.
+    WritableRoot,
 }
 
 impl Zone {
     /// The zone of the entries of a directory that is in this zone.
     fn for_children(self, directory: &Metadata) -> Self {
         // With a umask of 002, directories are writable by the personal group of their owner.
-        let has_personal_group = directory.gid() == directory.uid() && directory.mode() & 0o2000 == 0;
+        let has_personal_group = directory.gid() == directory.uid() && directory.mode() & SETGID == 0;
         let others_write = if has_personal_group { 0o002 } else { 0o022 };
-        if self == Self::PrivateStore && directory.mode() & others_write != 0 { Self::SharedStore } else { self }
+        match self {
+            Self::PrivateStore if directory.mode() & others_write != 0 => Self::SharedStore,
+            Self::WritableRoot => Self::SharedStore,
+            _ => self,
+        }
+    }
+
+    /// The zone of the directories of clusters in a store without a group in the inventory.
+    fn for_clusters(root: &Metadata) -> Self {
+        match Self::PrivateStore.for_children(root) {
+            // Another inventory may name a group, and that makes the root a setgid directory.
+            Self::SharedStore if root.mode() & SETGID == 0 => Self::WritableRoot,
+            zone => zone,
+        }
     }
 }
 
@@ -79,7 +100,7 @@ impl Entry {
         let Some((root, rest, has_group)) = find_store(path) else {
             return Ok(Self { parent: None, name: path.to_owned(), path: path.to_owned(), zone: Zone::Outside });
         };
-        let zone = if has_group { Zone::SharedStore } else { Zone::PrivateStore.for_children(&root.metadata()?) };
+        let zone = if has_group { Zone::SharedStore } else { Zone::for_clusters(&root.metadata()?) };
         let mut names = rest.iter();
         let first = root.join(names.next().unwrap_or_default());
         let mut entry = Self { parent: None, name: first.clone(), path: first, zone };
@@ -106,7 +127,7 @@ impl Entry {
     }
 
     pub(super) fn is_shared(&self) -> bool {
-        self.zone == Zone::SharedStore
+        matches!(self.zone, Zone::SharedStore | Zone::WritableRoot)
     }
 
     /// Another name in the same directory.
@@ -140,6 +161,11 @@ impl Entry {
             Err(io::Error::new(io::ErrorKind::InvalidInput, reason))
         };
         if opened.is_err() && self.has_type(FileType::Symlink) {
+            #[cfg(target_os = "linux")]
+            if self.zone == Zone::WritableRoot && flags.contains(OFlags::DIRECTORY) && !flags.contains(OFlags::NOFOLLOW)
+            {
+                return trusted_link::open_directory(&self.name, flags);
+            }
             return refuse("a symbolic link");
         }
         let file = File::from(opened?);

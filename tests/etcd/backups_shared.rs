@@ -1,7 +1,7 @@
 //! Links and backups of other clusters in a backup store.
 
 use std::fs::{self, Permissions};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 
 use etcdops::base::draft::DirDraft;
@@ -63,6 +63,58 @@ fn a_linked_cluster_directory_is_refused_if_others_can_write_to_the_store() {
             let ran = stores.cli.run(command.split(' '));
             assert_eq!(fingerprint(&stores.path("private")), before, "{command}");
             let _ = ran.code(3).stderr_contains(&["symbolic link"]);
+        }
+    }
+}
+
+/// Other accounts can write to the store, but the inventory names no group.
+fn writable_store() -> Stores {
+    let stores = Stores::new(false);
+    fs::create_dir(stores.path("store")).unwrap();
+    // Only root can give it a foreign group.
+    let mode = if lchown(stores.path("store"), None, Some(65534)).is_ok() { 0o775 } else { 0o777 };
+    fs::set_permissions(stores.path("store"), Permissions::from_mode(mode)).unwrap();
+    stores
+}
+
+#[test]
+fn an_own_link_to_the_cluster_directory_is_followed_in_a_writable_store() {
+    let stores = writable_store();
+    files::create_private_dir(&stores.path("disk/etcd")).unwrap();
+    symlink(stores.path("disk"), stores.path("mount")).unwrap();
+    symlink("../mount/etcd", stores.path("store/prod")).unwrap();
+
+    let (_, newest) = (stores.backup(), stores.backup());
+    assert_eq!(entries(&stores.path("disk/etcd")), std::slice::from_ref(&newest));
+    for command in ["backups list", "backups verify --boot", &format!("backups copy {newest} out")] {
+        let _ = stores.cli.run(command.split(' ')).code(0);
+    }
+    fs::copy(stores.path(&format!("out/{newest}/snapshot.db")), stores.path("added.db")).unwrap();
+    let _ = stores.cli.run(["backups", "add", "added.db"]).code(0);
+    assert!(stores.path("disk/etcd/added/snapshot.db").is_file());
+
+    // Links below it are still not followed.
+    let foreign = entries(&stores.path("private/other")).remove(0);
+    symlink(stores.path("private/other").join(&foreign), stores.path("disk/etcd").join(&foreign)).unwrap();
+    assert_ne!(stores.cli.run(["backups", "copy", &foreign, "out"]).code, 0);
+}
+
+#[test]
+fn an_untrusted_link_on_the_way_to_the_cluster_directory_is_refused() {
+    for (untrusted, is_foreign) in [("store/prod", true), ("store/disk", true), ("store/prod", false)] {
+        let stores = writable_store();
+        symlink(stores.path("private"), stores.path("store/disk")).unwrap();
+        symlink("disk/other", stores.path("store/prod")).unwrap();
+        if is_foreign && rustix::process::geteuid().is_root() {
+            lchown(stores.path(untrusted), Some(65534), None).unwrap();
+        } else {
+            fs::hard_link(stores.path(untrusted), stores.path("second-name")).unwrap();
+        }
+
+        let before = fingerprint(&stores.path("private"));
+        for command in ["backup --yes", "backups prune --yes", "backups list"] {
+            let _ = stores.cli.run(command.split(' ')).code(3).stderr_contains(&[untrusted, "another"]);
+            assert_eq!(fingerprint(&stores.path("private")), before, "{command}");
         }
     }
 }
