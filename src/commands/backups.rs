@@ -105,8 +105,8 @@ pub enum BackupsCommand {
     Add(AddBackupArgs),
     /// Convert a data directory backup to a snapshot backup
     Extract {
-        /// Backup from 'backup --offline', or an imported data directory
-        #[arg(value_name = "BACKUP")]
+        /// Offline backup, or a data directory or its archive
+        #[arg(value_name = "BACKUP|FILE")]
         backup: String,
         /// Name the new backup (default: BACKUP-db)
         #[arg(long, value_name = "NAME")]
@@ -141,7 +141,7 @@ pub enum BackupsCommand {
     },
     /// Make a backup from the readable parts of a corrupt database
     Salvage {
-        /// Data directory, its member/snap/db file, or a backup name
+        /// Data directory, db file, an archive of either, or a backup name
         #[arg(value_name = "FILE|DIR", value_hint = clap::ValueHint::AnyPath)]
         path: PathBuf,
         /// Read the WAL from DIR if it is outside the data directory
@@ -155,7 +155,7 @@ pub enum BackupsCommand {
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct AddBackupArgs {
-    /// An etcdctl snapshot, or the db file or data directory of a stopped member, optionally compressed
+    /// A snapshot, db file, data directory or 'etcdctl backup' output, or an archive of one
     #[arg(value_name = "FILE|DIR", value_hint = clap::ValueHint::AnyPath)]
     pub file: PathBuf,
     /// Name the backup (default: the file or directory name)
@@ -164,7 +164,7 @@ pub struct AddBackupArgs {
     /// Read the WAL from DIR if it is outside the data directory
     #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath)]
     pub wal_dir: Option<PathBuf>,
-    /// Import v2 data written by 'etcdctl backup'
+    /// Import it as the output of 'etcdctl backup' (default: detect this)
     #[arg(long)]
     pub v2_backup: bool,
 }

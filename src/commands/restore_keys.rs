@@ -15,7 +15,7 @@ use crate::procedures::backup::store::{BackupStore, is_path};
 use crate::procedures::keys::restore::KeyRestorer;
 use crate::session::act::{ConfirmMode, confirm_and_execute, make_plan, non_empty_parameters, show_plan};
 use crate::session::act_options::{ActOptions, Parameters};
-use crate::session::backups::reader::{resolve_file_path, unusable_file_error};
+use crate::session::backups::reader::{require_v3_data, resolve_file_path, unusable_file_error};
 use crate::session::backups::revision;
 use crate::session::backups::selection::{SelectionArgs, key_parser};
 use crate::session::backups::{self, history_snapshot};
@@ -150,6 +150,7 @@ fn backup(
         }
         None => backup_list.find(name).cloned(),
     };
+    found.as_ref().map_or(Ok(()), require_v3_data)?;
     if let Some((backup, wanted)) = found.as_ref().zip(args.revision) {
         revision::check(&backup_list, backup, wanted, "--from")?;
     }

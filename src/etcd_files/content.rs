@@ -17,6 +17,8 @@ use crate::cluster::member::Member;
 pub const ALL: &[&str] = &["key", "meta"];
 /// The buckets that `etcdctl backup` keeps without `--with-v3`.
 pub const V2_ONLY: &[&str] = &["meta"];
+/// The name under which `etcdctl backup` of 3.5 records a member that never existed.
+pub(super) const PLACEHOLDER_MEMBER: &str = "etcdctl-v2-backup";
 
 /// Reads and checks the whole database. It must have the buckets `needed`.
 pub fn read<S: ReadAt + ?Sized>(database: &Database<'_, S>, needed: &[&str]) -> Result<BackupContent, Damage> {
@@ -100,6 +102,7 @@ impl ContentReading {
     }
 
     fn finish(mut self, database_size: u64) -> Result<BackupContent, Damage> {
+        self.content.members.retain(|member| member.name != PLACEHOLDER_MEMBER);
         self.content.members.sort_by_key(|member| member.id);
         self.content.alarms.sort();
         self.content.alarms.dedup();

@@ -149,3 +149,14 @@ impl<'a, S: ReadAt + ?Sized> DirReading<'a, S> {
 
 /// The directory with the output of `etcdctl backup` in an archive.
 pub const V2_DIR: &str = "v2/";
+
+/// The prefix of the data in an archive: that of the member's own data directory, or else [`V2_DIR`].
+pub fn find_root(entries: &[ArchiveFile]) -> &'static str {
+    if entries.iter().any(|entry| entry.path.starts_with("member/")) { "" } else { V2_DIR }
+}
+
+/// The database of the data in an archive.
+pub fn find_database(entries: &[ArchiveFile]) -> Option<&ArchiveFile> {
+    let root = find_root(entries);
+    entries.iter().find(|entry| entry.path.strip_prefix(root) == Some(DATABASE))
+}

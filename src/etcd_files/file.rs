@@ -10,7 +10,6 @@ use super::data_dir::V2_DIR;
 use super::data_dir::{self, DATABASE};
 use super::digests::{self, Sha, WantedDigests};
 use super::manifest::{BackupContent, Forced, Form};
-use super::packing::Foreign;
 use super::source::{FileSource, ReadAt, SourcePart};
 use super::wal::Unapplied;
 use crate::cluster::member::Id;
@@ -68,13 +67,6 @@ pub fn inspect_any(file: File) -> Result<Inspected, Damage> {
     if archive::is_archive(&source) {
         archive::check_safe(&source)?;
         return inspect_archive(file, WantedDigests::Both);
-    }
-    if let Some(kind) = Foreign::of(&source) {
-        return Err(Damage::file(format!("it is {}, not a backup of etcd", kind.what)));
-    }
-    if source.size() > 0 && !Database::has_valid_meta(&source) {
-        let reason = "it is not a backup of etcd: neither a snapshot nor a database begins like this";
-        return Err(Damage::file(reason));
     }
     inspect(file, WantedDigests::Both)
 }
@@ -146,7 +138,7 @@ fn data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
         sha256: None,
         blake3: String::new(),
         content,
-        unapplied: own.as_ref().map(|found| found.unapplied).unwrap_or_default(),
+        unapplied: main.unapplied,
         // `etcdctl backup` invents new IDs.
         identity: own.and_then(|found| found.member.zip(found.cluster)),
         v2_data: main.v2_data || v2.is_some_and(|found| found.v2_data),

@@ -6,11 +6,16 @@ use super::backup_list::BackupList;
 use super::manifest::{How, Manifest};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
-use crate::cluster::observed::LastKnownState;
+use crate::cluster::observed::{AcceptedState, LastKnownState};
 
 /// Selects backups by the ID of their cluster.
 pub trait ClusterFilter: Copy {
     fn includes(self, id: Id) -> bool;
+
+    /// Whether the cluster was seen at the revision of this backup, and the operator has not abandoned those writes.
+    fn has_reached(self, _backup: &Manifest) -> bool {
+        false
+    }
 }
 
 /// Exactly this ID. `None`: any ID.
@@ -25,12 +30,21 @@ impl ClusterFilter for &Lineage {
     fn includes(self, id: Id) -> bool {
         self.present.is_none() || self.clusters.contains(&id)
     }
+
+    fn has_reached(self, backup: &Manifest) -> bool {
+        let (id, revision) = (backup.source.cluster_id, backup.content.store_revision());
+        let is_abandoned = self.accepted.is_some_and(|state| state.abandons(id, backup.taken, revision));
+        id == self.present && revision <= self.revision && !is_abandoned
+    }
 }
 
 /// The cluster and member IDs of the inventory's cluster, now and earlier.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
     present: Option<Id>,
+    /// The highest revision that was seen under the present ID.
+    revision: u64,
+    accepted: Option<AcceptedState>,
     clusters: BTreeSet<Id>,
     members: BTreeSet<Id>,
 }
@@ -41,6 +55,8 @@ impl Lineage {
     pub fn of(store: &BackupList, cluster: &ClusterConfig, known: &LastKnownState) -> Self {
         let mut lineage = Self {
             present: known.cluster_id,
+            revision: known.revision,
+            accepted: known.accepted,
             clusters: known.earlier.clusters.iter().copied().chain(known.cluster_id).collect(),
             members: known
                 .members

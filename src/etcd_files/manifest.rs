@@ -54,7 +54,8 @@ pub enum Form {
     Database,
     /// A tar archive of a whole data directory, with its write-ahead log and v2 data.
     DataDir,
-    /// The same, with the output of `etcdctl backup` for it under `v2/`.
+    /// A tar archive with the output of `etcdctl backup` under `v2/`, with or without the data directory. The form does
+    /// not tell whether there is any v2 data.
     V2Backup,
 }
 
@@ -206,6 +207,9 @@ pub struct Manifest {
     /// The cluster's name in the inventory.
     pub cluster: String,
     pub taken: Timestamp,
+    /// The dates of the backups that already existed and are dated later, because a clock was wrong.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub taken_after: Vec<Timestamp>,
     pub how: How,
     pub form: Form,
     pub run: Option<RunId>,
@@ -309,9 +313,24 @@ impl Manifest {
         self.is_logical() || self.has_auth_disabled() || self.rewound().is_some()
     }
 
-    /// Whether it can restore data of the v2 API: one host starts from it, and the others join.
+    /// Whether it has data of the v2 API and can restore it: one host starts from it, and the others join.
     pub fn is_v2_backup(&self) -> bool {
-        self.forced_ids().is_some()
+        self.v2_data && self.forced_ids().is_some()
+    }
+
+    /// Whether it is an archive whose database has all its data, and can be restored like a snapshot.
+    pub fn is_cold(&self) -> bool {
+        self.form.is_archive() && !self.is_v2_backup() && self.content.revision > 0
+    }
+
+    /// Whether it has only the output of `etcdctl backup`, without the data directory of a member.
+    pub fn is_etcdctl_backup(&self) -> bool {
+        self.form == Form::V2Backup && self.how != How::Cold && self.content.log_end.is_none()
+    }
+
+    /// Whether it is the output of `etcdctl backup` and has no v3 data, as without `--with-v3`.
+    pub fn omits_v3_data(&self) -> bool {
+        self.is_etcdctl_backup() && self.content.revision == 0
     }
 
     /// The IDs after a forced start from it. `etcdctl backup` invents new ones; a data directory keeps its own.
@@ -328,8 +347,7 @@ impl Manifest {
     /// The output of `etcdctl backup` is the second choice. It omits the membership entries of the WAL, which shifts the
     /// v2 index. A replay then loses writes with `prevIndex`, and gives in-order keys other names.
     pub fn own_v2_ids(&self) -> Option<Forced> {
-        let has_data_dir = self.form == Form::DataDir || self.how == How::Cold || self.content.log_end.is_some();
-        self.source_ids().filter(|_| self.v2_data && has_data_dir)
+        self.source_ids().filter(|_| self.v2_data && !self.is_etcdctl_backup())
     }
 
     fn source_ids(&self) -> Option<Forced> {
@@ -383,9 +401,9 @@ impl Manifest {
         if let Some(rewound) = self.rewound() {
             return Some(rewound.describe());
         }
-        let has_v3_data = (self.content.revision, self.content.keys) != (0, 0);
-        if (self.form, self.how, has_v3_data) == (Form::V2Backup, How::Added, false) {
-            return Some("it holds data of the v2 API alone, as `etcdctl backup` writes without --with-v3".to_owned());
+        if self.omits_v3_data() {
+            let content = if self.v2_data { "only v2 data" } else { "no keys at all" };
+            return Some(format!("it has {content}, and `etcdctl backup` omits all v3 keys without --with-v3"));
         }
         if (self.form, self.how, &self.extracted) == (Form::Database, How::Added, &None) {
             let text = "it is a bare database: if it was copied while etcd ran, its last changes may be missing; a restore skips its hash check";

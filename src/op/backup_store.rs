@@ -141,7 +141,7 @@ pub struct Add {
     pub from: String,
     /// The WAL directory, if separate.
     pub wal_dir: Option<String>,
-    /// The directory is what `etcdctl backup` made.
+    /// Take it for the output of `etcdctl backup` instead of detecting its form.
     pub v2_backup: bool,
     /// Reuse an existing backup with the same content. If the name is taken, use the next free one.
     pub reuse: bool,

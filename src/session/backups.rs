@@ -43,9 +43,7 @@ pub(crate) fn newest_or_named<'s>(
 ) -> Result<&'s StoredBackup, Failure> {
     let backup = match name {
         Some(name) => find(cluster, backup_list, name)?,
-        None => {
-            backup_list.regular().next().or(backup_list.backups.first()).ok_or_else(|| no_backups_error(cluster))?
-        }
+        None => backup_list.last_taken().or(backup_list.backups.first()).ok_or_else(|| no_backups_error(cluster))?,
     };
     if let Some(warning) = backup.manifest.suspicion() {
         ui.warn(&warning);

@@ -77,7 +77,7 @@ fn how(manifest: &Manifest) -> String {
         (How::Added, Form::Database) => "added, bare db",
         (How::Added, Form::DataDir | Form::V2Backup) => "added, data dir",
         (How::Added, Form::Snapshot) => "added",
-        (How::Cold, _) if manifest.v2_data && manifest.is_v2_backup() => "cold, v2",
+        (How::Cold, _) if manifest.is_v2_backup() => "cold, v2",
         (How::Cold, Form::Database) => "cold, bare db",
         (How::Cold, _) => "cold",
     };

@@ -80,7 +80,7 @@ fn every_form_is_read_without_an_inventory() {
     assert_eq!(sizes(files_below(&cli)), before);
 
     let _ = cli.run(["backups", "keys", "./none.db"]).code(2).stderr_contains(&["./none.db not found"]);
-    let _ = cli.run(["backups", "keys", "key"]).code(3).stderr_contains(&["not a backup of etcd"]);
+    let _ = cli.run(["backups", "keys", "key"]).code(3).stderr_contains(&["not recognized"]);
     write_private(&work.join("cut.db"), &bytes[..bytes.len() / 2]).unwrap();
     let _ = cli
         .run(["backups", "verify", "new.db", "cut.db"])

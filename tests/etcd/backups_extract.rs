@@ -7,8 +7,9 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::etcd::backups_boot::{cli_with, manifest, put_v2, serving};
+use crate::etcd::backups_forms::run_etcdctl_backup;
 use crate::support::cli::Cli;
-use crate::support::etcd::{Etcds, USUAL, binary_dir};
+use crate::support::etcd::{Etcds, USUAL};
 use crate::support::wait_until;
 
 /// The whole data directory of the first member, which does not run.
@@ -180,22 +181,11 @@ fn of_a_mixed_copy_the_v3_part_is_taken_and_of_a_v2_copy_nothing() {
     put_v2(&old);
     old.kill(0);
     add(&cli, &old, "old");
-    tells(
-        &extract(&cli, &["old"], 3),
-        &["it holds data of the v2 API alone", "etcdops recover --from-backup old brings that back"],
-    );
+    tells(&extract(&cli, &["old"], 3), &["has only v2 data", "etcdops recover --from-backup old"]);
 
-    let dir = old.path("by-etcdctl").to_string_lossy().into_owned();
-    let data = old.nodes[0].dir.join("data").to_string_lossy().into_owned();
-    #[expect(clippy::disallowed_methods, reason = "tests use etcdctl as users do")]
-    let made = std::process::Command::new(binary_dir("3.4.23").join("etcdctl"))
-        .env("ETCDCTL_API", "2")
-        .args(["backup", "--data-dir", &data, "--backup-dir", &dir, "--with-v3"])
-        .output()
-        .unwrap();
-    assert!(made.status.success(), "{made:?}");
+    let dir = run_etcdctl_backup(&old, "3.4.23", "by-etcdctl", &["--with-v3"]).display().to_string();
     let add = ["backups", "add", &dir, "--v2-backup", "--name", "v2"];
     let _ = cli.run(add).code(0);
-    tells(&extract(&cli, &["v2"], 3), &["etcdops recover --from-backup v2 brings that back", "nothing was added"]);
+    tells(&extract(&cli, &["v2"], 3), &["etcdops recover --from-backup v2", "nothing was added"]);
     assert_eq!(dirs(&cli), ["mixed", "mixed-db", "old", "v2"]);
 }

@@ -103,7 +103,7 @@ fn a_file_is_judged_before_its_name() {
     refused("s.db", b"", &["the file is empty"]);
     refused("s.db", &bytes[..bytes.len() - 700], &["it is cut off"]);
     refused("s.db", &bytes[..bytes.len() / 1024 * 512], &["truncated: its meta page counts"]);
-    refused("s.db", b"hello", &["it is not a backup of etcd"]);
+    refused("s.db", b"hello", &["not recognized"]);
     refused("s.db", b"{\"kind\": \"List\"}", &["a text file (JSON)"]);
     refused("s.gz", &[0x1f, 0x8b, 8, 0, 0], &["gzip file", "cut off"]);
     refused("s.db.xz", b"\xfd7zXZ\0rest", &["an xz file", "xz -dc s.db.xz >s.db && etcdops backups add s.db"]);

@@ -77,6 +77,7 @@ fn keep(cli: &Cli, name: &str, content: BackupContent) {
         encrypted: None,
         salvaged: None,
         restored_as: Vec::new(),
+        taken_after: Vec::new(),
         verified: Some(Verified { at: now(), run: None, digest: None, boot: None }),
         damage: None,
     };

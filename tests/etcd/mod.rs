@@ -8,6 +8,7 @@ mod backups_boot;
 mod backups_by_path;
 mod backups_encrypted;
 mod backups_extract;
+mod backups_forms;
 mod backups_kept;
 mod backups_memory;
 mod backups_packed;

@@ -2,6 +2,7 @@
 
 mod again;
 mod encrypted;
+mod newest;
 mod off_site;
 mod other_inventory;
 mod pins;
@@ -31,12 +32,16 @@ struct Play(Cli);
 
 impl Play {
     fn up() -> Self {
+        Self::with_version(USUAL)
+    }
+
+    fn with_version(version: &str) -> Self {
         let mut cli = Cli::new();
         cli.set("TERM", "xterm");
         let system = std::env::var("PATH").unwrap_or_default();
-        cli.set("PATH", &format!("{}:{system}", binary_dir(USUAL).display()));
+        cli.set("PATH", &format!("{}:{system}", binary_dir(version).display()));
         let play = Self(cli);
-        let etcd = binary_dir(USUAL);
+        let etcd = binary_dir(version);
         let _ = play.run(&["playground", "up", "--etcd", etcd.to_str().unwrap()]).code(0);
         play
     }

@@ -62,11 +62,9 @@ fn v2_data_comes_back_from_a_cold_copy_after_the_loss_of_everything() {
                 "systemctl stop etcd; find /var/lib/etcd/default -mindepth 1 -delete; rmdir /var/lib/etcd/default 2>/dev/null; true",
             );
         }
-        let asked = lab.etcdops(&["recover", "--from-backup", "--yes"]);
-        assert!(asked.code == Some(2) && asked.stderr.contains("cannot choose a backup"), "{asked:?}");
         let name = cold["name"].as_str().unwrap();
         is_offered(&lab, name, snapshot);
-        let done = lab.etcdops(&["recover", "--from-backup", name, "--yes"]);
+        let done = lab.etcdops(&["recover", "--from-backup", "--yes"]);
         assert_eq!(done.code, Some(0), "{}{}", done.stdout, done.stderr);
         assert_eq!(lab.etcdops(&["health"]).code, Some(0));
         for host in HOSTS {
@@ -81,6 +79,11 @@ fn v2_data_comes_back_from_a_cold_copy_after_the_loss_of_everything() {
         assert_eq!(lab.etcdctl(&["get", "--print-value-only", "new"]), "two\n");
         let members = lab.etcdctl(&["member", "list"]);
         assert!(members.lines().count() == 3 && !members.contains("localhost"), "{members}");
+
+        // The newest backup now lacks the v2 data.
+        lab.etcdops(&["backup", "--yes"]).good();
+        let asked = lab.etcdops(&["recover", "--from-backup", "--yes"]);
+        assert!(asked.code == Some(2) && asked.stderr.contains("cannot choose a backup"), "{asked:?}");
     }
 }
 

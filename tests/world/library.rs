@@ -197,6 +197,7 @@ impl State {
             extracted: None,
             salvaged: None,
             restored_as: Vec::new(),
+            taken_after: Vec::new(),
             verified: None,
             encrypted: None,
             damage: None,

@@ -5,18 +5,23 @@ use std::path::Path;
 use super::{BackupCommands, NOTHING_ADDED};
 use crate::base::files::sanitize_file_name;
 use crate::base::quote::quote;
+use crate::etcd_files::packing::unpack_hint;
 use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{BackupStoreOp, BackupStoreResponse};
+use crate::procedures::backup::store::is_path;
 use crate::session::backups::import::name_after_file;
+use crate::session::backups::reader::BackupReader;
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
 
 impl BackupCommands<'_> {
     pub(super) async fn extract(&self, from: &str, name: Option<&str>) -> Result<Exit, Failure> {
-        let found = self.list_backups().await?;
-        let from = &self.find(&found, Some(from))?.manifest;
-        let name = name.map_or_else(|| sanitize_file_name(&format!("{}-db", from.name)), str::to_owned);
-        let exit = self.derive(BackupStoreOp::Extract { from: from.name.clone(), name }, &from.name).await?;
+        let from = BackupReader::for_cluster(self.context, self.settings.clone())?.find(Some(from))?.manifest;
+        let stem = if is_path(&from.name) { name_after_file(Path::new(&from.name)) } else { from.name.clone() };
+        let name = name.map_or_else(|| sanitize_file_name(&format!("{stem}-db")), str::to_owned);
+
+        let op = BackupStoreOp::Extract { from: from.name.clone(), name };
+        let exit = self.derive(op, &from.name, NOTHING_ADDED).await?;
         if from.v2_data {
             let text = format!("the new backup has no v2 data. To recover v2 data, restore backup {}", from.name);
             self.context.ui.warn(&text);
@@ -34,15 +39,16 @@ impl BackupCommands<'_> {
         let from =
             vec![DamagedData { host: None, data: data.clone(), wal_dir: log.map(|log| log.display().to_string()) }];
         let salvage = Salvage { name, from, replay: false, etcd_hosts: Vec::new(), source, run: None, step: None };
-        self.derive(BackupStoreOp::Salvage(salvage), &data).await
+        let unpack = unpack_hint(path, "etcdops backups salvage");
+        self.derive(BackupStoreOp::Salvage(salvage), &data, unpack.as_deref().unwrap_or(NOTHING_ADDED)).await
     }
 
     /// Makes the new backup, and shows what it lacks.
-    async fn derive(&self, op: BackupStoreOp, from: &str) -> Result<Exit, Failure> {
+    async fn derive(&self, op: BackupStoreOp, from: &str, error_hint: &str) -> Result<Exit, Failure> {
         let ui = &self.context.ui;
         ui.status(Some(&format!("Reading {from}")));
         let made =
-            self.perform(op).await.map_err(|error| Failure::from_error(Exit::Refused, &error).hint(NOTHING_ADDED))?;
+            self.perform(op).await.map_err(|error| Failure::from_error(Exit::Refused, &error).hint(error_hint))?;
         ui.status(None);
         let BackupStoreResponse::Found(Some(made)) = made else {
             return Err(Failure::bug("the backup store did not return the new backup"));

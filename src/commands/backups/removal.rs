@@ -122,7 +122,8 @@ fn is_newest(backup_list: &BackupList, backup: &StoredBackup, now: Timestamp) ->
         let dated = good().find(|other| !other.manifest.is_ahead(now));
         dated.or_else(|| good().next())
     };
-    [newest(|_| true), newest(Manifest::is_restorable)].contains(&Some(backup))
+    [newest(|_| true), newest(Manifest::is_restorable), backup_list.default_for_restore(cluster, now)]
+        .contains(&Some(backup))
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! `recover --from-backup`: brings the backup into the backup store, converts it if necessary, and restores it.
 
+use std::path::Path;
+
 use serde_json::json;
 
 use super::{ADDING, RecoverArgs, Restorer, file, kubeadm_backup, off_site};
@@ -18,6 +20,7 @@ use crate::session::{Exit, Failure, other_stores};
 use crate::transport::Transport;
 
 /// The backup of a restore.
+#[derive(Clone)]
 pub(super) enum Chosen {
     /// The runbook chooses the newest.
     Newest,
@@ -39,8 +42,8 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, source: &Re
     };
     let first = args.revision.map_or(Conversion::Extract, Conversion::Rewind);
     let mut chosen = restorer.convert(chosen, [Some(first), args.logical.then_some(Conversion::Logical)]).await?;
-    if restorer.has_v2_data(&chosen)? {
-        return restorer.restore(chosen, "recover-from-v2-backup", args.v2_parameters()?).await;
+    if let Some(backup) = restorer.select_forced_start(&chosen)? {
+        return restorer.restore(backup, "recover-from-v2-backup", args.v2_parameters()?).await;
     }
     let parameters = args.restore_parameters(&args.hosts(&settings.cluster, &[])?)?;
     chosen = restorer.convert(chosen, [args.disable_auth.then_some(Conversion::DisableAuth)]).await?;
@@ -81,14 +84,23 @@ impl Restorer<'_> {
             RestoreSource::Kubeadm { host, path } => kubeadm_backup::locate(self, host, path).await?,
             RestoreSource::Newest => off_site::locate(self, None).await?.unwrap_or(Chosen::Newest),
             RestoreSource::Named(wanted) | RestoreSource::Url(wanted) => {
-                off_site::locate(self, Some(wanted)).await?.unwrap_or_else(|| Chosen::Named(wanted.clone()))
+                match off_site::locate(self, Some(wanted)).await? {
+                    Some(fetched) => fetched,
+                    None if self.is_only_a_directory(wanted)? => file::locate(self, Path::new(wanted)).await?,
+                    None => Chosen::Named(wanted.clone()),
+                }
             }
         })
     }
 
+    /// An imported directory gives its name to the backup, and that backup takes precedence.
+    fn is_only_a_directory(&self, name: &str) -> Result<bool, Failure> {
+        Ok(Path::new(name).is_dir() && backup_list_of(&self.settings.cluster)?.find(name).is_none())
+    }
+
     fn find<'s>(&self, chosen: &'s Chosen, store: &'s BackupList) -> Option<&'s StoredBackup> {
         match chosen {
-            Chosen::Newest => store.newest_of_any_form(&lineage(store, &self.settings.cluster), self.context.now()),
+            Chosen::Newest => store.default_for_restore(&lineage(store, &self.settings.cluster), self.context.now()),
             Chosen::Named(name) => store.find(name),
             Chosen::Previewed(kept) => Some(kept),
         }
@@ -160,20 +172,28 @@ impl Restorer<'_> {
         })
     }
 
-    /// Whether the backup has v2 data. If none is named and one with v2 data exists, the operator must choose.
-    fn has_v2_data(&self, chosen: &Chosen) -> Result<bool, Failure> {
+    /// The backup, if one member must start from it with force-new-cluster, as v2 data requires.
+    ///
+    /// If none is named and only an older backup has v2 data, the operator must choose.
+    fn select_forced_start(&self, chosen: &Chosen) -> Result<Option<Chosen>, Failure> {
         let store = backup_list_of(&self.settings.cluster)?;
+        let Some(StoredBackup { manifest, .. }) = self.find(chosen, &store) else { return Ok(None) };
+        let needs_forced_start = manifest.forced_ids().is_some() && !manifest.is_cold();
         if !matches!(chosen, Chosen::Newest) {
-            return Ok(self.find(chosen, &store).is_some_and(|backup| backup.manifest.is_v2_backup()));
+            return Ok(needs_forced_start.then(|| chosen.clone()));
         }
-        let (own, now) = (&lineage(&store, &self.settings.cluster), self.context.now());
-        let Some(v2) = store.newest_v2(own, now) else { return Ok(false) };
-        let snapshot = store.newest_verified(own, now).map_or("NAME", |backup| &backup.manifest.name);
+        if needs_forced_start {
+            return Ok(Some(Chosen::Named(manifest.name.clone())));
+        }
+
+        let Some(v2) = store.newest_v2(&lineage(&store, &self.settings.cluster), self.context.now()) else {
+            return Ok(None);
+        };
         Err(Failure::usage(
             "cannot choose a backup: the cluster had data of the v2 API, which snapshots do not contain",
         )
         .cause(format!("with v2 data: etcdops recover --from-backup {}", v2.manifest.name))
-        .cause(format!("without: etcdops recover --from-backup {snapshot}"))
+        .cause(format!("without: etcdops recover --from-backup {}", manifest.name))
         .cause("nothing was changed"))
     }
 

@@ -21,7 +21,7 @@ pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Res
     }
     let all = with_copies(restorer, backup_list_of(cluster)?).await;
     let backup = match wanted {
-        None => all.newest_of_any_form(&lineage(&all, cluster), context.now()),
+        None => all.default_for_restore(&lineage(&all, cluster), context.now()),
         Some(url) if is_by_url => Some(by_url(&all, url)?),
         Some(name) => all.find(name),
     };

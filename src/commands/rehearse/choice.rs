@@ -82,10 +82,7 @@ fn default_backup<'a>(
     cluster: &ClusterConfig,
     backup_list: &'a BackupList,
 ) -> Option<&'a StoredBackup> {
-    let own = &lineage(backup_list, cluster);
-    let now = context.now();
-    let snapshot = backup_list.newest_of_any_form(own, now);
-    snapshot.or_else(|| backup_list.newest_v2(own, now))
+    backup_list.default_for_restore(&lineage(backup_list, cluster), context.now())
 }
 
 /// On a terminal the recovery asks for what is missing, as a real one does.

@@ -276,7 +276,7 @@ impl ExpressionCache<'_> {
         let verified = backups.newest_verified(&lineage, now);
         let v2 = backups.newest_v2(&lineage, now);
         json!({
-            "newest": backups.regular().next().map(|stored| self.backup_value(stored)),
+            "newest": backups.last_taken().map(|stored| self.backup_value(stored)),
             "newest_verified": verified.map(|stored| self.backup_value(stored)),
             "newest_v2": v2.map(|stored| self.backup_value(stored)),
             "all": all,

@@ -9,7 +9,7 @@ use crate::base::directory;
 use crate::etcd_files::archive::{entries, is_archive};
 use crate::etcd_files::bolt::{Database, Edit, Patch};
 use crate::etcd_files::damage::Damage;
-use crate::etcd_files::data_dir::DATABASE;
+use crate::etcd_files::data_dir::find_database;
 use crate::etcd_files::key_value::Revision;
 use crate::etcd_files::source::{FileSource, ReadAt, SourcePart};
 
@@ -55,19 +55,14 @@ impl DatabasePart {
 
     /// Opens a backup. If it is an archive, the database in it is used.
     pub fn open(path: &Path) -> Result<Self, Damage> {
-        let missing = || Damage::file("it has no database: it holds data of the v2 API alone");
-        Self::within(path, "")?.ok_or_else(missing)
-    }
-
-    /// Like `open`, for the data directory in a directory of an archive. `None`: it has no database.
-    pub fn within(path: &Path, dir: &str) -> Result<Option<Self>, Damage> {
         let file = FileSource::new(directory::open(path)?)?;
         if !is_archive(&file) {
             let size = file.size();
-            return Ok(Some(Self::of(file, 0, size)));
+            return Ok(Self::of(file, 0, size));
         }
-        let mut entries = entries(&file)?.into_iter();
-        let database = entries.find(|entry| entry.path.strip_prefix(dir) == Some(DATABASE));
-        Ok(database.map(|entry| Self::of(file, entry.offset, entry.size)))
+
+        let entries = entries(&file)?;
+        let database = find_database(&entries).ok_or_else(|| Damage::file("the archive has no database"))?;
+        Ok(Self::of(file, database.offset, database.size))
     }
 }

@@ -27,6 +27,7 @@ pub(crate) fn sample(name: &str, taken: Timestamp) -> StoredBackup {
         encrypted: None,
         salvaged: None,
         restored_as: Vec::new(),
+        taken_after: Vec::new(),
         verified: Some(Verified { at: taken, run: None, digest: None, boot: None }),
         damage: None,
     };

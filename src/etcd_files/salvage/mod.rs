@@ -27,7 +27,7 @@ use std::fs::File;
 use std::io;
 
 use super::archive::{self, ArchiveFile};
-use super::data_dir::DATABASE;
+use super::data_dir::{find_database, find_root};
 use super::source::FileSource;
 use super::wal::{Entries, SegmentName};
 use log::from_log;
@@ -61,12 +61,13 @@ impl DamagedReplica {
         let entries = archive::entries(&file)
             .map_err(|damage| io::Error::other(format!("{damage}: unpack it (tar -xf), then salvage the directory")))?;
         let open = |entry: &ArchiveFile| file.try_clone().map(|file| FileSource::of(file, entry.offset, entry.size));
+        let wal_dir = format!("{}member/wal/", find_root(&entries));
         let segments =
-            entries.iter().filter_map(|entry| Some((entry.path.strip_prefix("member/wal/")?.parse().ok()?, entry)));
+            entries.iter().filter_map(|entry| Some((entry.path.strip_prefix(&wal_dir)?.parse().ok()?, entry)));
         let segments: BTreeMap<SegmentName, &ArchiveFile> = segments.collect();
         Ok(Self {
             name,
-            database: entries.iter().find(|entry| entry.path == DATABASE).map(open).transpose()?,
+            database: find_database(&entries).map(open).transpose()?,
             log: segments.into_values().map(open).collect::<io::Result<_>>()?,
         })
     }

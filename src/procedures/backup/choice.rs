@@ -82,7 +82,7 @@ impl BackupList {
     fn before(&self, backup: &StoredBackup) -> Option<&StoredBackup> {
         let own = backup.manifest.source.cluster_id;
         let is_older = |other: &StoredBackup| {
-            other.manifest.source.cluster_id == own && other.manifest.taken < backup.manifest.taken
+            other.manifest.source.cluster_id == own && backup.manifest.is_newer_than(&other.manifest)
         };
         let is_first = !self.backups.iter().any(is_older);
         let earlier = self.backups.iter().filter(|other| {
@@ -90,7 +90,7 @@ impl BackupList {
             let is_rebuilt =
                 other.manifest.content.peer_urls().any(|url| backup.manifest.content.peer_urls().any(|own| own == url));
             let same = own.is_none() || other.manifest.source.cluster_id == own || is_rebuilt && is_first;
-            same && other.manifest.is_good() && other.manifest.taken < backup.manifest.taken
+            same && other.manifest.is_good() && backup.manifest.is_newer_than(&other.manifest)
         });
         let reach = |backup: &StoredBackup| backup.manifest.content.store_revision();
         earlier.max_by_key(|other| (reach(other).saturating_sub(reach(backup)), other.manifest.taken))

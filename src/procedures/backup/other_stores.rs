@@ -29,7 +29,7 @@ pub fn find_newer<'a>(
     known: &LastKnownState,
     now: Timestamp,
 ) -> Option<&'a StoredBackup> {
-    let selected = own.backup_list.newest_of_any_form(&Lineage::of(own.backup_list, own.cluster, known), now);
+    let selected = own.backup_list.default_for_restore(&Lineage::of(own.backup_list, own.cluster, known), now);
     let cluster_id = known.cluster_id.or_else(|| selected?.manifest.source.cluster_id);
     let is_same_entry = is_same_cluster(own.cluster, other.cluster);
     let candidate = if cluster_id.is_some() {
@@ -41,15 +41,15 @@ pub fn find_newer<'a>(
             broken: Vec::new(),
         };
         let lineage = Lineage::of(&both, &cluster, &LastKnownState { cluster_id, ..known.clone() });
-        let newest = other.backup_list.newest_of_any_form(&lineage, now);
+        let newest = other.backup_list.default_for_restore(&lineage, now);
         newest.filter(|backup| is_same_entry || backup.manifest.source.cluster_id.is_some())?
     } else {
         other
             .backup_list
-            .newest_of_any_form(None, now)
+            .default_for_restore(None, now)
             .filter(|_| is_same_entry || own.cluster.name == other.cluster.name)?
     };
-    let is_newer = selected.is_none_or(|selected| candidate.manifest.taken > selected.manifest.taken);
+    let is_newer = selected.is_none_or(|selected| candidate.manifest.is_newer_than(&selected.manifest));
     let is_known = own.backup_list.find(&candidate.manifest.name).is_some_and(|same| same.manifest.is_good());
     (is_newer && !is_known).then_some(candidate)
 }

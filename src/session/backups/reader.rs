@@ -48,6 +48,18 @@ pub(crate) fn unreadable_backup_error(name: &str, damage: &Damage) -> Failure {
         .hint(etcdops("backups verify").arg(name).to_string())
 }
 
+/// Refuses a backup whose keys cannot be read, because it has no v3 store.
+pub(crate) fn require_v3_data(backup: &StoredBackup) -> Result<(), Failure> {
+    let name = &backup.manifest.name;
+    if !backup.manifest.omits_v3_data() {
+        return Ok(());
+    }
+
+    Err(Failure::refused(format!("cannot read backup {name}: it has no v3 keys"))
+        .cause("`etcdctl backup` omits them without --with-v3.")
+        .hint(format!("to see whether it has v2 data: {}", etcdops("backups show").arg(name))))
+}
+
 impl<'a> BackupReader<'a> {
     /// `names` are the backups to read. `None` stands for the newest.
     pub(crate) async fn new(context: &'a Context, names: &[Option<&str>]) -> Result<Self, Failure> {
@@ -129,6 +141,7 @@ impl<'a> BackupReader<'a> {
     /// The database of a backup as of a revision or at its last one, decrypted if need be.
     pub(crate) fn open(&self, backup: &StoredBackup, revision: Option<u64>) -> Result<DatabasePart, Failure> {
         let name = &backup.manifest.name;
+        require_v3_data(backup)?;
         let plain =
             self.backup_store(name).plain(backup).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
         let opened = DatabasePart::open(plain.path()).and_then(|database| database.as_of(revision));

@@ -84,7 +84,7 @@ impl BackupIs {
         let earlier = all.find(|manifest| {
             let is_restorable = manifest.is_restorable() || manifest.is_cold();
             let is_same = manifest.source.cluster_id == damaged.source.cluster_id;
-            manifest.is_good() && is_restorable && is_same && manifest.taken < damaged.taken
+            manifest.is_good() && is_restorable && is_same && damaged.is_newer_than(manifest)
         });
         match earlier {
             Some(manifest) => format!("take the one before it: etcdops recover --from-backup {}", manifest.name),
@@ -152,7 +152,7 @@ impl Condition for BackupIs {
                 ),
             );
         }
-        if self.v2_backup && !manifest.is_v2_backup() {
+        if self.v2_backup && manifest.forced_ids().is_none() {
             return refuse(
                 format!("backup {name} holds nothing from which v2 data comes back"),
                 format!("etcdops recover --from-backup {name}"),

@@ -3,6 +3,8 @@
 use std::io;
 use std::path::Path;
 
+use jiff::Timestamp;
+
 use super::describe_store;
 use super::sharing::HOW_TO_SHARE;
 use crate::base::directory::{self, Directory};
@@ -63,6 +65,19 @@ pub fn list(dir: &Path) -> Result<BackupList, CallError> {
     newest_first(&mut backup_list.backups);
     backup_list.broken.sort();
     Ok(backup_list)
+}
+
+/// The dates of the backups that are dated after `now`. They prove that a backup which is taken now is the newer one.
+pub(super) fn list_dates_after(dir: &Path, now: Timestamp) -> Vec<Timestamp> {
+    /// Keeps a manifest far below [`LONGEST`].
+    const MAX_DATES: usize = 10_000;
+
+    let backups = list(dir).unwrap_or_default().backups;
+    let mut dates: Vec<Timestamp> = backups.iter().map(|backup| backup.manifest.taken).collect();
+    dates.retain(|taken| *taken > now);
+    dates.dedup();
+    dates.truncate(MAX_DATES);
+    dates
 }
 
 /// One backup; a directory without a manifest is not one.
@@ -155,8 +170,6 @@ fn incomplete(file: &Path, size: u64) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use jiff::Timestamp;
-
     use super::*;
     use crate::base::files::write_private;
     use crate::etcd_files::manifest::tests::sample;

@@ -17,7 +17,7 @@ use tools::Tools;
 use super::{BackupStore, disk_error, file_error, link_or_copy, unreadable, workspace};
 use crate::etcd_files::hash_kv::hash_kv;
 use crate::etcd_files::keys::DatabasePart;
-use crate::etcd_files::{BootVerification, Form, StoredBackup, data_dir};
+use crate::etcd_files::{BootVerification, StoredBackup};
 use crate::op::{CallError, Fault, ProgressSink, THIS_MACHINE};
 
 const WHAT: &str = "boot a backup";
@@ -122,16 +122,13 @@ async fn compare(
 
 /// `HashKV` of the file, computed outside the threads of the async runtime.
 async fn own_hash(kept: &StoredBackup, revision: u64, theirs: Hashed) -> Result<Option<u32>, CallError> {
+    if kept.manifest.omits_v3_data() {
+        return Ok(None);
+    }
+
     let path = kept.path.clone();
-    let form = kept.manifest.form;
-    let empty = kept.manifest.content.revision == 0;
     let reading = tokio::task::spawn_blocking(move || {
-        let dir = if form == Form::V2Backup { data_dir::V2_DIR } else { "" };
-        match DatabasePart::within(Path::new(&path), dir)? {
-            Some(database) if !(empty && form == Form::V2Backup) => hash_kv(&database, revision, theirs.compacted),
-            // It has only data of the v2 API.
-            _ => Ok(None),
-        }
+        hash_kv(&DatabasePart::open(Path::new(&path))?, revision, theirs.compacted)
     });
     let backup = Path::new(&kept.path);
     let read = reading.await.map_err(|error| unreadable(backup, format!("cannot be read: {error}")))?;

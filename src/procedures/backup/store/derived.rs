@@ -33,6 +33,7 @@ impl BackupStore {
         let mut manifest = Manifest {
             cluster: from.cluster,
             taken: from.taken,
+            taken_after: from.taken_after,
             source: BackupSource { agreement, ..from.source },
             extracted: Some(made.extracted),
             salvaged: from.salvaged,

@@ -14,8 +14,9 @@ use super::intake::copy_into;
 use super::take::check_written;
 use super::{BackupStore, SNAPSHOT, unnamed_file, unreadable};
 use crate::base::directory;
+use crate::base::hint::etcdops;
 use crate::etcd_files::archive::{ArchiveFile, entries};
-use crate::etcd_files::data_dir::DATABASE;
+use crate::etcd_files::data_dir::find_database;
 use crate::etcd_files::salvage::{DamagedReplica, salvage};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::wal::{Entries, Unapplied};
@@ -32,7 +33,7 @@ impl BackupStore {
         watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
         let what = format!("extract the database from backup {from}");
-        let backup = self.kept(from, &what)?;
+        let backup = block_in_place(|| self.named(from, &what))?;
         let refused = |reason: String| super::refused(&what, reason);
         if backup.manifest.is_restorable() {
             return Err(refused(format!(
@@ -47,13 +48,8 @@ impl BackupStore {
         if let Some(reason) = difference(&backup.manifest, &inspected) {
             return Err(refused(format!("it is damaged: {reason}")));
         }
-        let entry = match entries.iter().find(|entry| entry.path == DATABASE) {
-            None => return Err(refused(v2_restore_hint(&backup, "it holds only what `etcdctl backup` made"))),
-            Some(_) if only_v2(&inspected) => {
-                return Err(refused(v2_restore_hint(&backup, "it holds data of the v2 API alone")));
-            }
-            Some(entry) => entry,
-        };
+        let entry = find_database(&entries).filter(|_| !only_v2(&inspected) && !backup.manifest.omits_v3_data());
+        let entry = entry.ok_or_else(|| refused(describe_missing_v3_keys(&backup.manifest)))?;
         let path = draft.dir().join(SNAPSHOT);
         let (exact, etcd_error) =
             match self.apply_archived_wal(archive, &backup.manifest, &inspected, draft.dir(), watch).await {
@@ -152,7 +148,11 @@ fn only_v2(inspected: &Inspected) -> bool {
     inspected.v2_data && inspected.content.keys == 0
 }
 
-fn v2_restore_hint(backup: &StoredBackup, what: &str) -> String {
-    let name = &backup.manifest.name;
-    format!("{what}: etcdops recover --from-backup {name} brings that back")
+/// Why no snapshot can be made from an intact backup.
+pub(super) fn describe_missing_v3_keys(manifest: &Manifest) -> String {
+    if !manifest.v2_data {
+        return "it is intact, but has no keys".to_owned();
+    }
+    let restore = etcdops("recover").args(["--from-backup", &manifest.name]);
+    format!("it is intact, but has only v2 data. To restore it, run: {restore}")
 }

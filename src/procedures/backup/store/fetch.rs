@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::take::{check_written, digest, read};
-use super::{ARCHIVE, BackupStore, disk_error, publish_backup, unreadable};
+use super::{ARCHIVE, BackupStore, backup_list, disk_error, publish_backup, unreadable};
 use crate::base::clock;
 use crate::base::directory;
 use crate::base::hash::{Blake3Writer, Sha256Writer};
@@ -48,6 +48,10 @@ impl BackupStore {
             source: with_identity(&fetch.source, found.identity),
             ..self.new_manifest(&fetch.name, How::Cold, fetch.run.as_ref(), (ARCHIVE, found))
         };
+        // Outside of a run, the data may be much older than its download.
+        if fetch.run.is_some() {
+            manifest.taken_after = backup_list::list_dates_after(&self.dir, now);
+        }
         if damage.is_some() {
             // Without `reader`, a later verification reads the content again instead of trusting the digest.
             manifest = Manifest { damage, verified: None, reader: None, ..manifest };

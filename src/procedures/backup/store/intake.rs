@@ -18,9 +18,12 @@ use crate::base::clock;
 use crate::base::directory;
 use crate::base::files::{free_space, nearest_existing_dir};
 use crate::base::hash::{Sha256Writer, sha256_reader};
-use crate::etcd_files::{BackupList, BackupSource, How, Inspected, Manifest, StoredBackup, inspect_any};
+use crate::etcd_files::data_dir::V2_DIR;
+use crate::etcd_files::form::{UnknownForm, detect_form};
+use crate::etcd_files::source::FileSource;
+use crate::etcd_files::{BackupList, BackupSource, Form, How, Inspected, Manifest, StoredBackup, archive, inspect_any};
 use crate::op::backup_store::Add;
-use crate::op::{CallError, NoProgress, ProgressSink, THIS_MACHINE};
+use crate::op::{CallError, Fault, NoProgress, ProgressSink, THIS_MACHINE};
 
 /// The unpacked file to add.
 pub(super) struct UnpackedFile {
@@ -42,7 +45,7 @@ impl BackupStore {
             return self.add_own(add, own, &what, watch);
         }
         let is_free = backup_list::is_name(&add.name) && backup_list::find(&self.dir, &add.name)?.is_none();
-        let mut content = self.content(add, watch).map_err(|reason| refused(&what, reason))?;
+        let mut content = self.content(add, &what, watch)?;
         let all = backup_list::list(&self.dir)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
         if let Some(twin) = twin.filter(|_| add.reuse) {
@@ -99,7 +102,7 @@ impl BackupStore {
             own.manifest.name = free(&self.dir, &add.name);
             return Ok((own, false));
         }
-        let content = self.content(add, &NoProgress).map_err(|reason| refused(&what, reason))?;
+        let content = self.content(add, &what, &NoProgress)?;
         let all = backup_list::list(&self.dir)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
         if let Some(twin) = twin {
@@ -125,29 +128,60 @@ impl BackupStore {
         }
     }
 
-    /// The unpacked file, or the directory as an archive.
-    pub(super) fn content(&self, add: &Add, watch: &dyn ProgressSink) -> Result<UnpackedFile, String> {
+    /// The file or directory of another tool, as a file in a form that the backup store keeps.
+    ///
+    /// Every command reads such a path through this function. It fails with `Fault::Unsupported` if the form is unknown.
+    pub(super) fn content(&self, add: &Add, what: &str, watch: &dyn ProgressSink) -> Result<UnpackedFile, CallError> {
+        let from = Path::new(&add.from);
+        let unknown = |UnknownForm(reason)| CallError::new(Fault::Unsupported, what, THIS_MACHINE, reason);
+
+        let content = if from.is_dir() {
+            let reason = "it is not a data directory of etcd: it has neither member/snap nor member/wal";
+            let member = pack::find_member_dir(from).ok_or_else(|| unknown(UnknownForm(reason.to_owned())))?;
+            self.pack_directory(&member, add, watch).map_err(|error| format!("{}: {error}", add.from))
+        } else {
+            self.unpack_file(add, watch)
+        };
+        let content = content.map_err(|reason| refused(what, reason))?;
+
+        let source = content.file.try_clone().and_then(FileSource::new).map_err(|error| refused(what, error))?;
+        let form = if add.v2_backup { Form::V2Backup } else { detect_form(&source).map_err(unknown)? };
+        if form != Form::V2Backup {
+            return Ok(content);
+        }
+        self.move_to_v2_dir(content, &source).map_err(|reason| refused(what, reason))
+    }
+
+    fn pack_directory(&self, member: &Path, add: &Add, watch: &dyn ProgressSink) -> io::Result<UnpackedFile> {
+        let file = unnamed_file::create(&nearest_existing_dir(&self.dir))?;
+        let (sha256, taken) = pack::pack(member, add.wal_dir.as_deref(), file.try_clone()?, watch)?;
+        let taken = taken.unwrap_or_else(clock::now);
+        Ok(UnpackedFile { file, taken, is_theirs: false, sha256: Some(sha256), keys: Vec::new() })
+    }
+
+    /// Gives the output of `etcdctl backup` the layout that it has in the backup store.
+    fn move_to_v2_dir(&self, content: UnpackedFile, source: &FileSource) -> Result<UnpackedFile, String> {
+        if !archive::is_archive(source) {
+            return Err("--v2-backup needs the directory that `etcdctl backup` wrote, or an archive of it".to_owned());
+        }
+        let entries = archive::entries(source).map_err(|damage| damage.to_string())?;
+        if entries.iter().any(|entry| entry.path.starts_with(V2_DIR)) {
+            return Ok(content);
+        }
+
+        let file = unnamed_file::create(&nearest_existing_dir(&self.dir)).map_err(|error| error.to_string())?;
+        let sha256 =
+            pack::repack_as_etcdctl_backup(&content.file, &entries, &file).map_err(|error| error.to_string())?;
+        Ok(UnpackedFile { file, is_theirs: false, sha256: Some(sha256), ..content })
+    }
+
+    fn unpack_file(&self, add: &Add, watch: &dyn ProgressSink) -> Result<UnpackedFile, String> {
         let from = Path::new(&add.from);
         let metadata = std::fs::metadata(from).map_err(|error| error.to_string())?;
         let free = free_space(&self.dir).map_err(|error| error.to_string())?;
         let dir = nearest_existing_dir(&self.dir);
-        if metadata.is_dir() {
-            let data = pack::data_dir(from)
-                .ok_or("it is not a data directory of etcd: it has neither member/snap nor member/wal")?;
-            let wrong = |error: io::Error| format!("{}: {error}", data.display());
-            let file = unnamed_file::create(&dir).map_err(wrong)?;
-            let goal = file.try_clone().map_err(wrong)?;
-            let (sha256, taken) = pack::pack(add, &data, goal, watch).map_err(wrong)?;
-            return Ok(UnpackedFile {
-                file,
-                taken: taken.unwrap_or_else(clock::now),
-                is_theirs: false,
-                sha256: Some(sha256),
-                keys: Vec::new(),
-            });
-        }
-        if add.wal_dir.is_some() || add.v2_backup {
-            return Err("it is a file, and only a data directory has a log next to it".to_owned());
+        if add.wal_dir.is_some() {
+            return Err("--wal-dir needs a data directory, not a file".to_owned());
         }
         // A pipe or a device may never end.
         if !metadata.is_file() {
@@ -210,7 +244,7 @@ pub(super) fn from_start(file: &File) -> io::Result<File> {
     Ok(file)
 }
 
-/// Fails with `Fault::InvalidResponse` if the file is corrupt or is not a backup.
+/// Fails with `Fault::InvalidResponse` if the file is corrupt.
 pub(super) fn read(file: &File, what: &str) -> Result<Inspected, CallError> {
     let file = file.try_clone().map_err(|error| refused(what, error))?;
     inspect_any(file).map_err(|damage| damaged_error(what.to_owned(), THIS_MACHINE.to_owned(), damage.to_string()))

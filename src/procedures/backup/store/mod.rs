@@ -241,6 +241,7 @@ impl BackupStore {
             encrypted: None,
             salvaged: None,
             restored_as: Vec::new(),
+            taken_after: Vec::new(),
             verified: Some(Verified { at: now, run: run.cloned(), digest: Some(compared), boot: None }),
             damage: None,
         }

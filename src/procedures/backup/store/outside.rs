@@ -53,7 +53,7 @@ impl BackupStore {
             Some(own) => (own, None),
             None => {
                 let add = Add { from: path.to_owned(), ..Add::default() };
-                let content = self.content(&add, &NoProgress).map_err(|reason| refused(&what, reason))?;
+                let content = self.content(&add, &what, &NoProgress)?;
                 let manifest = self.added_manifest(path, read(&content.file, &what)?, content.taken);
                 (StoredBackup::new(manifest, path.to_owned()), Some(Arc::new(content.file)))
             }

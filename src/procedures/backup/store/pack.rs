@@ -1,7 +1,7 @@
 //! Packs a data directory of this machine into one archive. Nothing is written to the directory.
 
 use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
@@ -9,10 +9,9 @@ use jiff::Timestamp;
 
 use super::CHUNK_SIZE;
 use crate::base::hash::Sha256Writer;
-use crate::etcd_files::archive::{BLOCK, head};
+use crate::etcd_files::archive::{ArchiveFile, BLOCK, head};
 use crate::etcd_files::data_dir::V2_DIR;
 use crate::op::ProgressSink;
-use crate::op::backup_store::Add;
 
 /// A block of zeros.
 const NOTHING: [u8; 512] = [0; 512];
@@ -25,25 +24,24 @@ struct PackedFile {
     modified: u64,
 }
 
-/// Returns the data directory, given its path or that of its `member` subdirectory.
-pub(super) fn data_dir(from: &Path) -> Option<PathBuf> {
-    let is_member = |dir: &Path| dir.join("snap").is_dir() || dir.join("wal").is_dir();
-    if is_member(&from.join("member")) {
-        return Some(from.to_owned());
+/// The directory with `snap` and `wal`, given its own path under any name or that of the data directory.
+pub(super) fn find_member_dir(from: &Path) -> Option<PathBuf> {
+    let has_parts = |dir: &Path| dir.join("snap").is_dir() || dir.join("wal").is_dir();
+    if has_parts(&from.join("member")) {
+        return Some(from.join("member"));
     }
-    let absolute = std::path::absolute(from).ok()?;
-    let named = absolute.file_name().is_some_and(|name| name == "member");
-    (named && is_member(&absolute)).then(|| absolute.parent().map(Path::to_owned)).flatten()
+
+    let is_named_member = std::path::absolute(from).is_ok_and(|path| path.ends_with("member"));
+    (is_named_member && has_parts(from) || from.join("snap/db").is_file()).then(|| from.to_owned())
 }
 
 /// Writes the archive. Returns its SHA-256, and when its content was last changed.
 pub(super) fn pack(
-    add: &Add,
-    data: &Path,
+    member: &Path,
+    wal_dir: Option<&str>,
     to: File,
     watch: &dyn ProgressSink,
 ) -> io::Result<(String, Option<Timestamp>)> {
-    let member = data.join("member");
     // etcd locks its database as long as it runs; a shared lock changes nothing.
     let database = match File::open(member.join("snap/db")) {
         Ok(file) => {
@@ -55,12 +53,11 @@ pub(super) fn pack(
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error),
     };
-    let log = add.wal_dir.as_ref().map_or_else(|| member.join("wal"), PathBuf::from);
-    let prefix = if add.v2_backup { V2_DIR } else { "" };
+    let log = wal_dir.map_or_else(|| member.join("wal"), PathBuf::from);
     let mut files = files_in(&log, "member/wal/")?;
-    files.extend(files_in_snap(&member)?);
+    files.extend(files_in_snap(member)?);
     let newest = files.iter().map(|file| file.modified).max().unwrap_or_default();
-    let mut packer = Packer::begin(Sha256Writer::new(to), prefix, newest)?;
+    let mut packer = Packer::begin(Sha256Writer::new(to), "", newest)?;
     let total: u64 = files.iter().map(|file| file.size).sum();
     let mut done = 0;
     for file in &files {
@@ -76,6 +73,20 @@ pub(super) fn pack(
     drop(database);
     let taken = i64::try_from(newest).ok().and_then(|at| Timestamp::from_second(at).ok());
     Ok((digest, taken))
+}
+
+/// Copies the data directory in an archive to [`V2_DIR`] in a new archive, where a restore expects the output of
+/// `etcdctl backup`. Returns the SHA-256 of the new archive.
+pub(super) fn repack_as_etcdctl_backup(mut archive: &File, entries: &[ArchiveFile], to: &File) -> io::Result<String> {
+    let files = || entries.iter().filter(|entry| entry.path.starts_with("member/"));
+    let newest = files().map(|file| file.modified).max().unwrap_or_default();
+
+    let mut packer = Packer::begin(Sha256Writer::new(to), V2_DIR, newest)?;
+    for file in files() {
+        archive.seek(SeekFrom::Start(file.offset))?;
+        packer.file(&file.path, file.size, file.modified, &mut archive, &mut |_| {})?;
+    }
+    Ok(packer.finish()?.finish().1)
 }
 
 /// An archive in the backup store's format that is being written.

@@ -4,7 +4,9 @@ use std::io::{self, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
 use super::apply_wal::EtcdSearch;
+use super::extract::describe_missing_v3_keys;
 use super::fetch::{PART, PART_TIMEOUT};
+use super::pack::find_member_dir;
 use super::{
     BackupStore, SNAPSHOT, backup_list, disk_error, no_host_transport_error, publish_backup, refused, unnamed_file,
     unreadable,
@@ -12,11 +14,12 @@ use super::{
 use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::data_dir::DATABASE;
+use crate::etcd_files::packing::Packing;
 use crate::etcd_files::salvage::{DamagedReplica, SalvagedBackup, salvage};
 use crate::etcd_files::source::FileSource;
 use crate::etcd_files::wal::SegmentName;
 use crate::etcd_files::{BackupSource, How, Manifest, StoredBackup, WantedDigests, inspect};
-use crate::op::backup_store::{DamagedData, Salvage};
+use crate::op::backup_store::{Add, DamagedData, Salvage};
 use crate::op::host::Command;
 use crate::op::{self, CallError, Fault, ProgressSink};
 use crate::transport::host::Hosts;
@@ -66,10 +69,7 @@ impl BackupStore {
             made.salvaged.revisions.push((found.content.store_revision() + 1, None));
         }
         if found.content.keys == 0 && !wanted.replay {
-            let places: Vec<&str> = wrecks.iter().map(|wreck| wreck.name.as_str()).collect();
-            let reason =
-                format!("no key could be read on {}: nothing is left that could be restored", places.join(", "));
-            return Err(refused(what, reason));
+            return Err(refused(what, tokio::task::block_in_place(|| self.explain_missing_keys(wanted))));
         }
         let mut manifest = Manifest {
             step: wanted.step.clone(),
@@ -88,6 +88,43 @@ impl BackupStore {
         opened.map_err(|error| unreadable(Path::new(&backup.path), error))
     }
 
+    /// Why there is nothing to salvage. The data may be intact, or have an unknown format.
+    fn explain_missing_keys(&self, wanted: &Salvage) -> String {
+        if let [DamagedData { host: None, data, .. }] = wanted.from.as_slice() {
+            match self.open_file(data) {
+                Ok(backup) => return format!("{data}: {}", describe_missing_v3_keys(&backup.manifest)),
+                Err(error) if error.fault == Fault::Unsupported => return format!("{data}: {}", error.message),
+                Err(_) => {}
+            }
+        }
+
+        let places: Vec<&str> = wanted.from.iter().map(|from| from.host.as_deref().unwrap_or(&from.data)).collect();
+        format!("no v3 key could be read on {}", places.join(", "))
+    }
+
+    /// Damaged data on this machine, in any form that `backups add` accepts.
+    fn open_local(
+        &self,
+        from: &DamagedData,
+        what: &str,
+        watch: &dyn ProgressSink,
+    ) -> Result<DamagedReplica, CallError> {
+        let own = backup_list::outside(Path::new(&from.data)).ok().flatten();
+        if let Some(backup) = &own
+            && (backup.manifest.encrypted.is_some() || backup.manifest.form.is_archive())
+        {
+            return self.open_damaged(backup);
+        }
+        let path = own.as_ref().map_or(&from.data, |backup| &backup.path);
+        if let Some(replica) = open_in_place(from, Path::new(path)).map_err(|reason| refused(what, reason))? {
+            return Ok(replica);
+        }
+
+        let add = Add { from: from.data.clone(), wal_dir: from.wal_dir.clone(), ..Add::default() };
+        let content = self.content(&add, what, watch)?;
+        DamagedReplica::from_file(&from.data, content.file).map_err(|error| refused(what, error))
+    }
+
     /// The damaged files, copied from their hosts.
     async fn collect(
         &self,
@@ -99,13 +136,7 @@ impl BackupStore {
         let mut wrecks = Vec::new();
         for from in &wanted.from {
             wrecks.push(match (&from.host, hosts) {
-                (None, _) => match backup_list::outside(Path::new(&from.data)).ok().flatten() {
-                    Some(backup) if backup.manifest.encrypted.is_some() || backup.manifest.form.is_archive() => {
-                        tokio::task::block_in_place(|| self.open_damaged(&backup))?
-                    }
-                    backup => local(from, backup.as_ref().map_or(&from.data, |backup| &backup.path))
-                        .map_err(|reason| refused(what, reason))?,
-                },
+                (None, _) => tokio::task::block_in_place(|| self.open_local(from, what, watch))?,
                 (Some(host), Some(hosts)) => {
                     let copier = HostCopier { dir, host, hosts, watch };
                     copier.copy(from).await?
@@ -126,13 +157,17 @@ fn source(wanted: &Salvage, made: &SalvagedBackup) -> BackupSource {
     }
 }
 
-/// Damaged data on this machine: a data directory, its `member`, or a database file. Files that cannot be opened count as missing.
-fn local(from: &DamagedData, path: &str) -> Result<DamagedReplica, String> {
-    let given = Path::new(path);
+/// Opens a data directory or a database without copying it, which a failing disk may not allow. Files that cannot be
+/// opened count as missing. `None`: it is packed, or is another directory.
+fn open_in_place(from: &DamagedData, given: &Path) -> Result<Option<DamagedReplica>, String> {
     let metadata = std::fs::metadata(given).map_err(|error| format!("{}: {error}", from.data))?;
     let (database, dir) = if metadata.is_dir() {
-        let root = if given.ends_with("member") { given.parent().unwrap_or(given) } else { given };
-        (root.join(DATABASE), Some(root.join("member/wal")))
+        // With a separate WAL, nothing may be left of the data directory.
+        let Some(member) = find_member_dir(given).or_else(|| from.wal_dir.is_some().then(|| given.join("member")))
+        else {
+            return Ok(None);
+        };
+        (member.join("snap/db"), Some(member.join("wal")))
     } else {
         // In a data directory the log is next to it.
         let member = given.parent().filter(|dir| dir.ends_with("member/snap"));
@@ -145,10 +180,13 @@ fn local(from: &DamagedData, path: &str) -> Result<DamagedReplica, String> {
     let open = |path: &Path| directory::open(path).and_then(FileSource::new).ok();
     let log: Vec<FileSource> = names.iter().filter_map(|name| open(&log.as_ref()?.join(name))).collect();
     let database = open(&database);
+    if metadata.is_file() && database.as_ref().is_some_and(|file| Packing::of(file).is_some()) {
+        return Ok(None);
+    }
     if database.is_none() && log.is_empty() {
         return Err(format!("{}: there is neither a database nor a log of etcd", from.data));
     }
-    Ok(DamagedReplica { name: from.data.clone(), database, log })
+    Ok(Some(DamagedReplica { name: from.data.clone(), database, log }))
 }
 
 /// The names of log segments, sorted.

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{BackupStore, SNAPSHOT, disk_error, publish_backup, unreadable};
+use super::{BackupStore, SNAPSHOT, backup_list, disk_error, publish_backup, unreadable};
 use crate::base::directory;
 use crate::cluster::member::Id;
 use crate::etcd_files::{
@@ -64,6 +64,7 @@ impl BackupStore {
             },
             ..self.new_manifest(&take.name, how, take.run.as_ref(), (SNAPSHOT, found))
         };
+        manifest.taken_after = backup_list::list_dates_after(&self.dir, manifest.taken);
         if let Some(file) = &hidden {
             tokio::task::block_in_place(|| self.store((file, draft.dir(), &[]), &mut manifest, WHAT, watch))?;
         }

@@ -1,6 +1,7 @@
 //! Unpacks backups from gzip, zstd, zip and tar, also nested. The content is written to files without a name, which disappear with this
 //! process, however it ends.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::path::Path;
@@ -11,7 +12,7 @@ use zip::ZipArchive;
 
 use super::encrypted::HOW;
 use super::pack::Packer;
-use super::{CHUNK_SIZE, unnamed_file};
+use super::{ARCHIVE, CHUNK_SIZE, unnamed_file};
 use crate::base::encryption::{DecryptionError, PrivateKeys, decrypt};
 use crate::base::size::format_bytes;
 use crate::etcd_files::archive;
@@ -144,7 +145,8 @@ impl<'a> Unpacker<'a> {
                 let inner = |(number, (name, _)): (usize, &(String, u64))| {
                     let name = name.strip_prefix(&prefix)?;
                     // A zip archive also lists its directories.
-                    (name.starts_with("member/") && !name.ends_with('/')).then(|| (number, name.to_owned()))
+                    let is_data = (name.starts_with("snap/") || name.starts_with("wal/")) && !name.ends_with('/');
+                    is_data.then(|| (number, format!("member/{name}")))
                 };
                 let wanted: Vec<(usize, String)> = (0..).zip(&names).filter_map(inner).collect();
                 let total = wanted.iter().fold(0, |total: u64, (number, _)| total.saturating_add(names[*number].1));
@@ -309,7 +311,7 @@ fn zip_error(error: &zip::result::ZipError) -> String {
 #[derive(Debug, PartialEq, Eq)]
 enum BackupInArchive {
     File(usize),
-    /// The text before `member/` in its names.
+    /// The text before `snap/` and `wal/` in its names.
     DataDir(String),
 }
 
@@ -331,18 +333,29 @@ fn root_of(name: &str) -> Option<&str> {
     })
 }
 
+/// The paths of the `member` directories. Under another name, or at the top level, one needs a database and a WAL.
+fn list_member_dirs(names: &[(String, u64)]) -> BTreeSet<String> {
+    let names = || names.iter().map(|(name, _)| name.as_str());
+    let named: BTreeSet<String> = names().filter_map(root_of).map(|root| format!("{root}member/")).collect();
+    if !named.is_empty() {
+        return named;
+    }
+
+    let with_wal: BTreeSet<&str> = names().filter_map(|name| Some(name.rsplit_once("wal/")?.0)).collect();
+    let with_database = names().filter_map(|name| name.strip_suffix("snap/db"));
+    with_database.filter(|dir| with_wal.contains(dir)).map(str::to_owned).collect()
+}
+
 fn choose(names: &[(String, u64)]) -> Result<BackupInArchive, String> {
-    let mut roots: Vec<&str> = names.iter().filter_map(|(name, _)| root_of(name)).collect();
-    roots.sort_unstable();
-    roots.dedup();
+    let roots: Vec<String> = list_member_dirs(names).into_iter().collect();
     match roots.as_slice() {
         [] => {}
-        [root] => return Ok(BackupInArchive::DataDir((*root).to_owned())),
+        [root] => return Ok(BackupInArchive::DataDir(root.clone())),
         several => {
             return Err(format!(
                 "it holds {} data directories ({}): unpack it, and take one of them",
                 several.len(),
-                first_names(several.iter().copied())
+                first_names(several.iter().map(String::as_str))
             ));
         }
     }
@@ -355,7 +368,7 @@ fn choose(names: &[(String, u64)]) -> Result<BackupInArchive, String> {
         .copied()
         .filter(|number| {
             let path = Path::new(&names[*number].0);
-            path.extension().is_some_and(|ending| ending == "db") || path.file_name().is_some_and(|name| name == "db")
+            path.extension().is_some_and(|ending| ending == "db") || path.ends_with("db") || path.ends_with(ARCHIVE)
         })
         .collect();
     match (files.as_slice(), databases.as_slice()) {

@@ -107,20 +107,23 @@ pub struct BackupCandidate<'a> {
 
 impl<'a> BackupCandidate<'a> {
     /// The newest backup with v2 data, if there is one, and the newest snapshot of this cluster under any of its IDs. If the cluster has none, the
-    /// newest of all. Also the one that goes furthest, if the newest was taken after the cluster was bootstrapped again without its data.
+    /// newest of all. If the cluster may have been rolled back or bootstrapped again, also the last one and the one that goes furthest.
     pub fn all(store: &'a BackupList, cluster: &ClusterConfig, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
         let urls: Vec<String> = known.members.iter().flat_map(|member| member.peer_urls.clone()).collect();
         let ids: Vec<Id> = known.members.iter().map(|member| member.id).collect();
         let lineage = Lineage::of(store, cluster, known);
         let identity =
             ClusterIdentity { id: known.cluster_id, peer_urls: &urls, members: &ids, lineage: Some(&lineage) };
-        let newest = store.newest_of_any_form(&lineage, now).or_else(|| store.newest_of_any_form(None, now));
+        let find_newest =
+            |lineage: &Lineage| store.newest_of_any_form(lineage, now).or_else(|| store.newest_of_any_form(None, now));
+        let newest = find_newest(&lineage);
+        let last = find_newest(&Lineage::of(store, cluster, &LastKnownState { revision: 0, ..known.clone() }));
         let revision = |kept: &StoredBackup| kept.manifest.content.store_revision();
         let same_id = newest.and_then(|newest| newest.manifest.source.cluster_id);
         let furthest = [known.cluster_id, same_id].into_iter().flatten().filter_map(|id| store.furthest(Some(id), now));
         let furthest =
             furthest.filter(|kept| kept.manifest.source.cluster_id.is_some()).max_by_key(|kept| revision(kept));
-        let earlier = furthest.filter(|kept| newest.is_some_and(|newest| revision(kept) > revision(newest)));
+        let earlier = furthest.filter(|kept| last.is_some_and(|last| revision(kept) > revision(last)));
         let candidate = |kept: &'a StoredBackup| {
             // The revision of a backup from before a restore says nothing about the present cluster.
             let is_present = doubt(&kept.manifest, cluster, ClusterIdentity { lineage: None, ..identity }).is_none();
@@ -132,7 +135,14 @@ impl<'a> BackupCandidate<'a> {
             }
             Self { kept, doubt: doubt(&kept.manifest, cluster, identity), revision }
         };
-        [store.newest_v2(&lineage, now), newest, earlier].into_iter().flatten().map(candidate).collect()
+
+        let mut offered = Vec::new();
+        for backup in [store.newest_v2(&lineage, now), newest, last, earlier].into_iter().flatten() {
+            if !offered.contains(&backup) {
+                offered.push(backup);
+            }
+        }
+        offered.into_iter().map(candidate).collect()
     }
 
     pub fn revision(&self) -> BackupRevision {

@@ -27,7 +27,7 @@ pub struct BackupFound {
     /// The formatted age of the backup.
     pub age: String,
     pub revision: BackupRevision,
-    /// It is what `etcdctl backup` made, with data of the v2 API.
+    /// It restores data of the v2 API.
     pub v2: bool,
     /// Why it may be another cluster's.
     pub doubt: Option<String>,

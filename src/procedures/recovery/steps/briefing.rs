@@ -7,7 +7,7 @@ use super::remains::Remains;
 use crate::base::humanize::{format_count, format_thousands};
 use crate::base::quote::{join, quote};
 use crate::cluster::observed::{Authentication, LastKnownState};
-use crate::etcd_files::{ClientData, Lineage, StoredBackup};
+use crate::etcd_files::{BackupList, ClientData, Lineage, Manifest, StoredBackup};
 use crate::procedures::recovery::assess::Loss;
 use crate::procedures::recovery::assess::text::list;
 use crate::step::api_server::node_replacement_steps;
@@ -72,6 +72,7 @@ impl<'a> Briefing<'a> {
                 let backups = if names.len() == 1 { "backup" } else { "backups" };
                 self.warn(format!("Skips the newer {backups} {} ({reason}).", names.join(", ")));
             }
+            self.warn_of_higher_revision(store, &backup.manifest, known);
         }
         if self.remains.is_serving {
             self.warn(format!("{} has quorum and is serving. All its data is replaced.", cluster.name));
@@ -89,6 +90,19 @@ impl<'a> Briefing<'a> {
             let host = self.remains.hosts.first().map(|host| host.name);
             let command = format!("ETCDCTL_API=3 {} auth enable", join(etcdctl_argv(cluster, host)));
             self.next("Create the missing users and roles, then enable authentication", command);
+        }
+    }
+
+    /// Names an earlier backup that goes further. Only the operator knows whether its date is wrong.
+    fn warn_of_higher_revision(&mut self, store: &BackupList, chosen: &Manifest, known: &LastKnownState) {
+        let Some(furthest) = store.furthest(chosen.source.cluster_id, chosen.taken) else { return };
+        let Manifest { name, taken, source, content, .. } = &furthest.manifest;
+        let revision = content.store_revision();
+        let is_abandoned = known.accepted.is_some_and(|state| state.abandons(source.cluster_id, *taken, revision));
+
+        if chosen.is_original() && furthest.manifest.goes_beyond(chosen) && !is_abandoned {
+            let own = chosen.content.store_revision();
+            self.warn(format!("Backup {name} is dated earlier, but has a higher revision ({revision}, not {own})."));
         }
     }
 
@@ -114,7 +128,7 @@ impl<'a> Briefing<'a> {
                 let store = self.remains.backup_store?;
                 let lineage = Lineage::of(store, cluster, known);
                 let newest = &store.newest_of_any_form(&lineage, self.context.run.reference_time())?.manifest;
-                let is_evidence = newest.content.auth && newest.taken > backup.manifest.taken;
+                let is_evidence = newest.content.auth && newest.is_newer_than(&backup.manifest);
                 is_evidence.then(|| format!("it is enabled in the newer backup {}", newest.name))
             }
         }

@@ -68,7 +68,7 @@ pub(super) async fn find(backup: &StoredBackup, dir: Option<&Path>) -> Result<To
         return Err(format!("etcd {version} here reads no v2 data"));
     }
     // A recovery starts from the same directory.
-    let dir = if manifest.form == Form::V2Backup { V2_DIR } else { OWN };
+    let dir = if manifest.is_etcdctl_backup() { V2_DIR } else { OWN };
     Ok(Tools {
         etcd,
         version,

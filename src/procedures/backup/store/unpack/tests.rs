@@ -12,11 +12,14 @@ fn the_backup_among_the_files_of_an_archive_is_found() {
     assert_eq!(choose(&["notes.txt", "2026/s.db"]), Ok(BackupInArchive::File(1)));
     assert_eq!(choose(&["__MACOSX/._s", "dump"]), Ok(BackupInArchive::File(1)));
     let data = ["var/lib/etcd/member/snap/db", "var/lib/etcd/member/wal/0.wal"];
-    assert_eq!(choose(&data), Ok(BackupInArchive::DataDir("var/lib/etcd/".to_owned())));
+    assert_eq!(choose(&data), Ok(BackupInArchive::DataDir("var/lib/etcd/member/".to_owned())));
+    assert_eq!(choose(&["snap/db", "wal/0.wal"]), Ok(BackupInArchive::DataDir(String::new())));
+    assert_eq!(choose(&["snap/db", "snap/1.snap"]), Ok(BackupInArchive::File(0)));
+    assert_eq!(choose(&["b/manifest.json", "b/data.tar"]), Ok(BackupInArchive::File(1)));
     let several = choose(&["a.db", "b.db"]).unwrap_err();
     assert!(several.contains("2 files (a.db, b.db)"), "{several}");
     let several = choose(&["a/member/snap/db", "b/member/snap/db"]).unwrap_err();
-    assert!(several.contains("2 data directories (a/, b/)"), "{several}");
+    assert!(several.contains("2 data directories (a/member/, b/member/)"), "{several}");
     assert_eq!(choose(&[]).unwrap_err(), "it holds no file");
 }
 

@@ -165,6 +165,12 @@ fn the_backup_from_before_a_cluster_began_again_is_offered() {
     };
     assert_eq!(best(43), "whole");
     assert_eq!(best(3), "empty-2", "the operator has accepted the loss");
+    for revision in [3, 43] {
+        let (known, now) = (LastKnownState { revision, ..known.clone() }, Timestamp::from_second(2400).unwrap());
+        let lineage = crate::etcd_files::Lineage::of(&backup_list, &cluster(), &known);
+        assert_eq!(backup_list.default_for_restore(&lineage, now).unwrap().manifest.name, best(revision));
+        assert_eq!(BackupFound::of(&backup_list, &cluster(), &known, now).len(), 2, "both are offered");
+    }
 
     let mut serving = gone;
     let leader = MemberState {
