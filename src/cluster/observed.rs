@@ -74,6 +74,8 @@ pub enum Symptom {
     KubectlDenied,
     /// A client changed the v2 store during a migration.
     V2StoreChanged,
+    /// A member still has v2 data after its deletion.
+    V2DataRemains,
     /// A migration could not copy every key.
     KeysNotCopied,
 }

@@ -7,7 +7,7 @@ use futures_util::future::{join, join_all};
 
 use crate::base::duration::Span;
 use crate::etcd_files::wal::{V2Kind, V2Name};
-use crate::op::v2::{V2Content, V2Sources, build_request};
+use crate::op::v2::{V2Content, V2Sources, build_request, is_not_found};
 use crate::op::{self, Call, CallError, CallTarget, HttpRequest, HttpResponse, NoProgress, Reply, extract_response};
 use crate::transport::{Transport, query_host};
 
@@ -24,12 +24,6 @@ pub async fn send_request(
         Ok(Reply::Http(response)) => Ok(response),
         other => extract_response(other),
     }
-}
-
-/// Whether the API reports that the name does not exist. A disabled API also responds with 404, but not in JSON.
-pub fn is_not_found(response: &HttpResponse) -> bool {
-    // Error 104 means that a parent is a key instead of a directory.
-    response.status == 404 && response.body.starts_with('{') || response.body.starts_with("{\"errorCode\":104,")
 }
 
 pub async fn find_content(sources: &V2Sources, transport: &dyn Transport) -> V2Content {

@@ -28,6 +28,12 @@ pub fn build_request(endpoint: &str, name: &V2Name) -> HttpRequest {
     HttpRequest { kind: RequestKind::V2, ..HttpRequest::get(endpoint, &path) }
 }
 
+/// Whether the API reports that the name does not exist. A disabled API also responds with 404, but not in JSON.
+pub fn is_not_found(response: &HttpResponse) -> bool {
+    // Error 104 means that a parent is a key instead of a directory.
+    response.status == 404 && response.body.starts_with('{') || response.body.starts_with("{\"errorCode\":104,")
+}
+
 /// Where to look for v2 data.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct V2Sources {
@@ -92,6 +98,11 @@ impl V2Content {
         };
         let names = find_json_strings(response.body.as_bytes(), field).filter(|(_, name)| name != built_in);
         self.served.extend(names.map(|(_, name)| V2Name::new(kind, name)));
+    }
+
+    /// The error if neither the API nor the disk shows anything of the store.
+    pub fn read_error(&self) -> Option<&CallError> {
+        self.disk_error.as_ref().filter(|_| !self.api.is_enabled())
     }
 
     pub fn names(&self) -> impl Iterator<Item = &V2Name> {
@@ -164,7 +175,26 @@ pub struct V2Op {
 pub enum V2Task {
     Compare,
     Copy { planned: V2Mark, partial: bool },
-    Drop { planned: V2Mark },
+    Drop { planned: V2Mark, others: Vec<V2Member> },
+}
+
+/// A member whose v2 store may differ from that of the member that is read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct V2Member {
+    pub endpoint: String,
+    /// `None`: it is not in the inventory, so only its API is read.
+    pub host: Option<String>,
+}
+
+impl V2Member {
+    /// The host, or else the endpoint.
+    pub fn label(&self) -> &str {
+        self.host.as_deref().unwrap_or(&self.endpoint)
+    }
+
+    pub fn to_sources(&self, timeout: Span) -> V2Sources {
+        V2Sources { endpoints: vec![self.endpoint.clone()], hosts: self.host.iter().cloned().collect(), timeout }
+    }
 }
 
 impl V2Op {

@@ -169,6 +169,29 @@ fn the_offline_backup_brings_dropped_data_back() {
     }
 }
 
+/// A Raft snapshot stores invalid UTF-8 as U+FFFD, so a restart renames such a key on one member only.
+#[test]
+fn a_drop_deletes_the_keys_that_only_other_members_have() {
+    let lab = Lab::up(&["--etcd", "3.5.35", "--v2", "--set", "ETCD_SNAPSHOT_COUNT=20"]);
+    let has_key = |host: &str| lab.exec(host, "curl -fsS 127.0.0.1:2379/v2/keys").contains("caf");
+    v2(&lab, "PUT", "keys/caf%E9/k -d value=x");
+    v2(&lab, "PUT", "keys/filler/[1-30] -d value=x");
+    expect(&lab, "migrate-v2 --drop --host etcd-1 --yes", 3, &["not UTF-8", "etcdops restart etcd-2 etcd-3"]);
+    assert!(HOSTS.into_iter().all(has_key));
+
+    // Only etcd-1 still has the original name, and loses the key.
+    expect(&lab, "restart etcd-2 etcd-3 --yes", 0, &[]);
+    v2(&lab, "DELETE", "keys/caf%E9?recursive=true");
+    // Without a new Raft snapshot, the next restart would bring the key back.
+    v2(&lab, "PUT", "keys/filler/[1-30] -d value=x");
+    v2(&lab, "DELETE", "keys/filler?recursive=true");
+    assert_eq!(HOSTS.map(has_key), [false, true, true]);
+
+    expect(&lab, "migrate-v2 --drop --host etcd-1 --yes", 0, &["on etcd-2 and etcd-3", "The backup of etcd-1 lacks"]);
+    assert_eq!(HOSTS.map(has_key), [false; 3]);
+    expect(&lab, &upgrade().replace("--yes", "--plan"), 0, &[]);
+}
+
 #[test]
 fn conflicts_and_oversized_values_are_reported_and_skipped_only_on_request() {
     let limits = ["--set", "ETCD_MAX_REQUEST_BYTES=20000", "--set", "ETCD_MAX_TXN_OPS=4"];

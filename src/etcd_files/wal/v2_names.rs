@@ -40,6 +40,22 @@ impl V2Name {
         self.name.rsplit(|byte| *byte == b'/').next().is_some_and(|last| last.starts_with(b"_"))
     }
 
+    /// The name as the API and Raft snapshots show it. They replace each byte that is not UTF-8 with U+FFFD.
+    #[must_use]
+    pub fn to_listed(&self) -> Self {
+        let mut listed = String::new();
+        for chunk in self.name.utf8_chunks() {
+            listed.push_str(chunk.valid());
+            listed.extend(chunk.invalid().iter().map(|_| char::REPLACEMENT_CHARACTER));
+        }
+        Self::new(self.kind, listed)
+    }
+
+    /// Whether it may stand for a name that is not UTF-8.
+    pub fn has_replaced_bytes(&self) -> bool {
+        self.name.utf8_chunks().any(|chunk| chunk.valid().contains(char::REPLACEMENT_CHARACTER))
+    }
+
     #[must_use]
     pub fn top_level(&self) -> Self {
         Self::new(self.kind, self.name.split(|byte| *byte == b'/').next().unwrap_or_default())

@@ -4,7 +4,7 @@
 //! finds what is left to do.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 
@@ -14,15 +14,21 @@ use crate::base::printable::escape_key;
 use crate::base::secret::Secret;
 use crate::cluster::observed::Symptom;
 use crate::etcd_files::wal::{V2Kind, V2Name};
-use crate::observe::v2::{PARALLEL_REQUESTS, find_content, is_not_found, send_request};
+use crate::observe::v2::{PARALLEL_REQUESTS, find_content, send_request};
 use crate::op::keys::KeyWrite;
-use crate::op::v2::{NameSample, V2Api, V2Mark, V2Op, V2Report, V2Sources, V2Task, build_request};
+use crate::op::v2::{
+    NameSample, V2Api, V2Content, V2Mark, V2Member, V2Op, V2Report, V2Sources, V2Task, build_request, is_not_found,
+};
 use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, HttpRequest, RequestKind};
 use crate::procedures::keys::restore::{MAX_TXN_OPS, MemberClient};
 use crate::transport::Transport;
 
 /// The number of keys whose transactions are in flight together.
 const WINDOW: usize = 8 * MAX_TXN_OPS;
+
+/// How often the other members are read after a deletion. The pause grows by this much each time.
+const VERIFY_ATTEMPTS: u32 = 6;
+const VERIFY_PAUSE: Duration = Duration::from_millis(500);
 
 type Key<'s> = (&'s String, &'s V2Node);
 
@@ -51,7 +57,9 @@ impl<'a> Migration<'a> {
         match &self.op.task {
             V2Task::Compare => Ok(self.compare(&store).await?.0),
             V2Task::Copy { planned, partial } => self.copy_keys(&store, planned, *partial).await,
-            V2Task::Drop { planned } => self.delete_all(&store, planned).await.map(|()| V2Report::default()),
+            V2Task::Drop { planned, others } => {
+                self.delete_all(&store, planned, others).await.map(|()| V2Report::default())
+            }
         }
     }
 
@@ -182,18 +190,23 @@ impl<'a> Migration<'a> {
         self.v3.write_unchanged(deletions).await
     }
 
-    async fn delete_all(self, store: &V2Store, planned: &V2Mark) -> Result<(), CallError> {
+    async fn delete_all(self, store: &V2Store, planned: &V2Mark, others: &[V2Member]) -> Result<(), CallError> {
         if store.content.api == V2Api::Denied {
             return Err(self.denied());
         }
         // The backup may lack these. Deletions are expected, because an earlier attempt may have been interrupted.
-        self.check_no_writes(&store.find_writes_since(planned))?;
+        self.check_no_new_keys(store, planned)?;
         self.check_no_writes(&store.accounts().filter(|name| !planned.accounts.contains(&name.to_string())).collect())?;
 
         // Names that are already gone are deleted too, so that the WAL alone shows that the store is empty.
         let mut names: BTreeSet<V2Name> =
             store.nodes.keys().map(|path| V2Name::new(V2Kind::Key, path).top_level()).collect();
-        names.extend(store.accounts().chain(&store.content.disk.names).filter(|name| !name.name.is_empty()).cloned());
+        names.extend(store.accounts().chain(&store.content.disk.names).cloned());
+        // Every member applies a deletion, even if the member that receives it does not have the name.
+        for content in self.read_members(others).await? {
+            names.extend(content.names().chain(&content.disk.names).cloned());
+        }
+        names.retain(|name| !name.name.is_empty());
         let (keys, accounts): (Vec<V2Name>, Vec<V2Name>) = names.into_iter().partition(|name| name.kind == V2Kind::Key);
         // Authentication protects the keys until they are gone. The root user cannot be deleted while it is enabled.
         self.send_recursive("DELETE", &keys).await?;
@@ -203,15 +216,58 @@ impl<'a> Migration<'a> {
         }
         // The WAL marks an entry as committed only with the next one.
         self.v3.request(&EtcdOp::TestWrite).await?;
-        self.check_no_writes(&self.read_store().await?.content.names().collect())
+        self.check_no_writes(&self.read_store().await?.content.names().collect())?;
+        self.await_empty(others).await
+    }
+
+    async fn read_members(self, members: &[V2Member]) -> Result<Vec<V2Content>, CallError> {
+        let read = |member: &V2Member| {
+            let sources = member.to_sources(Span(self.v3.timeout));
+            async move {
+                let content = find_content(&sources, self.transport).await;
+                content.read_error().cloned().map_or(Ok(content), Err)
+            }
+        };
+        try_join_all(members.iter().map(read)).await
+    }
+
+    /// A follower applies the deletions later than the member that has received them.
+    async fn await_empty(self, members: &[V2Member]) -> Result<(), CallError> {
+        let mut remaining = Vec::new();
+        for attempt in 0..VERIFY_ATTEMPTS {
+            self.transport.pause(VERIFY_PAUSE * attempt).await;
+
+            let contents = self.read_members(members).await?;
+            let found = members.iter().zip(&contents);
+            remaining = found
+                .filter_map(|(member, content)| {
+                    Some(format!("{} still {}", member.label(), content.describe_names().and(content.describe())?))
+                })
+                .collect();
+            if remaining.is_empty() {
+                return Ok(());
+            }
+        }
+        Err(self.error(Fault::Refused, remaining.join(", and ")).with_symptom(Symptom::V2DataRemains))
     }
 
     fn check_unchanged(self, store: &V2Store, planned: &V2Mark) -> Result<(), CallError> {
-        self.check_no_writes(&store.find_writes_since(planned))?;
+        self.check_no_new_keys(store, planned)?;
         if store.mark().permanent == planned.permanent {
             return Ok(());
         }
         let reason = "a v2 client deleted keys or changed their TTL after the plan was made";
+        Err(self.error(Fault::Refused, reason).with_symptom(Symptom::V2StoreChanged))
+    }
+
+    fn check_no_new_keys(self, store: &V2Store, planned: &V2Mark) -> Result<(), CallError> {
+        let written: Vec<&String> = store.find_writes_since(planned).collect();
+        let names: NameSample = written.iter().map(|path| escape_key(path.as_bytes())).collect();
+        if written.is_empty() || !written.iter().all(|path| path.contains(char::REPLACEMENT_CHARACTER)) {
+            return self.check_no_writes(&names);
+        }
+
+        let reason = format!("the plan lacks {names}. A restart of etcd renames keys whose names are not UTF-8");
         Err(self.error(Fault::Refused, reason).with_symptom(Symptom::V2StoreChanged))
     }
 

@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 use crate::base::printable::escape_key;
 use crate::etcd_files::wal::{V2Kind, V2Name};
-use crate::op::v2::{NameSample, V2Content, V2Mark, V2Report};
+use crate::op::v2::{V2Content, V2Mark, V2Report};
 
 /// A key that is this close to its expiry is not copied. etcd grants no shorter lease.
 const MIN_TTL: Duration = Duration::from_secs(2);
@@ -107,9 +107,8 @@ impl V2Store {
         }
     }
 
-    pub(super) fn find_writes_since(&self, mark: &V2Mark) -> NameSample {
-        let written = self.nodes.iter().filter(|(_, node)| node.index > mark.index);
-        written.map(|(path, _)| escape_key(path.as_bytes())).collect()
+    pub(super) fn find_writes_since(&self, mark: &V2Mark) -> impl Iterator<Item = &String> {
+        self.nodes.iter().filter(|(_, node)| node.index > mark.index).map(|(path, _)| path)
     }
 
     /// Whether a client has written or deleted a key since it was read as `earlier`.

@@ -16,8 +16,8 @@ pub(super) fn format_keys(count: u64) -> String {
     format!("{} {}", format_thousands(count), if count == 1 { "key" } else { "keys" })
 }
 
-/// One line per top-level name, the largest first. Empty if the store is empty.
-pub(super) fn list_content(report: &V2Report) -> Vec<String> {
+/// One line per top-level name, the largest first. Empty if the store is empty. `extra`: what only other members have.
+pub(super) fn list_content(report: &V2Report, extra: Option<&str>) -> Vec<String> {
     let mut lines = Vec::new();
     let mut rows: Vec<_> = report.by_top_level.iter().collect();
     rows.sort_by_key(|(_, counts)| Reverse(counts.keys));
@@ -35,6 +35,7 @@ pub(super) fn list_content(report: &V2Report) -> Vec<String> {
     if !report.mark.accounts.is_empty() {
         lines.push(format!("Authentication: {}", report.mark.accounts.iter().collect::<NameSample>()));
     }
+    lines.extend(extra.map(|extra| format!("Other members: {extra}")));
     if !lines.is_empty() {
         lines.insert(0, "v2 content".to_owned());
     }
@@ -45,13 +46,15 @@ pub(super) fn describe_copies(report: &V2Report) -> String {
     format!("v3 has an equal copy of {}.", format_keys(report.equal))
 }
 
-pub(super) fn describe_loss(report: &V2Report) -> String {
+pub(super) fn describe_loss(report: &V2Report, extra: Option<&str>) -> String {
     let keys = format_keys(report.by_top_level.values().map(|counts| counts.keys).sum());
     let mut text = format!("{keys} in v2 ({} without a v3 copy", format_thousands(report.missing.count));
     if report.conflicts.count > 0 {
         text.push_str(&format!(", {} different in v3", format_thousands(report.conflicts.count)));
     }
-    text + if report.mark.accounts.is_empty() { ")" } else { "), and the v2 users and roles" }
+    text.push_str(if report.mark.accounts.is_empty() { ")" } else { "), and the v2 users and roles" });
+    text.extend(extra.map(|extra| format!(", and {extra}")));
+    text
 }
 
 pub(super) fn list_warnings(report: &V2Report, is_drop: bool) -> Vec<String> {

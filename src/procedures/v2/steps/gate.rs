@@ -1,20 +1,28 @@
 //! Keeps a cluster with v2 data from being upgraded to etcd 3.6.
 
-use crate::cluster::observed::Observed;
+use crate::cluster::observed::{MemberState, Observed};
 use crate::cluster::version::Version;
-use crate::op::v2::{READ_TIMEOUT, V2Api, V2Content, V2Sources};
+use crate::op::v2::{READ_TIMEOUT, V2Api, V2Content, V2Member, V2Sources};
 use crate::op::{CHECK_CONNECTIONS_HINT, CallError, Observations, Query};
 
 pub(super) const ENABLE_API_HINT: &str = "enable the v2 API first: etcdops settings set enable-v2=true";
+
+fn has_v2_store(state: &MemberState) -> bool {
+    state.member.is_some() && state.version.is_some_and(Version::has_v2_api)
+}
+
+/// The members before 3.6, except for the one on `host`.
+pub(super) fn list_other_members(observed: &Observed, host: &str) -> Vec<V2Member> {
+    let others = observed.members.iter().filter(|state| has_v2_store(state) && state.host.as_deref() != Some(host));
+    others.map(|state| V2Member { endpoint: state.endpoint.clone(), host: state.host.clone() }).collect()
+}
 
 /// The v2 content of all members before 3.6, or `None` if there is no such member.
 pub(crate) fn query_content<'o>(
     observed: &Observed,
     observations: &'o Observations,
 ) -> Result<Option<&'o V2Content>, &'o CallError> {
-    let old = || {
-        observed.members.iter().filter(|state| state.member.is_some() && state.version.is_some_and(Version::has_v2_api))
-    };
+    let old = || observed.members.iter().filter(|state| has_v2_store(state));
     let sources = V2Sources {
         endpoints: old().map(|state| state.endpoint.clone()).collect(),
         hosts: old().filter_map(|state| state.host.clone()).collect(),

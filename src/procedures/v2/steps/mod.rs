@@ -3,6 +3,7 @@
 mod briefing;
 mod calls;
 pub(crate) mod gate;
+mod other_members;
 pub mod v2_check;
 pub mod v2_compare;
 pub mod v2_copy;

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::briefing;
+use super::other_members::OtherMembers;
 use crate::cluster::observed::{Observed, Role, Symptom};
 use crate::op::v2::{V2Api, V2Content, V2Op, V2Report, V2Task};
 use crate::op::{self, CHECK_CONNECTIONS_HINT, CallError, Fault, Observations, Query};
@@ -56,7 +57,7 @@ fn refuse(reason: impl Into<String>, hint: impl Into<String>) -> NotDone {
     NotDone::Refused { reason: reason.into(), hint: hint.into() }
 }
 
-fn explain_error(error: &CallError) -> NotDone {
+pub(super) fn explain_error(error: &CallError) -> NotDone {
     let hint = if error.fault == Fault::Auth && error.symptom != Some(Symptom::SshDenied) {
         LOGIN_HINT.to_owned()
     } else {
@@ -150,8 +151,16 @@ impl Action for V2Compare {
             return Err(refuse(format!("the data directory of {host} is damaged: {damage}"), OTHER_HOST_HINT));
         }
         self.check_report(report)?;
-        let listing = briefing::list_content(report);
+        let others = match host.as_ref().filter(|_| self.drop) {
+            Some(host) => OtherMembers::compare(observed, observations, host, &report.content)?,
+            None => OtherMembers::default(),
+        };
+
+        let extra = others.describe();
+        let listing = briefing::list_content(report, extra.as_deref());
         let has_data = !listing.is_empty();
+        let mut warnings = briefing::list_warnings(report, self.drop);
+        warnings.extend(host.iter().flat_map(|host| others.list_warnings(host)));
         let next_steps = match host.as_ref().filter(|_| has_data) {
             Some(host) if self.drop => briefing::list_steps_after_drop(host, context),
             Some(_) => briefing::list_steps_after_copy(report),
@@ -164,8 +173,8 @@ impl Action for V2Compare {
             "keys": briefing::format_keys(report.missing.count),
             "bytes": if self.drop { 0 } else { report.missing_bytes + report.missing.count * KEY_OVERHEAD },
             "listing": listing,
-            "data_loss": if self.drop && has_data { briefing::describe_loss(report) } else { String::new() },
-            "warnings": briefing::list_warnings(report, self.drop),
+            "data_loss": if self.drop && has_data { briefing::describe_loss(report, extra.as_deref()) } else { String::new() },
+            "warnings": warnings,
             "next_steps": next_steps,
             SUMMARY_KEY: if has_data { briefing::describe_copies(report) } else { "The cluster has no v2 data.".to_owned() },
         }))

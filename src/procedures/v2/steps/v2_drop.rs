@@ -4,12 +4,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::calls::{build_call, is_temporary, probe_member, suggest_new_run};
+use super::gate::list_other_members;
 use crate::base::hint::etcdops;
+use crate::cluster::observed::Symptom;
 use crate::op::v2::{V2Mark, V2Task};
 use crate::op::{Call, CallError, Observations, Reply};
-use crate::step::{Action, ActionKind, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Probe, Risk, StepContext, start_over_hint};
 
-/// Deletes all v2 keys, users and roles. It fails if a v2 client has written since `v2.compare`.
+/// Deletes all v2 keys, users and roles, and verifies that on every member. It fails if a v2 client has written since `v2.compare`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct V2Drop {
@@ -52,7 +54,9 @@ impl Action for V2Drop {
     }
 
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
-        build_call(context, observations, &self.host, String::new(), V2Task::Drop { planned: self.mark.clone() })
+        let others = list_other_members(observations.cluster().ok()?, &self.host);
+        let task = V2Task::Drop { planned: self.mark.clone(), others };
+        build_call(context, observations, &self.host, String::new(), task)
     }
 
     fn output_from_reply(&self, reply: &Reply) -> Option<Value> {
@@ -65,6 +69,10 @@ impl Action for V2Drop {
         error: &CallError,
         _observations: &Observations,
     ) -> Option<String> {
-        suggest_new_run(context, error, &etcdops("migrate-v2").arg("--drop"))
+        let command = etcdops("migrate-v2").arg("--drop");
+        if error.symptom == Some(Symptom::V2DataRemains) {
+            return Some(format!("{}\nthen run: {command}", start_over_hint(context.run)));
+        }
+        suggest_new_run(context, error, &command)
     }
 }
