@@ -31,6 +31,17 @@ pub struct Discovered {
     pub note: Option<String>,
 }
 
+/// Why DNS has given no endpoints.
+#[derive(Debug, thiserror::Error)]
+pub enum LookupError {
+    /// DNS has not responded, or its response is unusable.
+    #[error("{0}")]
+    Failed(String),
+    /// DNS says that the records do not exist.
+    #[error("{0}")]
+    NoRecords(String),
+}
+
 /// Asks DNS for the endpoints of a domain, through `resolver` or else the system's resolvers, within `timeout`.
 ///
 /// # Errors
@@ -39,21 +50,21 @@ pub async fn endpoints(
     discovery: &Discovery,
     resolver: Option<SocketAddr>,
     timeout: Duration,
-) -> Result<Discovered, String> {
+) -> Result<Discovered, LookupError> {
     let [ssl, plain] = [true, false].map(|is_ssl| discovery.record_name("client", is_ssl));
-    let resolver = make_resolver(resolver, timeout)?;
+    let resolver = make_resolver(resolver, timeout).map_err(LookupError::Failed)?;
     let query = async {
-        let secure = lookup(&resolver, &ssl, true).await?;
+        let secure = lookup(&resolver, &ssl, true).await.map_err(LookupError::Failed)?;
         if !secure.is_empty() {
             return Ok(Discovered { endpoints: secure, records: ssl.clone(), note: None });
         }
-        let insecure = lookup(&resolver, &plain, false).await?;
+        let insecure = lookup(&resolver, &plain, false).await.map_err(LookupError::Failed)?;
         if insecure.is_empty() {
-            return Err(format!(
+            return Err(LookupError::NoRecords(format!(
                 "{} has no SRV records for etcd clients: neither {ssl} nor {plain} exists; \
                  check the domain and the name (`--discovery-srv-name`)",
                 discovery.domain
-            ));
+            )));
         }
         Ok(Discovered {
             endpoints: insecure,
@@ -62,7 +73,9 @@ pub async fn endpoints(
         })
     };
     let in_time = tokio::time::timeout(timeout, query).await;
-    in_time.unwrap_or_else(|_| Err(unanswered(&ssl, &format!("no response within {}", Span(timeout)))))
+    in_time.unwrap_or_else(|_| {
+        Err(LookupError::Failed(unanswered(&ssl, &format!("no response within {}", Span(timeout)))))
+    })
 }
 
 fn unanswered(records: &str, reason: &str) -> String {

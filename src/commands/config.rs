@@ -29,7 +29,7 @@ pub enum ConfigCommand {
 pub async fn run(context: &Context, what: &ConfigCommand) -> Result<Exit, Failure> {
     match what {
         ConfigCommand::Show => {
-            let settings = context.local_settings().await?;
+            let settings = context.settings_without_pods().await?;
             show::print(&context.ui, &settings);
             Ok(Exit::Done)
         }

@@ -2,12 +2,10 @@
 //! the inventory and the defaults, in that order of precedence.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use super::failure::NoCluster;
 use super::{Context, Failure, statefulset};
 use crate::base::duration::Span;
-use crate::cluster::discover;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::{ClusterEntry, Discovery, Inventory, Origin, Origins};
 use crate::cluster::upgrade::WantedVersion;
@@ -152,12 +150,11 @@ impl GlobalOptions {
 pub const DEFAULT_QUERY_TIMEOUT: Span = Span::seconds(10);
 /// The directory in the backup store for backups that belong to no cluster.
 const STANDALONE: &str = "standalone";
-/// The time limit for the DNS search for endpoints.
-const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(5);
 
 mod choose;
 pub mod control_plane;
 mod credentials;
+mod discovery;
 mod env_precedence;
 mod inventory_trust;
 mod overrides;
@@ -166,6 +163,7 @@ mod process_env;
 pub(crate) use choose::load_others;
 pub use choose::{LoadedInventory, load};
 pub use credentials::PasswordSource;
+use discovery::EndpointUse;
 pub use process_env::{Environment, ProcessEnv};
 
 /// The settings of one cluster, merged from flags, the environment, the inventory and DNS.
@@ -191,6 +189,8 @@ pub struct Settings {
     pub want_version: Option<WantedVersion>,
     /// Notes for the operator.
     pub notes: Vec<String>,
+    /// Set if the SRV lookup has failed, so that the endpoints may be outdated.
+    pub lookup_warning: Option<String>,
 }
 
 impl Settings {
@@ -211,13 +211,22 @@ struct Inputs<'a> {
     variables: &'a Environment,
 }
 
-/// Assembles the settings of a command; asks DNS if the endpoints are to be discovered.
+/// Assembles the settings of a command that works on this machine, and prints nothing.
 pub async fn resolve(global: &GlobalOptions, process_env: &ProcessEnv) -> Result<Settings, Failure> {
-    resolve_with_inventory(global, process_env, &load(global, process_env)?).await
+    resolve_for(EndpointUse::Local, global, process_env, &load(global, process_env)?).await
 }
 
-/// Like [`resolve`], with an inventory that is already loaded.
+/// Assembles the settings of a command that connects to the cluster, from an inventory that is already loaded.
 pub(crate) async fn resolve_with_inventory(
+    global: &GlobalOptions,
+    process_env: &ProcessEnv,
+    loaded: &LoadedInventory,
+) -> Result<Settings, Failure> {
+    resolve_for(EndpointUse::current_for(&global.command), global, process_env, loaded).await
+}
+
+async fn resolve_for(
+    usage: EndpointUse,
     global: &GlobalOptions,
     process_env: &ProcessEnv,
     loaded: &LoadedInventory,
@@ -245,7 +254,8 @@ pub(crate) async fn resolve_with_inventory(
         entry.origins.set("timeout", origin.clone());
     }
     let timeout = timeout.map(|(span, _)| span);
-    discover_endpoints(&mut entry, process_env, timeout, &mut notes).await?;
+    let lookup = Box::pin(discovery::discover_endpoints(&mut entry, process_env, timeout, usage)).await?;
+    notes.extend(lookup.note);
     let password = credentials::resolve_password_source(inputs, &mut entry)?;
     entry.config.backups.store.get_or_insert_with(|| process_env.backups.clone());
     store::register(&entry.config);
@@ -261,60 +271,56 @@ pub(crate) async fn resolve_with_inventory(
         timeout,
         password,
         notes,
+        lookup_warning: lookup.warning,
     })
-}
-
-async fn discover_endpoints(
-    entry: &mut ClusterEntry,
-    process_env: &ProcessEnv,
-    timeout: Option<Span>,
-    notes: &mut Vec<String>,
-) -> Result<(), Failure> {
-    let Some(discovery) = entry.discovery.clone() else {
-        return Ok(());
-    };
-    let resolver = process_env.resolver()?;
-    let dns_timeout = timeout.map_or(DISCOVERY_TIMEOUT, |span| span.0.min(DISCOVERY_TIMEOUT));
-    let found = discover::endpoints(&discovery, resolver, dns_timeout).await.map_err(|error| {
-        let hint = "check /etc/resolv.conf, or use --endpoints https://HOST:2379";
-        Failure::refused("failed to discover endpoints").cause(error).hint(hint)
-    })?;
-    let is_plain = !found.endpoints.iter().any(|url| url.starts_with("https:"));
-    if is_plain && entry.config.tls.is_used() {
-        return Err(Failure::refused(format!(
-            "cannot use TLS: {} does not exist",
-            discovery.record_name("client", true)
-        ))
-        .cause(format!("TLS files are configured, so etcdops does not fall back to {}.", found.records))
-        .hint(format!("to connect without TLS: --endpoints {}", found.endpoints.join(","))));
-    }
-    notes.extend(found.note);
-    let how = format!("SRV records {}", found.records);
-    entry.set_endpoints(found.endpoints, Origin::Discovered(how));
-    entry.config.discovery = Some(discovery);
-    Ok(())
 }
 
 impl Context {
     /// The settings of this command. Prints their notes.
     pub async fn settings(&self) -> Result<Settings, Failure> {
-        let mut settings = self.local_settings().await?;
+        let mut settings = self.settings_without_pods().await?;
         statefulset::refuse_host_command(&self.global.command, &settings.cluster)?;
         Box::pin(statefulset::load_pods_and_secrets(&mut settings)).await?;
         Ok(settings)
     }
 
-    /// Like [`Self::settings`], without the pods of a StatefulSet. Backups stay usable while Kubernetes is down.
+    /// Like [`Self::settings_without_pods`], with the last known endpoints or none. Backups stay usable while
+    /// Kubernetes or DNS is down.
     pub async fn local_settings(&self) -> Result<Settings, Failure> {
+        Box::pin(self.load_settings(EndpointUse::Local)).await
+    }
+
+    /// Like [`Self::settings`], without the pods of a StatefulSet.
+    pub async fn settings_without_pods(&self) -> Result<Settings, Failure> {
+        Box::pin(self.load_settings(EndpointUse::current_for(&self.global.command))).await
+    }
+
+    async fn load_settings(&self, usage: EndpointUse) -> Result<Settings, Failure> {
+        let process_env = self.process_env();
         if let Some(loaded) = &self.fleet {
-            return resolve_with_inventory(&self.global, &self.process_env(), loaded).await;
+            let settings = resolve_for(usage, &self.global, &process_env, loaded).await?;
+            self.warn_of_failed_lookup(&settings);
+            return Ok(settings);
         }
-        let settings = resolve(&self.global, &self.process_env()).await?;
+
+        let settings = resolve_for(usage, &self.global, &process_env, &load(&self.global, &process_env)?).await?;
+        self.show_remarks(&settings);
+        super::other_stores::warn_of_hidden_inventory(self, &settings);
+        Ok(settings)
+    }
+
+    /// Prints the notes and the warning of the settings.
+    pub(crate) fn show_remarks(&self, settings: &Settings) {
         for note in &settings.notes {
             self.ui.info(note);
         }
-        super::other_stores::warn_of_hidden_inventory(self, &settings);
-        Ok(settings)
+        self.warn_of_failed_lookup(settings);
+    }
+
+    fn warn_of_failed_lookup(&self, settings: &Settings) {
+        if let Some(warning) = &settings.lookup_warning {
+            self.ui.warn(warning);
+        }
     }
 
     /// Like [`Self::settings`], for a command that works on a file. If no cluster is configured, the result has only a
@@ -350,6 +356,7 @@ impl Context {
             }
         }
         let mut settings = resolve_with_inventory(&global, &process_env, &loaded).await?;
+        self.warn_of_failed_lookup(&settings);
         let describe = |cluster: &ClusterConfig| cluster.statefulset.as_ref().map(ToString::to_string);
         if describe(cluster) != describe(&settings.cluster) {
             let planned = describe(cluster).map_or_else(|| "hosts".to_owned(), |set| format!("the StatefulSet {set}"));

@@ -71,7 +71,7 @@ fn reply(query: &[u8], say: &Say) -> Option<Vec<u8>> {
 async fn find(names: &[(&str, Say)], name: Option<&str>) -> Result<Discovered, String> {
     let discovery = Discovery { domain: "example.test.".into(), name: name.map(str::to_owned) };
     let server = serve(names).await;
-    endpoints(&discovery, Some(server), Duration::from_millis(1500)).await
+    endpoints(&discovery, Some(server), Duration::from_millis(1500)).await.map_err(|error| error.to_string())
 }
 
 const SSL: &str = "_etcd-client-ssl._tcp.example.test";

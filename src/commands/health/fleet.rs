@@ -79,7 +79,7 @@ async fn check_cluster(mut context: Context, mut rounds: Rounds) -> Result<(Clus
 
 /// The backup store is local, so it can be read even if no connection to the cluster can be set up.
 async fn find_newest_backup(context: &Context) -> Option<jiff::Timestamp> {
-    // The settings may need DNS, which may be what has failed.
+    // Without stored endpoints, the settings wait for DNS, which may be what has failed.
     let settings = tokio::time::timeout(STORE_TIMEOUT, context.local_settings()).await.ok()?.ok()?;
     let mut store = BackupStoreReading::default();
     store.query(&settings);
