@@ -188,6 +188,10 @@ pub trait Action: Send + Sync {
     fn plan_note(&self, _model: &Model) -> Option<String> {
         None
     }
+    /// A side effect on the step's host that the plan must show.
+    fn plan_warning(&self, _context: &StepContext<'_>, _observations: &Observations) -> Option<String> {
+        None
+    }
     /// For an action that deletes backups: its parameters with the names of these backups, so that the plan shows them and the run deletes
     /// no others.
     fn resolve_deletions(

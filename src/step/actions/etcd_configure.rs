@@ -10,12 +10,12 @@ use serde_json::{Value, json};
 use super::etcd_swap;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::model::Model;
-use crate::host::service::{self, NO_UNIT};
+use crate::host::service::{self, NO_UNIT, ServiceState};
 use crate::host::settings::ConfigState;
 use crate::host::settings::next_start::SharedPort;
 use crate::host::settings::writer::{self, Edit, Refused};
 use crate::op::host::{Command, FileState};
-use crate::op::{self, Call, Observations};
+use crate::op::{self, Call, Observations, Query};
 use crate::step::{
     Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
 };
@@ -129,6 +129,19 @@ impl Action for EtcdConfigure {
         parts.extend(self.unset.iter().map(|name| format!("default {name}")));
         parts.extend(self.ready_within.map(|seconds| format!("{seconds} s to be ready")));
         format!("configure etcd: {}", parts.join(", "))
+    }
+
+    fn plan_warning(&self, context: &StepContext<'_>, observations: &Observations) -> Option<String> {
+        if self.initial_cluster.is_none() || self.settings.contains_key(wanted::DISCOVERY_SRV) {
+            return None;
+        }
+        let host = context.host_name();
+        let config = &observations.peek::<ServiceState>(&Query::service(host))?.config;
+        config.value(wanted::DISCOVERY_SRV).filter(|domain| !domain.is_empty())?;
+        Some(format!(
+            "On {host}, discovery-srv (ETCD_DISCOVERY_SRV) is commented out and replaced with initial-cluster. \
+             etcd does not accept both."
+        ))
     }
 
     fn apply_to_model(&self, context: &StepContext<'_>, model: &mut Model) -> Result<(), String> {

@@ -93,9 +93,12 @@ impl Builder<'_> {
         self.check_units(&planned);
         self.check_starts(&planned);
         self.check_removed(&planned);
-        for (action, _) in &actions {
+        for (action, host) in &actions {
             if let Some(remark) = action.plan_note(&self.model) {
                 self.note_once(&remark);
+            }
+            if let Some(warning) = action.plan_warning(&self.context(host.as_deref(), path), self.observations) {
+                self.warn_once(warning);
             }
         }
         self.simulate(&mut planned, &actions)?;
