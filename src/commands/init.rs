@@ -2,6 +2,7 @@
 
 mod ask;
 mod control_plane;
+mod outage;
 mod reach;
 mod start;
 mod statefulset;
@@ -20,7 +21,7 @@ use crate::procedures::discovery::borrow::Borrowed;
 use crate::procedures::discovery::draft::{ClusterDraft, HostLine, common_name};
 use crate::procedures::discovery::hosts::{self, FoundHost};
 use crate::procedures::discovery::routes::{Routes, Survey};
-use crate::procedures::discovery::{Connect, DiscoveryError, problems};
+use crate::procedures::discovery::{Connect, DiscoveryError, agents, problems};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::connect::Secrets;
 use crate::session::settings::GlobalOptions;
@@ -137,7 +138,8 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
     if let Some(name) = local.clone().filter(|name| draft.hosts.iter().all(|host| host.name != *name)) {
         draft.hosts.insert(0, HostLine { name, ..HostLine::default() });
     }
-    draft.comments = problems::of_ssh(&found).iter().map(problems::SharedFailure::text).collect();
+    draft.comments.extend(problems::of_ssh(&found).iter().map(problems::SharedFailure::text));
+    draft.freezes = agents::suggest_freezes(&found);
     borrowed.settle(&mut draft, &dirs::config().join("pki"));
     show(context, &found, &draft.cluster().map_err(refused)?, local.as_deref());
     if !routes.blocked.is_empty() {
@@ -146,6 +148,10 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
             .ui
             .warn(&format!("cannot reach etcd on {hosts}: the port is closed and sshd does not allow forwarding"));
         context.ui.hint(ALLOW_FORWARDING_HINT);
+    }
+    for freeze in &draft.freezes {
+        context.ui.warn(&freeze.finding);
+        context.ui.hint("enable the `freeze` entry that the inventory suggests");
     }
     confirm_and_write(context, args, &place, &draft, &borrowed).await
 }

@@ -15,7 +15,7 @@ use crate::procedures::discovery::borrow::{Borrowed, HostFiles};
 use crate::procedures::discovery::draft::ClusterDraft;
 use crate::procedures::discovery::routes::works_as_advertised;
 use crate::procedures::discovery::tls_search::{CertificateFile, LARGEST, Owner, Search};
-use crate::procedures::discovery::{Connect, Seed, hosts};
+use crate::procedures::discovery::{Connect, Seed, hosts, is_down};
 use crate::session::confirm::confirm_yes_no;
 use crate::session::{Context, Exit, Failure};
 
@@ -36,10 +36,10 @@ pub(super) struct Reach<'a> {
 
 /// What was tried besides the direct connection, and failed.
 #[derive(Default)]
-struct Tried {
+pub(super) struct Tried {
     tunnel: Option<Cause>,
     /// Why the host provided no TLS files.
-    files: Option<String>,
+    pub(super) files: Option<String>,
 }
 
 impl Reach<'_> {
@@ -49,6 +49,10 @@ impl Reach<'_> {
         let mut observed = query_cluster(self.context, draft, self.secrets).await?;
         if observed.hidden_by_proxy().is_some() {
             return Err(self.failure(draft, &observed, &tried));
+        }
+        let is_seed_down = self.seed.as_ref().is_some_and(|seed| is_down(&seed.service, causes(&observed).next()));
+        if is_seed_down && !observed.member_list_known {
+            return Box::pin(self.members_during_outage(draft)).await;
         }
         self.use_tls(draft, &mut observed, &mut tried).await?;
         // A route may seem to work until the CA is known and reveals a certificate for another name.
@@ -91,10 +95,10 @@ impl Reach<'_> {
     async fn find_seed(&mut self, draft: &ClusterDraft, tried: &mut Tried) -> Result<(), Failure> {
         let host = draft.endpoints.first().and_then(|url| parse_url(url)).map(|at| at.host);
         let Some(host) = host.filter(|_| self.seed.is_none() && tried.files.is_none()) else { return Ok(()) };
-        match hosts::services(draft, self.secrets, std::slice::from_ref(&host)).await?.pop() {
-            Some(Ok(service)) if service.exists => *self.seed = Some(Seed { host, service }),
-            Some(Err(error)) => tried.files = Some(format!("Cannot read TLS files on {host}: {}", error.message)),
-            _ => tried.files = Some(format!("Cannot read TLS files on {host}: no etcd service found")),
+        match hosts::inspect_seed(draft, self.secrets, &host).await? {
+            Ok(seed) if seed.service.exists => *self.seed = Some(seed),
+            Err(error) => tried.files = Some(format!("Cannot read TLS files on {host}: {}", error.message)),
+            Ok(_) => tried.files = Some(format!("Cannot read TLS files on {host}: no etcd service found")),
         }
         Ok(())
     }
@@ -118,19 +122,25 @@ impl Reach<'_> {
             return Ok(());
         }
         self.find_seed(draft, tried).await?;
-        let Some(seed) = self.seed.as_ref() else { return Ok(()) };
+        if self.borrow_ca(draft, tried).await? {
+            *observed = query_cluster(self.context, draft, self.secrets).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes the CA from the seed. Returns whether it has one.
+    pub(super) async fn borrow_ca(&mut self, draft: &mut ClusterDraft, tried: &mut Tried) -> Result<bool, Failure> {
+        let Some(seed) = self.seed.as_ref() else { return Ok(false) };
         let files = HostFiles::of(draft, self.secrets, &seed.host)?;
         let read = async |path: &str, length: u64| files.read(path, length).await;
         let trust = (Search { service: &seed.service, read }).trust().await;
         files.finish()?;
-        match trust {
-            Some(trust) => {
-                self.borrowed.add_ca(draft, &seed.host, trust);
-                *observed = query_cluster(self.context, draft, self.secrets).await?;
-            }
-            None => tried.files = Some(format!("No CA was found in etcd's configuration on {}.", seed.host)),
-        }
-        Ok(())
+        let Some(trust) = trust else {
+            tried.files = Some(format!("No CA was found in etcd's configuration on {}.", seed.host));
+            return Ok(false);
+        };
+        self.borrowed.add_ca(draft, &seed.host, trust);
+        Ok(true)
     }
 
     /// The same endpoints through SSH.
@@ -172,7 +182,7 @@ impl Reach<'_> {
         Ok(Ok((other, again)))
     }
 
-    /// Tries the host's client certificates until etcd accepts one.
+    /// Takes a client certificate from the host if the responses suggest that one is missing.
     async fn borrow_certificate(
         &mut self,
         draft: &mut ClusterDraft,
@@ -188,6 +198,16 @@ impl Reach<'_> {
             return Ok(());
         }
         self.find_seed(draft, tried).await?;
+        self.try_certificates(draft, observed, tried).await
+    }
+
+    /// Tries the seed's client certificates until etcd does not reject one, if etcd requires a certificate.
+    pub(super) async fn try_certificates(
+        &mut self,
+        draft: &mut ClusterDraft,
+        observed: &mut Observed,
+        tried: &mut Tried,
+    ) -> Result<(), Failure> {
         let Some(seed) = self.seed.as_ref() else { return Ok(()) };
         let files = HostFiles::of(draft, self.secrets, &seed.host)?;
         let read = async |path: &str, length: u64| files.read(path, length).await;
@@ -252,10 +272,6 @@ impl Reach<'_> {
         if let Some(files) = tried.files.as_ref().filter(|_| cause.is_some_and(needs_files)) {
             failure = failure.cause(files.as_str());
         }
-        if let Some(seed) = self.seed.as_ref().filter(|seed| !seed.service.is_active()) {
-            let hint = format!("start etcd on {}, or name another member: etcdops init HOST", seed.host);
-            return failure.cause(format!("etcd is not running on {}.", seed.host)).hint(hint);
-        }
         if let Some(tunnel) = &tried.tunnel {
             failure = failure.cause(format!("An SSH tunnel also failed: {}", tunnel.message));
             if tunnel.symptom == Some(Symptom::ForwardingDisabled) {
@@ -308,7 +324,11 @@ fn may_lack_certificate(observed: &Observed) -> bool {
         || !observed.member_list_known && causes(observed).any(is_denied)
 }
 
-async fn query_cluster(context: &Context, draft: &ClusterDraft, secrets: &Secrets) -> Result<Observed, Failure> {
+pub(super) async fn query_cluster(
+    context: &Context,
+    draft: &ClusterDraft,
+    secrets: &Secrets,
+) -> Result<Observed, Failure> {
     let cluster = draft.cluster().map_err(refused)?;
     let transport = secrets.connect(&cluster)?;
     context.ui.status(Some("Listing members"));

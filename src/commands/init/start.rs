@@ -10,7 +10,6 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::statefulset::SecretKey;
 use crate::cluster::url_policy::UrlPolicy;
-use crate::host::service::ServiceState;
 use crate::procedures::discovery::draft::ClusterDraft;
 use crate::procedures::discovery::{Seed, hosts};
 use crate::session::settings::{GlobalOptions, LoadedInventory, resolve_with_inventory};
@@ -48,14 +47,12 @@ pub(super) async fn begin(
     let secrets = context.secrets(&settings).await?;
     let mut seed = None;
     if let Some(host) = host {
-        let service = service_of(context, args, &host, &secrets).await?;
-        let advertised = service.setting("advertise-client-urls").unwrap_or_default();
+        let named = inspect_named_host(context, args, &host, &secrets).await?;
+        let advertised = named.service.setting("advertise-client-urls").unwrap_or_default();
         settings = resolve(endpoints_from_setting(&host, advertised, &settings.cluster)?).await?;
-        seed = Some(Seed { host, service });
+        seed = Some(named);
     }
-    for note in &settings.notes {
-        context.ui.info(note);
-    }
+    context.show_remarks(&settings);
     Ok((draft_of(settings.cluster, args), secrets, seed))
 }
 
@@ -132,22 +129,22 @@ fn usual_url(host: &str) -> String {
 }
 
 /// What runs etcd on this host.
-async fn service_of(
+async fn inspect_named_host(
     context: &Context,
     args: &InitArgs,
     host: &str,
     secrets: &Secrets,
-) -> Result<Box<ServiceState>, Failure> {
+) -> Result<Seed, Failure> {
     context.ui.status(Some(&format!("Checking {host}")));
     let draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
-    let response = hosts::services(&draft, secrets, &[host.to_owned()]).await?.pop();
+    let response = hosts::inspect_seed(&draft, secrets, host).await?;
     context.ui.status(None);
-    let service = response.ok_or_else(|| Failure::bug("the host was not inspected"))?.map_err(Failure::from)?;
+    let seed = response?;
     let missing = || {
         Failure::refused(format!("cannot find etcd on {host}: no systemd unit, container or static pod"))
             .hint("try another host, or a client URL: etcdops init https://HOST:2379")
     };
-    if service.exists { Ok(service) } else { Err(missing()) }
+    if seed.service.exists { Ok(seed) } else { Err(missing()) }
 }
 
 /// The endpoints in a host's `advertise-client-urls`. `assumed` is the cluster at the host's usual `https://` URL.

@@ -42,7 +42,7 @@ pub use leftovers::LeftoversState;
 pub use moved::AddressChange;
 pub use peer_link::{LinkFault, PeerLinkState, PeerReply};
 pub use state::{DiskState, NO_UNIT, ServiceState, override_conflict, strip_dir_prefix};
-pub use traces::{Absence, ClientCertificate, Traces};
+pub use traces::{Absence, Agent, ClientCertificate, Traces};
 
 /// A service operation that an operator can perform by hand. The commands depend on the service manager.
 #[derive(Clone, Copy, Debug)]

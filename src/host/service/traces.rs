@@ -1,6 +1,6 @@
-//! What installers leave on a host: signs of kubeadm, and certificates for etcd's clients.
+//! What installers leave on a host: signs of kubeadm, configuration management agents, and certificates for etcd's clients.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::ServiceState;
 use super::signs::{MEMBER, SINGLE_HOST};
@@ -21,6 +21,26 @@ pub struct Traces {
     pub api_server_certificate: Option<String>,
     /// The certificate files next to those of etcd and kubeadm, and the one that etcd's environment names for etcdctl, by path.
     pub certificates: BTreeMap<String, PemFile>,
+    pub agents: BTreeSet<Agent>,
+}
+
+/// A configuration management agent.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Agent {
+    Puppet,
+    /// The enabled systemd unit of Salt, Chef or ansible-pull.
+    Unit(String),
+}
+
+impl Agent {
+    /// Parses a name that a host has reported. A unit's name must be safe in a shell command.
+    pub fn parse(name: &str) -> Option<Self> {
+        if name == "puppet" {
+            return Some(Self::Puppet);
+        }
+        let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || ".-".contains(c));
+        is_plain.then(|| Self::Unit(name.to_owned()))
+    }
 }
 
 /// Why a host has no etcd to start.

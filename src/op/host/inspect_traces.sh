@@ -4,6 +4,10 @@ traces() {
   for f in /var/lib/etcd/member /var/lib/etcd/*/member; do
     [ ! -d "$f" ] || { put usual_data yes; break; }
   done
+  ! command -v puppet >/dev/null || put agent puppet
+  for f in /etc/systemd/system/*.wants/*; do
+    case ${f##*/} in salt-minion.* | chef-client.* | ansible-pull.*) put agent "${f##*/}" ;; esac
+  done
   pki_dirs='' nearby=''
   each_line add_pki_dirs "$needs"
   [ -n "$pki_dirs" ] || return 0

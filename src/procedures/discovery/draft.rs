@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
+use super::agents::FreezeSuggestion;
 use crate::base::printable::escape_line;
 use crate::base::text::wrap_text;
 use crate::base::yaml::SourceFile;
@@ -46,6 +47,8 @@ pub(crate) struct ClusterDraft {
     pub(crate) local: Option<LocalHost>,
     /// Problems that were found, written as comments.
     pub(crate) comments: Vec<String>,
+    /// Written as comments, because the operator must decide which commands run on the hosts.
+    pub(crate) freezes: Vec<FreezeSuggestion>,
 }
 
 /// A host that is reached without SSH.
@@ -107,8 +110,7 @@ impl ClusterDraft {
         if let Some(unit) = &self.unit {
             line("service", service(unit));
         }
-        let comments = self.comments.iter().flat_map(|comment| comment.lines());
-        for comment in comments.flat_map(|comment| wrap_text(&escape_line(comment), COMMENT_WIDTH)) {
+        for comment in self.comment_lines() {
             let _ = writeln!(out, "    # {comment}");
         }
         if !self.hosts.is_empty() {
@@ -129,6 +131,16 @@ impl ClusterDraft {
             let _ = writeln!(out, "      {}: {{{}}}{unsure}", format_scalar(&host.name), keys.join(", "));
         }
         out
+    }
+
+    fn comment_lines(&self) -> Vec<String> {
+        let wrap = |line: &str| wrap_text(&escape_line(line), COMMENT_WIDTH);
+        let mut lines: Vec<String> = self.comments.iter().flat_map(|comment| comment.lines()).flat_map(wrap).collect();
+        for freeze in &self.freezes {
+            lines.extend(wrap(&format!("{} {}", freeze.finding, freeze.instruction)));
+            lines.push(freeze.entry.clone());
+        }
+        lines
     }
 
     /// Replaces the given endpoints with one advertised URL for each member, unless that leaves fewer endpoints.

@@ -20,6 +20,7 @@ use crate::host::service::identity::ServiceName;
 use crate::observe::execute_query;
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{CallError, Fault, Query};
+use crate::transport::Transport;
 use crate::transport::host::SshAliases;
 
 /// The host of a member, or one for a later member.
@@ -240,25 +241,39 @@ pub(crate) fn with_hosts(draft: &ClusterDraft, names: &[String]) -> Result<Clust
     draft.cluster().map_err(DiscoveryError::Draft)
 }
 
-/// What runs etcd on these hosts, before the members are known. A running etcd leads to its unit or container.
-pub(crate) async fn services(
+/// The cluster with only this host. `unit`: its service, if that is not the default.
+pub(super) fn with_host(
+    draft: &ClusterDraft,
+    host: &str,
+    unit: Option<&ServiceName>,
+) -> Result<ClusterConfig, DiscoveryError> {
+    let units = unit.map(|unit| (host.to_owned(), unit.clone())).into_iter().collect();
+    with_hosts(&ClusterDraft { units, ..draft.clone() }, &[host.to_owned()])
+}
+
+/// What runs etcd on a host, before the members are known. A running etcd leads to its unit or container.
+pub(crate) async fn inspect_seed(
     draft: &ClusterDraft,
     connector: &dyn Connect,
-    names: &[String],
-) -> Result<Vec<ServiceResponse>, DiscoveryError> {
-    let cluster = with_hosts(draft, names)?;
-    let responses = inspect(&cluster, connector, names).await?;
-    let others = names.iter().zip(&responses).filter_map(|(name, response)| {
-        match service::of_first(&cluster.host(name)?.service, response.as_ref().ok()?, &draft.endpoints) {
-            Choice::Use(service) => Some((name.clone(), service)),
-            Choice::Keep | Choice::Unmanaged => None,
-        }
-    });
-    let units: BTreeMap<String, ServiceName> = others.collect();
-    if units.is_empty() {
-        return Ok(responses);
+    host: &str,
+) -> Result<Result<Seed, CallError>, DiscoveryError> {
+    let cluster = with_host(draft, host, None)?;
+    let mut response = inspect_host(&cluster, &*connector.connect(&cluster)?, host).await;
+
+    let mut unit = None;
+    if let (Some(listed), Ok(service)) = (cluster.host(host), &response)
+        && let Choice::Use(other) = service::of_first(&listed.service, service, &draft.endpoints)
+    {
+        let cluster = with_host(draft, host, Some(&other))?;
+        response = inspect_host(&cluster, &*connector.connect(&cluster)?, host).await;
+        unit = Some(other);
     }
-    inspect(&with_hosts(&ClusterDraft { units, ..draft.clone() }, names)?, connector, names).await
+    Ok(response.map(|service| Seed { host: host.to_owned(), service, unit }))
+}
+
+async fn inspect_host(cluster: &ClusterConfig, transport: &dyn Transport, host: &str) -> ServiceResponse {
+    let observation = execute_query(&Query::service(host), cluster, transport, HOST_QUERY_TIMEOUT).await;
+    observation.read::<ServiceState>().cloned().map(Box::new).map_err(Clone::clone)
 }
 
 async fn inspect(
@@ -267,11 +282,7 @@ async fn inspect(
     names: &[String],
 ) -> Result<Vec<ServiceResponse>, DiscoveryError> {
     let transport = connector.connect(cluster)?;
-    let asked = names.iter().map(async |name| {
-        let observation = execute_query(&Query::service(name), cluster, &*transport, HOST_QUERY_TIMEOUT).await;
-        observation.read::<ServiceState>().cloned().map(Box::new).map_err(Clone::clone)
-    });
-    Ok(join_all(asked).await)
+    Ok(join_all(names.iter().map(|name| inspect_host(cluster, &*transport, name))).await)
 }
 
 /// The inventory's lines for hosts that their endpoints do not describe completely.

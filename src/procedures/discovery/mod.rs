@@ -3,17 +3,21 @@
 //! - Commands: `init`
 
 pub(crate) mod access;
+pub(crate) mod agents;
 pub(crate) mod borrow;
 pub(crate) mod draft;
 pub(crate) mod hosts;
 pub(crate) mod problems;
 pub(crate) mod routes;
 mod service;
+pub(crate) mod stored;
 pub(crate) mod tls_search;
 
 use crate::base::files::FileError;
 use crate::cluster::host::ClusterConfig;
+use crate::cluster::observed::{Cause, Symptom};
 use crate::host::service::ServiceState;
+use crate::host::service::identity::ServiceName;
 use crate::op::CallError;
 use crate::transport::Transport;
 use crate::transport::tls::TlsError;
@@ -37,4 +41,13 @@ pub(crate) struct Seed {
     /// The SSH destination.
     pub(crate) host: String,
     pub(crate) service: Box<ServiceState>,
+    /// The service's name, if it is not the default.
+    pub(crate) unit: Option<ServiceName>,
+}
+
+/// Whether the host's etcd serves no clients on any route. An etcd that starts without a quorum accepts connections,
+/// but does not respond. `cause`: why a query of it failed.
+pub(crate) fn is_down(service: &ServiceState, cause: Option<&Cause>) -> bool {
+    let is_silent = cause.is_some_and(|cause| cause.symptom == Some(Symptom::Silent));
+    service.exists && (!service.is_active() || service.active == "activating" || is_silent)
 }

@@ -10,10 +10,10 @@ use super::borrow::{Borrowed, HostFiles};
 use super::draft::{ClusterDraft, HostLine};
 use super::hosts::{self, FoundHost};
 use super::tls_search::Search;
-use super::{Connect, DiscoveryError};
+use super::{Connect, DiscoveryError, is_down};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::member::Member;
-use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Observed, Symptom};
+use crate::cluster::observed::{Cause, CauseKind, MemberHealth, MemberState, Observed, Symptom};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op;
 use crate::op::query::HOST_QUERY_TIMEOUT;
@@ -92,6 +92,11 @@ pub(super) async fn resolve_on_seed(
         }
     }
     Ok(has_new)
+}
+
+/// Whether a connection did not get as far as the host. A host that is reachable refuses it while etcd is stopped.
+fn is_filtered(cause: &Cause) -> bool {
+    matches!(cause.kind, CauseKind::Dns | CauseKind::Connect | CauseKind::Timeout) && cause.symptom.is_none()
 }
 
 /// The members that are not reached at their advertised URLs.
@@ -183,7 +188,10 @@ impl Survey<'_> {
             has_others: members(self.observed).count() > 1,
         };
         let prober = Prober { draft, connector: self.connector, ssh: known.ssh, member: Some(member.id) };
-        let is_stopped = known.service.is_some_and(|service| service.exists && !service.is_active());
+        let is_stopped = known.service.is_some_and(|service| is_down(service, state.cause.as_ref()));
+        if is_stopped && !self.observed.member_list_known && state.cause.as_ref().is_some_and(is_filtered) {
+            return Ok(Outcome::Changed(Access { url: state.endpoint.clone(), through_ssh: true }));
+        }
         // With several members, the URL that responded may be a load balancer's.
         let responded = state.raft_term.map(|_| Access { url: state.endpoint.clone(), through_ssh: draft.through_ssh });
         let mut access = responded.clone().filter(|_| !known.has_others);

@@ -17,7 +17,7 @@ pub(super) use self::needs::new_flags;
 use super::frame::Frame;
 use crate::cluster::host::{Host, ServiceKind};
 use crate::cluster::version::Version;
-use crate::host::service::{self, ServiceState, Traces, parse_revert_timers, titled};
+use crate::host::service::{self, Agent, ServiceState, Traces, parse_revert_timers, titled};
 use crate::host::settings::{self, ConfigState, Doubt};
 
 /// Reads the records of `inspect_service.sh`.
@@ -53,6 +53,7 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
         usual_data: frame.is_yes("usual_data"),
         api_server_certificate: frame.non_empty_text("api_server_certificate"),
         certificates: needs::pem_files(&frame.text("nearby_pem").unwrap_or_default()),
+        agents: frame.all_texts("agent").iter().filter_map(|name| Agent::parse(name)).collect(),
     };
     service
 }
