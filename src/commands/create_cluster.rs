@@ -2,6 +2,7 @@
 //! if there is none.
 
 mod ca;
+mod inventory;
 
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use crate::base::duration::Span;
 use crate::cluster::discover::service_records;
 use crate::cluster::host::{Discovery, TlsFiles};
 use crate::procedures::membership::checks::dns::{differing, impossible_record, needed};
+use crate::procedures::membership::steps::members_tell::record;
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
@@ -18,7 +20,7 @@ use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
 pub struct CreateClusterArgs {
-    /// Inventory hosts with etcd installed (default: all)
+    /// Hosts with etcd installed (default: all hosts in the inventory)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
     /// Issue TLS certificates, and create a CA on this machine if there is none
@@ -44,7 +46,7 @@ pub struct CreateClusterArgs {
 const LONGEST: Duration = Duration::from_secs(5);
 
 pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Failure> {
-    let mut settings = context.settings().await?;
+    let mut settings = Box::pin(inventory::load_or_create(context, args)).await?;
     let mut parameters = non_empty_parameters([
         ("hosts", json!(args.hosts)),
         ("domain", json!(args.srv)),
@@ -83,12 +85,17 @@ async fn check_records(
 ) -> Result<(), Failure> {
     let members = settings.cluster.hosts.iter();
     let members = members.filter(|host| hosts.is_empty() || hosts.contains(&host.name));
-    let peer_urls: Vec<String> = members.filter_map(|host| host.peer_url.clone()).collect();
+    let peer_urls: Vec<String> = members.clone().filter_map(|host| host.peer_url.clone()).collect();
     if let Some(reason) = impossible_record(discovery, &peer_urls) {
         return Err(Failure::usage(reason).hint("use DNS names instead of addresses in the hosts' `peer_url`"));
     }
     let lines = needed(discovery, &peer_urls);
     context.ui.info(&format!("Required DNS records:\n  {}", lines.join("\n  ")));
+    let clients: Vec<String> =
+        members.filter_map(|host| record(discovery, "client", host.client_url.as_ref()?)).collect();
+    if !clients.is_empty() {
+        context.ui.info(&format!("Clients that use --discovery-srv also need:\n  {}", clients.join("\n  ")));
+    }
     let records = discovery.record_name("server", peer_urls.iter().any(|url| url.starts_with("https:")));
     let resolver = context.process_env().resolver()?;
     let found = tokio::time::timeout(LONGEST, service_records(&records, resolver, LONGEST)).await;

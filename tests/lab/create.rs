@@ -3,11 +3,10 @@
 #![expect(clippy::disallowed_methods, reason = "tests write files of their own")]
 
 use std::fs;
-use std::process::{Child, Stdio};
+use std::os::unix::fs::PermissionsExt;
 
-use crate::support::lab::{Finished, Lab};
+use crate::support::lab::{Finished, Lab, NameServer};
 use crate::support::runs::{begun, killed, killed_at, run_id, run_with_answers, stilled};
-use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
@@ -90,85 +89,60 @@ fn certificates_are_made_with_the_cluster() {
     assert!(listed.contains("etcd lab"), "{listed}");
 }
 
-/// Has the SRV records of a file, and the addresses of the hosts, over UDP and TCP.
-const NAME_SERVER: &str = r#"
-import contextlib, socket, socketserver, struct, sys, threading
-def answer(query):
-    end, labels = 12, []
-    while query[end]:
-        labels.append(query[end + 1:end + 1 + query[end]].decode().lower())
-        end += 1 + query[end]
-    asked, kind = ".".join(labels), query[end + 2]
-    found = []
-    if kind == 33:
-        for port, target in (line.split()[1:] for line in open(sys.argv[1]) if line.split()[0] == asked):
-            name = b"".join(bytes([len(part)]) + part.encode() for part in target.split(".")) + b"\0"
-            found.append(struct.pack(">HHH", 0, 0, int(port)) + name)
-    elif kind == 1:
-        with contextlib.suppress(OSError):
-            found.append(socket.inet_aton(socket.gethostbyname(asked)))
-    known = found or kind == 28
-    head = query[:2] + struct.pack(">BBHHHH", 0x85, 0x80 if known else 0x83, 1, len(found), 0, 0) + query[12:end + 5]
-    return head + b"".join(b"\xc0\x0c\0" + bytes([kind]) + b"\0\x01\0\0\0\x01" + struct.pack(">H", len(data)) + data for data in found)
-class Udp(socketserver.BaseRequestHandler):
-    def handle(self):
-        self.request[1].sendto(answer(self.request[0]), self.client_address)
-class Tcp(socketserver.StreamRequestHandler):
-    def handle(self):
-        length = struct.unpack(">H", self.rfile.read(2))[0]
-        said = answer(self.rfile.read(length))
-        self.wfile.write(struct.pack(">H", len(said)) + said)
-socketserver.TCPServer.allow_reuse_address = True
-threading.Thread(target=socketserver.UDPServer(("", 53), Udp).serve_forever, daemon=True).start()
-socketserver.TCPServer(("", 53), Tcp).serve_forever()
-"#;
+#[test]
+fn a_cluster_is_created_without_an_inventory() {
+    let lab = Lab::up(&["--members", "2", "--etcd", "3.5", "--no-start"]);
+    let ssh = lab.bastion().home().join("bin/ssh");
+    fs::create_dir_all(ssh.parent().unwrap()).unwrap();
+    fs::write(&ssh, "#!/bin/sh\nexec /usr/bin/ssh -F \"$ETCDOPS_LAB_SSH_CONFIG\" \"$@\"\n").unwrap();
+    fs::set_permissions(ssh, fs::Permissions::from_mode(0o755)).unwrap();
 
-/// The name server of a host.
-const ASKS_BASTION: &str = "echo nameserver $(awk '$2 == \"bastion\" {print $1}' /etc/hosts) >/etc/resolv.conf";
-
-/// Ends with the test.
-struct NameServer(Child);
-
-impl Drop for NameServer {
-    fn drop(&mut self) {
-        let _gone = self.0.kill();
-        let _status = self.0.wait();
+    let inventory = lab.bastion().home().join(".config/etcdops/etcdops.yaml");
+    let create = |more: &[&str]| lab.etcdops_without_inventory(&[&["create-cluster", "--tls"], more].concat());
+    for host in &HOSTS[..2] {
+        lab.exec(host, "printf 'ETCD_DATA_DIR=/var/lib/etcd/default\\n' >/etc/default/etcd; systemctl start etcd");
     }
+
+    create(&["--yes"]).shows(2, &["etcdops create-cluster HOST..."]);
+    create(&["etcd-1", "etcd-1", "--yes"]).shows(2, &["given twice"]);
+    create(&["etcd-1", "etcd-2", "--plan"]).shows(0, &["peer_url: https://etcd-2:2380"]);
+    assert!(!inventory.exists());
+
+    create(&["etcd-1", "etcd-2", "--yes"]).good();
+    lab.etcdops_without_inventory(&["health"]).shows(0, &["2 of 2 members up"]);
+
+    fs::remove_file(&inventory).unwrap();
+    create(&["etcd-1", "etcd-2", "--yes"]).shows(3, &["etcdops init etcd-1"]);
+    assert!(!inventory.exists());
 }
 
 #[test]
 fn members_find_each_other_through_dns() {
     let lab = installed("3.5.16");
-    let records = lab.bastion().home().join("records");
-    let named = |hosts: &[&str]| {
-        let lines = hosts.iter().map(|host| format!("_etcd-server-tools._tcp.example.org 2380 {host}\n"));
-        fs::write(&records, lines.collect::<String>()).unwrap();
-    };
-    named(&HOSTS[..2]);
-    let file = records.display().to_string();
-    let mut server = lab.bastion().command("python3", &["-c", NAME_SERVER, &file]);
-    let _server = NameServer(server.stdout(Stdio::null()).spawn().unwrap());
+    let records = HOSTS.map(|host| format!("_etcd-server-tools._tcp.example.org 2380 {host}"));
+    let server = NameServer::start(&lab, &records[..2]);
     for host in HOSTS {
-        lab.exec(host, &format!("{ASKS_BASTION}; sed -i 's/^hosts:.*/hosts: files dns/' /etc/nsswitch.conf"));
+        lab.use_name_server(host);
     }
     let create = |more: &[&str]| -> Finished {
         let words = ["ETCDOPS_RESOLVER=127.0.0.1:53", env!("CARGO_BIN_EXE_etcdops"), "create-cluster"];
         let srv = ["--srv", "example.org", "--srv-name", "tools"];
         lab.bastion().command("env", &[&words, &srv[..], more].concat()).output().unwrap().into()
     };
-    wait_until("DNS answers, without a record for etcd-3", || {
-        create(&["--yes"]).stderr.contains("does not name etcd-3:2380")
-    });
-    let refused = create(&["--yes"]);
-    assert_eq!(refused.code, Some(3), "{refused:#?}");
-    let record = "_etcd-server-tools._tcp.example.org. SRV 0 0 2380 etcd-3.";
-    assert!(format!("{}{}", refused.stdout, refused.stderr).contains(record), "{refused:#?}");
+    create(&["--yes"]).shows(
+        3,
+        &[
+            "does not name etcd-3:2380",
+            "_etcd-server-tools._tcp.example.org. SRV 0 0 2380 etcd-3.",
+            "_etcd-client-tools._tcp.example.org. SRV 0 0 2379 etcd-3.",
+        ],
+    );
 
-    named(&HOSTS);
+    server.set_records(&records);
     lab.exec("etcd-2", "echo nameserver 127.0.0.1 >/etc/resolv.conf");
     let blind = create(&["--yes"]);
     assert!(blind.code == Some(3) && blind.stderr.contains("etcd-2"), "{blind:#?}");
-    lab.exec("etcd-2", ASKS_BASTION);
+    lab.use_name_server("etcd-2");
     let created = create(&["--yes"]);
     assert_eq!(created.code, Some(0), "{created:#?}");
     lab.etcdops(&["health"]).good();
