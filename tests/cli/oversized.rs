@@ -44,12 +44,7 @@ fn an_archive_of_many_data_directories_names_five() {
         archive.append_data(&mut header, format!("{number:05}/member/snap/db"), &[][..]).unwrap();
     }
     archive.into_inner().unwrap().flush().unwrap();
-    refused(
-        &cli,
-        &["backups", "add", "all.tar"],
-        3,
-        "60000 data directories (00000/member/,",
-    );
+    refused(&cli, &["backups", "add", "all.tar"], 3, "60000 data directories (00000/member/,");
 }
 
 #[test]
