@@ -2,6 +2,7 @@
 
 mod cluster;
 mod engine;
+mod freeze;
 mod install;
 mod off_site;
 
@@ -9,13 +10,12 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use cluster::{omit_command, omit_optional_command};
-
 pub use cluster::{
     AuthUser, Backups, Clients, ClusterConfig, Credentials, Discovery, Encrypt, Keep, Route, TlsFiles, cluster_word,
     is_on_host,
 };
 pub use engine::Engine;
+pub use freeze::FreezeCommands;
 pub use install::Install;
 pub use off_site::OffSite;
 
@@ -113,75 +113,6 @@ impl Service {
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde gives the field as it is")]
 fn is_false(flag: &bool) -> bool {
     !flag
-}
-
-/// Commands that stop configuration management from touching the host, as the inventory gives them. Records do not hold them.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct FreezeCommands {
-    #[serde(serialize_with = "omit_command")]
-    pub on: String,
-    #[serde(serialize_with = "omit_command")]
-    pub off: String,
-    /// Exit status 0 while frozen.
-    #[serde(serialize_with = "omit_optional_command")]
-    pub check: Option<String>,
-    /// Exit status 0 while a run of it is in progress: freezing waits for its end.
-    #[serde(default, serialize_with = "omit_optional_command")]
-    pub busy: Option<String>,
-}
-
-impl FreezeCommands {
-    /// The command that checks whether a run is in progress. If the inventory has none, it is derived from `on`: stopped systemd units
-    /// must no longer run (for a timer, the unit that it starts), and Puppet has a lock of its own.
-    pub fn busy_command(&self) -> Option<String> {
-        if self.busy.is_some() {
-            return self.busy.clone();
-        }
-        if let Some(units) = stopped_units(&self.on) {
-            return Some(UNITS_RUN.replace("UNITS", &units.join(" ")));
-        }
-        let words: Vec<&str> = self.on.split_whitespace().collect();
-        let is_puppet = |word: &&str| word.rsplit('/').next() == Some("puppet");
-        let disables_puppet = words.iter().any(is_puppet) && words.contains(&"--disable");
-        disables_puppet.then(|| PUPPET_RUNS.to_owned())
-    }
-}
-
-/// Also finds units that are still stopping, and the service that a timer started before it was stopped.
-const UNITS_RUN: &str = r#"for u in UNITS; do
-  case $u in *.timer) u=$(systemctl show -p Unit --value "$u") ;; esac
-  case $(systemctl show -p ActiveState --value "$u").$(systemctl show -p SubState --value "$u") in
-    activating.* | deactivating.* | reloading.* | active.running) exit 0 ;;
-  esac
-done
-exit 1"#;
-
-/// The lock is in another directory in Puppet's own packages than in Debian's.
-const PUPPET_RUNS: &str = r#"for d in /opt/puppetlabs/puppet/cache /var/cache/puppet /var/lib/puppet; do
-  read -r pid 2>/dev/null <"$d/state/agent_catalog_run.lock" && kill -0 "$pid" 2>/dev/null && exit 0
-done
-exit 1"#;
-
-/// The units that calls of systemctl stop, and the timers that they disable or mask.
-fn stopped_units(script: &str) -> Option<Vec<&str>> {
-    let plain = |word: &&str| word.chars().all(|c| c.is_ascii_alphanumeric() || "@._:-".contains(c));
-    let mut found = Vec::new();
-    for command in script.split([';', '&', '|', '\n']) {
-        let mut words = command.split_whitespace().skip_while(|word| word.rsplit('/').next() != Some("systemctl"));
-        if words.next().is_none() {
-            continue;
-        }
-        let (options, words): (Vec<&str>, Vec<&str>) = words.partition(|word| word.starts_with('-'));
-        let Some((verb, units)) = words.split_first() else {
-            continue;
-        };
-        let stops = *verb == "stop" || options.contains(&"--now");
-        let units = units.iter().copied().filter(plain);
-        if matches!(*verb, "stop" | "disable" | "mask") {
-            found.extend(units.filter(|unit| stops || unit.rsplit_once('.').is_some_and(|(_, kind)| kind == "timer")));
-        }
-    }
-    (!found.is_empty()).then_some(found)
 }
 
 /// One host of the inventory.

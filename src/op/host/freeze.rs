@@ -22,7 +22,7 @@ impl Op for Freeze {
         Ok(Script::new(&[COMMAND, include_str!("freeze.sh")], "op_freeze")
             .with_optional("after", self.warn_after.map(|span| span.0.as_secs().max(1)))
             .with("command", &freeze.on)
-            .with_optional("check", freeze.check.as_ref()))
+            .with_optional("check", freeze.earlier_freeze_check().as_ref()))
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {

@@ -36,6 +36,17 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStop>("service.stop")
 const OUTPUT: &[Output] =
     &[Output::text("data_dir", "The data directory."), Output::bool("fenced", "The host is fenced."), Output::SUMMARY];
 
+const FREEZE_ADVICE: &str = "If that was configuration management, set `freeze` in the inventory";
+
+/// Why a step that needs a stopped etcd cannot continue, or `None` if etcd is stopped.
+pub fn explain_if_not_stopped(service: &ServiceState) -> Option<String> {
+    let reason = service.not_stopped_reason()?;
+    if !service.is_active() {
+        return Some(reason);
+    }
+    Some(format!("{reason}, so something has started etcd. {FREEZE_ADVICE}"))
+}
+
 impl ServiceStop {
     /// The time after which the host starts etcd again.
     fn restart_delay(&self) -> Option<Span> {
@@ -109,6 +120,9 @@ impl Action for ServiceStop {
             observation::require_unit(context, observations)?;
         }
         if let Some(reason) = service.not_stopped_reason() {
+            if !self.fence && service.is_active() && observation::last_call_succeeded(context, observations) {
+                return not_yet(format!("etcd was stopped, but something has started it again. {FREEZE_ADVICE}"));
+            }
             return not_yet(reason);
         }
         if self.fence && !service.fenced {
@@ -239,6 +253,15 @@ mod tests {
                 assert_eq!(output[SUMMARY_KEY], summary);
             });
         }
+    }
+
+    #[test]
+    fn a_running_etcd_leads_to_the_advice_to_freeze() {
+        let in_state = |active: &str| ServiceState { exists: true, active: active.to_owned(), ..ServiceState::default() };
+
+        assert!(super::explain_if_not_stopped(&in_state("active")).unwrap().contains("set `freeze`"));
+        assert!(!super::explain_if_not_stopped(&in_state("deactivating")).unwrap().contains("freeze"));
+        assert_eq!(super::explain_if_not_stopped(&in_state("inactive")), None);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The Downtime, Data loss and Quorum rows of a plan.
+//! The Downtime, Data loss, Quorum and Freeze rows of a plan.
 
 use std::time::Duration;
 
@@ -6,9 +6,11 @@ use super::short::{tone, voters};
 use super::{View, during};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
+use crate::cluster::host::Host;
 use crate::cluster::model::Model;
 use crate::engine::plan::impact::{DataLoss, Downtime, PendingStep, predict_downtime};
 use crate::engine::plan::types::Plan;
+use crate::step::actions::config_freeze::{CONFIG_FREEZE, CONFIG_THAW};
 use crate::ui::paint::{Paint, Tone};
 use crate::ui::text::{self, escape_line};
 
@@ -31,12 +33,46 @@ pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, num
         DataLoss::Lost(writes) => (Tone::Bad, Some(escape_line(&writes))),
     };
     let quorum = touches_cluster.then(|| quorum(now, open, view.paint)).flatten();
-    let rows = [("Downtime", Tone::Plain, downtime), ("Data loss", loss_tone, loss), ("Quorum", Tone::Plain, quorum)];
+    let rows = [
+        ("Downtime", Tone::Plain, downtime),
+        ("Data loss", loss_tone, loss),
+        ("Quorum", Tone::Plain, quorum),
+        ("Freeze", Tone::Plain, describe_freeze(plan, open)),
+    ];
     let lines = rows.into_iter().filter_map(|(label, tone, body)| {
         let head = format!("  {}  ", text::pad(&view.paint.tone(tone, label), 9));
         Some(text::wrap(&head, &body?, view.columns))
     });
     lines.collect::<Vec<_>>().join("\n")
+}
+
+/// The hosts on which the plan pauses configuration management, and what becomes of the pause.
+fn describe_freeze(plan: &Plan, open: &[PendingStep<'_>]) -> Option<String> {
+    let find_hosts = |action: &str| {
+        let calls = open.iter().flat_map(|(_, step)| &step.calls).filter(|call| call.action.name == action);
+        let names: Vec<&str> = calls.filter_map(|call| call.host.as_deref()).collect();
+        let hosts =
+            plan.cluster.hosts.iter().filter(|host| host.freeze.is_some() && names.contains(&host.name.as_str()));
+        hosts.collect::<Vec<&Host>>()
+    };
+    let frozen = find_hosts(CONFIG_FREEZE.name);
+    let thawed = find_hosts(CONFIG_THAW.name);
+    if frozen.is_empty() {
+        return None;
+    }
+
+    let may_lift_earlier_freeze =
+        thawed.iter().filter_map(|host| host.freeze.as_ref()).any(|freeze| freeze.earlier_freeze_check().is_none());
+    let afterwards = if thawed.is_empty() {
+        "also after the run"
+    } else if may_lift_earlier_freeze {
+        "then resumed even if it was paused before (set `freeze.check` to prevent that)"
+    } else {
+        "then left as it was found"
+    };
+
+    let names: Vec<String> = frozen.iter().map(|host| escape_line(&host.name)).collect();
+    Some(format!("configuration management on {}, {afterwards}", and_list(&names)))
 }
 
 /// `step 2`, `steps 2 and 4`.

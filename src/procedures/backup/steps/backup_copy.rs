@@ -7,6 +7,7 @@ use crate::base::size::format_bytes;
 use crate::host::service::cold_copy::copies_v2_data;
 use crate::op::{self, Call, Observations};
 use crate::procedures::backup::naming::name;
+use crate::step::actions::service_stop::explain_if_not_stopped;
 use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation};
 
 /// Archives the data directory and WAL of a stopped member on its host. Download the archive with `backup.fetch`.
@@ -56,7 +57,7 @@ impl Action for BackupCopy {
             return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SUMMARY_KEY: message }));
         }
         let service = service?;
-        if let Some(reason) = service.not_stopped_reason() {
+        if let Some(reason) = explain_if_not_stopped(service) {
             return conflict(format!("a copy of the data could be torn: {reason}"));
         }
         if let Some(doubt) = service.data_dir_doubt() {

@@ -10,6 +10,7 @@ use crate::findings::Change;
 use crate::op::backup_store::Fetch;
 use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Observations};
 use crate::procedures::backup::naming::name;
+use crate::step::actions::service_stop::explain_if_not_stopped;
 use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet};
 
 /// Downloads an offline backup into the backup store, and verifies its digest and database.
@@ -63,7 +64,7 @@ impl Action for BackupFetch {
         // A reboot of the host may have started etcd again.
         if let Ok(service) = service
             && self.database_of.is_some()
-            && let Some(reason) = service.not_stopped_reason()
+            && let Some(reason) = explain_if_not_stopped(service)
         {
             return conflict(format!("a copy of the database could be torn: {reason}"));
         }
