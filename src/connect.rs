@@ -29,7 +29,7 @@ use crate::transport::kubernetes::{Forwards, Pods};
 use crate::transport::target::target_of;
 use crate::transport::tls::{Tls, TlsError};
 use crate::transport::trace::TracedRequest;
-use crate::transport::{FutureLogin, FutureReply, Transport, process, scrub};
+use crate::transport::{FutureLogin, FutureReply, Responsiveness, Transport, process, scrub};
 
 /// Added to the time limit of a call to a host, which normally ends by itself.
 const BACKSTOP: Duration = Duration::from_secs(2);
@@ -313,6 +313,20 @@ impl Transport for RealTransport {
 
     fn silent_for(&self, url: &str) -> Duration {
         self.dialer.silent_for(url)
+    }
+
+    fn responsiveness(&self, url: &str) -> Responsiveness {
+        self.dialer.responsiveness(url)
+    }
+
+    fn set_responsiveness(&self, url: &str, responsiveness: Responsiveness) {
+        self.dialer.set_responsiveness(url, responsiveness);
+
+        if matches!(responsiveness, Responsiveness::Awaited | Responsiveness::Slow)
+            && let Some((hosts, host)) = self.hosts.as_ref().zip(self.cluster.host_of_url(url))
+        {
+            hosts.forget_failed_logins(&host.name);
+        }
     }
 
     fn records_dir(&self) -> Option<&Path> {

@@ -3,6 +3,7 @@
 pub(super) const HEALTH: &str = "\
 Examples:
   etcdops health
+  etcdops health --timeout 30s             # wait for slow connections
   etcdops health --watch 5s
   etcdops health --endpoints https://etcd-1:2379 --cacert ca.crt
   etcdops health --no-ssh                  # query only etcd's ports

@@ -15,6 +15,9 @@ pub(super) enum CliCommand {
     ///
     /// Exits with 0 if the cluster is healthy, 10 if it is degraded, 11 if it has no quorum, and 12 if its state is
     /// unknown.
+    ///
+    /// --timeout DURATION limits the whole check (default: 10s). A slow member gets all of that time, unless it refuses
+    /// the connection or its peers have lost it too.
     #[command(after_help = examples::HEALTH, alias = "status")]
     Health(commands::health::HealthArgs),
     /// Find out why the cluster is slow or keeps electing leaders

@@ -7,13 +7,14 @@ use serde_json::json;
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberHealth, MemberState};
 use crate::findings::problem::{Code, Problem};
+use crate::observe::Evidence;
 use crate::observe::alarms::Alarm;
 use crate::observe::compare::{HashPolicy, compare_members};
 use crate::observe::record::LastKnown;
-use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::procedures::health::problems::{name, of_alarms};
 use crate::session::act::{non_empty_parameters, plan_and_run};
 use crate::session::act_options::ActOptions;
+use crate::session::slow_members::observe_thoroughly;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::health_view::{alarms_text, not_checked_lines};
 
@@ -60,7 +61,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let started = Instant::now();
     let remaining = || Span(timeout.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;
-    let mut evidence = observe_with_evidence(cluster, &transport, remaining(), Depth::Thorough).await;
+    let mut evidence = observe_thoroughly(context, cluster, &transport, remaining()).await;
     let is_healthy = |state: &MemberState| state.standing == MemberHealth::Healthy;
     if !evidence.observed.members.iter().any(is_healthy) {
         return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));

@@ -1,8 +1,8 @@
 //! `etcdops members`: the member list, even without a quorum.
 
 use crate::cluster::proxy::USE_MEMBERS;
-use crate::observe::{Depth, observe};
 use crate::session::remembered::save_observed;
+use crate::session::slow_members::observe_thoroughly;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::{Format, health_view};
 
@@ -12,7 +12,7 @@ pub async fn run(context: &Context) -> Result<Exit, Failure> {
         return Err(Failure::usage("`members` does not support -o nagios").hint("etcdops health -o nagios"));
     }
     let (settings, transport, timeout) = context.load_and_connect_timed().await?;
-    let observed = observe(&settings.cluster, &transport, timeout, Depth::Thorough).await;
+    let observed = observe_thoroughly(context, &settings.cluster, &transport, timeout).await.observed;
     if let Some(proxy) = observed.hidden_by_proxy() {
         return Err(Failure::new(Exit::Unknown, proxy).hint(USE_MEMBERS));
     }

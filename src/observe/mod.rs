@@ -13,6 +13,7 @@ pub mod losses;
 pub(crate) mod member_lists;
 pub mod parallel;
 pub mod peer_ports;
+mod peer_watch;
 mod reach;
 pub mod record;
 pub mod responses;
@@ -23,6 +24,7 @@ pub(crate) mod sample;
 pub mod separate_clusters;
 pub mod services;
 mod sides;
+pub mod slow_members;
 pub mod stores;
 pub mod streams;
 pub mod survey;
@@ -64,7 +66,7 @@ pub enum Depth {
     Thorough,
 }
 
-/// A member that takes longer than this counts as unresponsive.
+/// A member that takes longer than this counts as unresponsive, unless it is known to be slow. See [`slow_members`].
 pub const FIRST_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The observed state of a cluster, with the details needed to diagnose it.

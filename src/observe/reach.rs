@@ -1,9 +1,11 @@
 //! Distinguishes members that are down from members that only this machine cannot reach.
 //!
-//! The evidence is the peer connections in the metrics of the reachable members. etcd closes a silent connection only
-//! after about five seconds. A member whose configured URL fails has therefore more likely just died, and counts as out
-//! of reach only if the quorum depends on unreachable members.
+//! The evidence is the peer connections in the metrics of the reachable members. etcd can take minutes to close a silent
+//! connection. A member whose configured URL fails has therefore more likely just died, and counts as out of reach only
+//! if the quorum depends on unreachable members. If the command has [watched the traffic](super::peer_watch) of a
+//! member, that result takes precedence.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -15,9 +17,9 @@ use crate::base::duration::Span;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::Metrics;
-use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Symptom};
+use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Observed, Symptom};
 use crate::op::{Call, CallTarget, HttpRequest, HttpResponse, NoProgress, extract_response};
-use crate::transport::Transport;
+use crate::transport::{Responsiveness, Transport};
 
 /// Unreachable members may have used up the time of the survey, so the metrics have their own timeout.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -33,14 +35,25 @@ pub(super) async fn consult_peers(evidence: &mut Evidence, cluster: &ClusterConf
         let has_no_forward = cluster.statefulset.is_some() && state.symptom() != Some(Symptom::ConnectionRefused);
         is_quorum_unreachable || has_no_forward || !cluster.lists_url(&state.endpoint)
     };
-    if evidence.observed.members.iter().any(|state| has_no_connection(state) && is_candidate(state)) {
-        refresh_metrics(evidence, transport).await;
+    let needs_metrics = |state: &MemberState| {
+        let was_seen = transport.responsiveness(&state.endpoint) == Responsiveness::SeenOnlyByPeers;
+        has_no_connection(state) && (is_candidate(state) || was_seen)
+    };
+    // The metrics of the survey may be older than the failure of a member.
+    if evidence.observed.members.iter().any(needs_metrics) {
+        let metrics = fetch_metrics(&healthy_members(&evidence.observed), transport).await;
+        evidence.metrics.extend(metrics);
     }
+
     for index in 0..evidence.observed.members.len() {
         let state = &evidence.observed.members[index];
         let is_stopped = evidence.service_of(state).is_some_and(|service| !service.is_active());
         let Some(id) = state.id().filter(|_| has_no_connection(state) && !is_stopped) else { continue };
-        let peers = find_connected_peers(evidence, id);
+        let mut peers = find_connected_peers(&healthy_members(&evidence.observed), &evidence.metrics, id);
+        if transport.responsiveness(&state.endpoint) == Responsiveness::LostByPeers {
+            peers.iter_mut().for_each(Vec::clear);
+        }
+
         let state = &mut evidence.observed.members[index];
         state.is_out_of_reach =
             peers.as_ref().map_or(is_quorum_unreachable, |peers| !peers.is_empty() && is_candidate(state));
@@ -49,33 +62,37 @@ pub(super) async fn consult_peers(evidence: &mut Evidence, cluster: &ClusterConf
 }
 
 /// A TLS error or an accepted connection comes from the member itself, so it does not count.
-fn has_no_connection(state: &MemberState) -> bool {
+pub(super) fn has_no_connection(state: &MemberState) -> bool {
     state.standing == MemberHealth::Unreachable
         && state.member.as_ref().is_some_and(Member::started)
         && state.cause.as_ref().is_none_or(|cause| cause.kind != CauseKind::Tls)
         && state.symptom() != Some(Symptom::Silent)
 }
 
-fn healthy_members(evidence: &Evidence) -> impl Iterator<Item = (&MemberState, &Member)> {
-    let healthy = evidence.observed.members.iter().filter(|state| state.standing == MemberHealth::Healthy);
-    healthy.filter_map(|state| Some((state, state.member.as_ref()?)))
+fn healthy_members(observed: &Observed) -> Vec<&MemberState> {
+    observed.members.iter().filter(|state| state.standing == MemberHealth::Healthy).collect()
 }
 
-/// The metrics of the survey may be older than the failure of a member.
-async fn refresh_metrics(evidence: &mut Evidence, transport: &dyn Transport) {
-    let requests = healthy_members(evidence).map(async |(state, member)| {
-        let to = CallTarget::Http(HttpRequest::metrics(&state.endpoint, Some(member.id)));
+/// Returns the metrics by endpoint. A member that does not report them is left out.
+pub(super) async fn fetch_metrics(members: &[&MemberState], transport: &dyn Transport) -> BTreeMap<String, Metrics> {
+    let requests = members.iter().map(async |state| {
+        let to = CallTarget::Http(HttpRequest::metrics(&state.endpoint, Some(state.id()?)));
         let reply = transport.perform(&Call { to, timeout: Span(METRICS_TIMEOUT) }, &NoProgress).await;
         let response: HttpResponse = extract_response(reply).ok()?;
         Some((state.endpoint.clone(), Metrics::parse(&response.body)))
     });
-    let metrics = join_all(requests).await;
-    evidence.metrics.extend(metrics.into_iter().flatten());
+    join_all(requests).await.into_iter().flatten().collect()
 }
 
-fn find_connected_peers(evidence: &Evidence, id: Id) -> Option<Vec<String>> {
-    let reports = healthy_members(evidence).filter_map(|(state, peer)| {
-        Some(is_active(evidence.metrics.get(&state.endpoint)?, state, peer.id, id)?.then(|| member_label(peer)))
+/// The names of the peers that are connected to the member `id`, or `None` if no peer reports its connections.
+pub(super) fn find_connected_peers(
+    peers: &[&MemberState],
+    metrics: &BTreeMap<String, Metrics>,
+    id: Id,
+) -> Option<Vec<String>> {
+    let reports = peers.iter().filter_map(|state| {
+        let peer = state.member.as_ref()?;
+        Some(is_active(metrics.get(&state.endpoint)?, state, peer.id, id)?.then(|| member_label(peer)))
     });
     let reports: Vec<Option<String>> = reports.collect();
     (!reports.is_empty()).then(|| reports.into_iter().flatten().collect())

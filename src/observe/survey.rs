@@ -24,7 +24,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::metrics::{Metrics, parse_member_id};
 use crate::op::{Call, CallError, EtcdResponse, Fault, HostResponse, NoProgress, Reply, extract_response};
-use crate::transport::{SILENCE_THRESHOLD, Transport};
+use crate::transport::{Responsiveness, SILENCE_THRESHOLD, Transport};
 
 /// The minimum time that a brief survey gives unresponsive members if the others have confirmed quorum. It includes
 /// the time for which their ports have already ignored connections.
@@ -225,6 +225,10 @@ impl<'a> Survey<'a> {
         FIRST_ATTEMPT_TIMEOUT.min(self.timeout * 2 / 5)
     }
 
+    fn is_slow(&self, endpoint: usize) -> bool {
+        self.transport.responsiveness(&self.responses.endpoints[endpoint].url) == Responsiveness::Slow
+    }
+
     fn add_endpoint(&mut self, url: &str, configured: bool, expected: Option<Id>) {
         let same = |known: &EndpointResponses| known.url.trim_end_matches('/') == url.trim_end_matches('/');
         if let Some(known) = self.responses.endpoints.iter_mut().find(|known| same(known)) {
@@ -256,7 +260,9 @@ impl<'a> Survey<'a> {
         let Some(to) = self.destination(endpoint, query) else {
             return;
         };
-        let timeout = timeout.min(self.remaining());
+        // A read also hangs without a leader. It is retried with the whole timeout if there is one.
+        let gets_whole_timeout = self.is_slow(endpoint) && query != EndpointQuery::Read;
+        let timeout = if gets_whole_timeout { self.remaining() } else { timeout.min(self.remaining()) };
         if timeout.is_zero() || !self.outstanding.insert((endpoint, query)) {
             return;
         }

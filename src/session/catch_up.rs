@@ -4,12 +4,14 @@
 use super::act_options::ActOptions;
 use super::remembered::{self, last_known, last_record};
 use super::settings::Settings;
+use super::slow_members::wait_for_slow_members;
 use super::{Context, Failure, misplaced, runs};
 use crate::base::hint::etcdops;
 use crate::cluster::member_lookup::spare_hosts_serving;
 use crate::cluster::runs::placement::Placement;
 use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::observe::compare::{LargeDatabasePolicy, finds_new_difference};
+use crate::observe::slow_members::{Deadline, WaitResult};
 use crate::observe::{Depth, Evidence, observe_with_evidence};
 use crate::procedures::recovery::assess::Footprint;
 use crate::transport::Transport;
@@ -22,7 +24,7 @@ pub(super) struct RefreshedState {
     pub(super) placement: Placement,
 }
 
-/// Applies other accounts' runs to the last known state, and compares the members' hashes if that is cheap.
+/// Waits for slow members, applies other accounts' runs to the last known state, and compares the members' hashes if that is cheap.
 pub(super) async fn refresh_state(
     context: &Context,
     settings: &Settings,
@@ -30,7 +32,14 @@ pub(super) async fn refresh_state(
     transport: &dyn Transport,
 ) -> RefreshedState {
     let cluster = &settings.cluster;
+    let deadline = Deadline::start(transport, cluster.call_timeout);
     let mut evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Brief).await;
+
+    let waited = wait_for_slow_members(context, &evidence, dead, transport, deadline).await;
+    if waited == WaitResult::Changed {
+        evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Brief).await;
+    }
+
     let (observed, current) = (&evidence.observed, evidence.current_state(cluster, context.now()));
     let is_outdated = last_record(&cluster.name)
         .is_some_and(|before| !observed.is_identified() || !current.unresolved_losses(&before).is_empty());
@@ -50,6 +59,7 @@ pub(super) async fn refresh_state(
     }
     let limits = (cluster.call_timeout, LargeDatabasePolicy::AfterRestart);
     is_changed |= finds_new_difference(&mut evidence, cluster, transport, limits).await;
+    is_changed |= waited != WaitResult::Unchanged;
     RefreshedState { is_changed, evidence, placement }
 }
 

@@ -36,6 +36,7 @@ pub(crate) mod runs;
 pub(crate) mod secrets;
 pub mod settings;
 pub(crate) mod signals;
+pub(crate) mod slow_members;
 pub(crate) mod statefulset;
 pub(crate) mod takeover;
 pub mod timer;

@@ -21,6 +21,7 @@ pub mod silent;
 use self::host_settings::HostSettings;
 pub use self::notes::{Notes, Reception, SharedNotes, Stage, timeout_error, with_notes};
 use self::silent::Silent;
+use super::Responsiveness;
 use super::host::{Forward, Hosts};
 use super::kubernetes::Forwards;
 use super::stream::{Sniffed, Socket, Stream, inner_tls};
@@ -32,7 +33,7 @@ use crate::cluster::inventory::address::Address;
 use crate::cluster::observed::Symptom;
 use crate::op::Fault;
 
-/// A connection attempt ends after this time, whatever the call's limit is: TCP has then sent four packets.
+/// A TCP connection attempt ends after this time. TCP retransmits ever more rarely, so a new attempt succeeds sooner.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(8);
 /// With `Route::Auto`: the time limit of the direct connection before ssh is tried.
 const DIRECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,12 +59,14 @@ pub struct Dialer {
     /// By `name:port`: settings of single hosts that differ from their cluster's.
     host_settings: HashMap<String, HostSettings>,
     silent: Arc<Silent>,
+    /// The timeout of a whole connection attempt, including an SSH login and the TLS handshake.
+    dial_timeout: Duration,
 }
 
 impl Dialer {
     pub fn new(tls: Tls, route: Route, hosts: Option<Arc<Hosts>>) -> Self {
         let silent = hosts.as_ref().map(|hosts| hosts.silent_ports.clone()).unwrap_or_default();
-        Self { tls, route, hosts, forwards: None, host_settings: HashMap::new(), silent }
+        Self { tls, route, hosts, forwards: None, host_settings: HashMap::new(), silent, dial_timeout: ATTEMPT_TIMEOUT }
     }
 
     /// How long this URL's port has not responded. Zero if ssh could be used instead: then a firewall may be the reason.
@@ -71,6 +74,16 @@ impl Dialer {
         let target = target_of(url).ok();
         let target = target.filter(|target| self.route_to(target) == Route::Direct);
         target.map_or(Duration::ZERO, |target| self.silent.silent_for(&target.host_and_port()))
+    }
+
+    pub fn responsiveness(&self, url: &str) -> Responsiveness {
+        target_of(url).map(|target| self.silent.responsiveness(&target.host_and_port())).unwrap_or_default()
+    }
+
+    pub fn set_responsiveness(&self, url: &str, responsiveness: Responsiveness) {
+        if let Ok(target) = target_of(url) {
+            self.silent.set_responsiveness(target.host_and_port(), responsiveness);
+        }
     }
 
     /// The host through whose ssh a connection to this URL may go.
@@ -82,8 +95,8 @@ impl Dialer {
     /// Connects, with TLS if the URL requires it.
     pub async fn dial(&self, target: &Address, protocol: Protocol, notes: &SharedNotes) -> Result<Stream, DialError> {
         with_notes(notes, Notes::reconnect);
-        let attempt = tokio::time::timeout(ATTEMPT_TIMEOUT, self.attempt(target, protocol, notes));
-        let ended = attempt.await.unwrap_or_else(|_| Err(timeout_error(notes, ATTEMPT_TIMEOUT)));
+        let attempt = tokio::time::timeout(self.dial_timeout, self.attempt(target, protocol, notes));
+        let ended = attempt.await.unwrap_or_else(|_| Err(timeout_error(notes, self.dial_timeout)));
         if let Err(error) = &ended {
             with_notes(notes, |notes| notes.broke = Some(error.clone()));
         }

@@ -35,6 +35,24 @@ pub type FutureLogin<'a> = Pin<Box<dyn Future<Output = bool> + Send + 'a>>;
 /// A port that has not responded for this long may be unreachable. TCP is about to retransmit at this point.
 pub const SILENCE_THRESHOLD: Duration = Duration::from_millis(900);
 
+/// What a command has learned by waiting for an endpoint. See `observe::slow_members`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Responsiveness {
+    /// The command has not waited for the endpoint.
+    #[default]
+    Unknown,
+    /// The command is waiting, so earlier failures do not shorten a connection attempt.
+    Awaited,
+    /// The endpoint has responded late. Calls to it and to its host get their whole timeout.
+    Slow,
+    /// The endpoint has not responded, although its peers receive messages from the member.
+    SeenOnlyByPeers,
+    /// The endpoint has not responded, and its peers receive nothing from the member either.
+    LostByPeers,
+    /// The endpoint has not responded, and no peer can tell whether the member is running.
+    Unresponsive,
+}
+
 /// Executes calls against real hosts, a simulation, or a mock.
 pub trait Transport: Send + Sync {
     /// Performs one call within its timeout, without retrying.
@@ -58,6 +76,13 @@ pub trait Transport: Send + Sync {
     fn silent_for(&self, _url: &str) -> Duration {
         Duration::ZERO
     }
+
+    fn responsiveness(&self, _url: &str) -> Responsiveness {
+        Responsiveness::Unknown
+    }
+
+    /// Remembers the value until the command ends.
+    fn set_responsiveness(&self, _url: &str, _responsiveness: Responsiveness) {}
 
     /// The directory with the last known state of each cluster, or `None` if no state is stored.
     fn records_dir(&self) -> Option<&Path> {

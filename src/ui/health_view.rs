@@ -14,7 +14,6 @@ use super::table::{Cell, Column, Table};
 use super::text;
 use crate::base::clock;
 use crate::base::hint::Hint;
-use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::metrics::milliseconds;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
@@ -201,19 +200,11 @@ pub fn health_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health
 }
 
 /// What is known while `awaited` hosts have not responded yet.
-pub fn preview_text(
-    ui: &Ui,
-    cluster: &ClusterConfig,
-    observed: &Observed,
-    health: &Health,
-    awaited: &[String],
-) -> String {
+pub fn preview_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, health: &Health, waiting: &str) -> String {
     let prose = ui.screen.prose_width();
     let mut parts = vec![overview(ui, cluster, observed, health)];
     parts.extend(problem_lines(&health.problems(), ui.paint(), prose));
-    let waiting =
-        if awaited.is_empty() { "Checking...".to_owned() } else { format!("Checking {}...", and_list(awaited)) };
-    parts.push(ui.paint().dim(&text::cut(&text::escape_line(&waiting), prose)));
+    parts.push(ui.paint().dim(&text::cut(&text::escape_line(waiting), prose)));
     parts.join("\n\n")
 }
 

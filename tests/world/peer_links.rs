@@ -36,9 +36,15 @@ impl State {
         })
     }
 
+    /// The state of each peer connection, and a byte counter that grows while it is open.
     pub(super) fn active_peers_metric(&self, host: usize, own: Id) -> String {
         let line = |(peer, is_open)| {
-            format!("etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}} {}\n", u8::from(is_open))
+            let received = if is_open { self.now } else { 0 };
+            format!(
+                "etcd_network_active_peers{{Local=\"{own}\",Remote=\"{peer}\"}} {}\n\
+                 etcd_network_peer_received_bytes_total{{From=\"{peer}\"}} {received}\n",
+                u8::from(is_open)
+            )
         };
         self.streams(host).map(line).collect()
     }

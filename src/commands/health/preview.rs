@@ -5,8 +5,11 @@ use std::convert::Infallible;
 
 use super::{LATE, with_flags};
 use crate::base::duration::Span;
+use crate::base::humanize::and_list;
+use crate::cluster::observed::MemberHealth;
 use crate::findings::Report;
 use crate::observe::{Depth, Evidence, observe_with_evidence};
+use crate::op::comparison::host_or_endpoint;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, Health, verdict};
 use crate::session::Context;
 use crate::session::settings::Settings;
@@ -26,17 +29,28 @@ impl<'a> Preview<'a> {
         Self { context, settings, enabled: wanted && context.ui.can_preview(), has_verdict: Cell::new(false) }
     }
 
+    pub(super) fn is_enabled(&self) -> bool {
+        self.enabled
+    }
+
     pub(super) fn show(&self, evidence: &Evidence, health: &Health, awaited: &[String]) {
         self.has_verdict.set(true);
         if self.enabled && !awaited.is_empty() {
-            self.draw(evidence, health, awaited);
+            self.draw(evidence, health, &format!("Checking {}...", and_list(awaited)));
         }
     }
 
-    fn draw(&self, evidence: &Evidence, health: &Health, awaited: &[String]) {
+    /// Shows the members without their problems, whose causes are not known yet.
+    pub(super) fn show_waiting(&self, evidence: &Evidence, health: &Health, message: &str) {
+        if self.enabled {
+            self.draw(evidence, &Health { report: Report::default(), ..health.clone() }, message);
+        }
+    }
+
+    fn draw(&self, evidence: &Evidence, health: &Health, message: &str) {
         let (ui, cluster) = (&self.context.ui, &self.settings.cluster);
         let health = with_flags(health, ui.cluster_flags());
-        ui.preview(&preview_text(ui, cluster, &evidence.with_last_known_members(cluster), &health, awaited));
+        ui.preview(&preview_text(ui, cluster, &evidence.with_last_known_members(cluster), &health, message));
     }
 
     /// Runs the examination. It waits its whole time limit for a silent member, so a brief query shows the others first.
@@ -54,10 +68,13 @@ impl<'a> Preview<'a> {
             let cluster = &self.settings.cluster;
             let evidence = observe_with_evidence(cluster, transport, Span(LATE * 2), Depth::Brief).await;
             let around = Circumstances { now: self.context.now(), inventory: self.settings.knows_hosts, voters: None };
-            // The causes are not known yet, so no hint is shown.
-            let health = Health { report: Report::default(), ..verdict(&evidence, cluster, around) };
+            let health = verdict(&evidence, cluster, around);
             if !self.has_verdict.get() && health.verdict == ClusterVerdict::Degraded {
-                self.draw(&evidence, &health, &[]);
+                let late = evidence.observed.members.iter().filter(|state| state.standing != MemberHealth::Healthy);
+                let late: Vec<String> = late.map(host_or_endpoint).collect();
+                let message =
+                    if late.is_empty() { "Checking...".to_owned() } else { format!("Checking {}...", and_list(&late)) };
+                self.show_waiting(&evidence, &health, &message);
             }
         }
         std::future::pending().await

@@ -15,6 +15,7 @@ use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::observe::compare::HashPolicy;
 use crate::observe::known_runs::{HostLeftovers, KnownRuns};
 use crate::observe::record::LastKnown;
+use crate::observe::slow_members::{Deadline, SlowMembers, WaitResult};
 use crate::observe::{Depth, Evidence};
 use crate::op::v2::V2Content;
 use crate::procedures::health::acceptance;
@@ -28,6 +29,7 @@ use crate::session::accepted::IntendedLosses;
 use crate::session::remembered::{self, last_record};
 use crate::session::runs::LocalRuns;
 use crate::session::settings::Settings;
+use crate::session::slow_members::wait_with_message;
 use crate::session::{Context, dirs, failed_starts, runs};
 use crate::transport::Transport;
 
@@ -111,7 +113,7 @@ pub(super) async fn examine(
         && cluster.statefulset.is_none();
     let searched: Vec<&Host> = cluster.hosts.iter().filter(|_| is_searched && transport.can_reach_hosts()).collect();
     let (Examined { mut evidence, mut health, mut hosts, record, runs }, left, old_data_dirs) = tokio::join!(
-        preview.during(examine::examine(cluster, transport, request), transport),
+        Box::pin(examine_with_slow_members(context, settings, transport, request, &preview, mode)),
         leftovers::ask(&searched, transport, timeout),
         old_data_dirs::ask(&searched, transport, timeout, false)
     );
@@ -155,6 +157,32 @@ pub(super) async fn examine(
     rounds.runs = runs;
     preview.end();
     (evidence, health)
+}
+
+/// Examines the cluster, waits for members that timed out, and examines it again if their state has changed.
+async fn examine_with_slow_members(
+    context: &Context,
+    settings: &Settings,
+    transport: &dyn Transport,
+    request: Request<'_>,
+    preview: &Preview<'_>,
+    mode: Mode,
+) -> Examined {
+    let cluster = &settings.cluster;
+    let deadline = Deadline::start(transport, request.limit);
+    let examined = preview.during(examine::examine(cluster, transport, request), transport).await;
+
+    let slow = SlowMembers::find(&examined.evidence, &[], transport, deadline).await;
+    let is_message_needed = matches!(mode, Mode::Once | Mode::Deep | Mode::Accepting) && !preview.is_enabled();
+    if let Some(message) = slow.describe_wait() {
+        preview.show_waiting(&examined.evidence, &examined.health, &message);
+    }
+    let waited = if is_message_needed { wait_with_message(context, &slow).await } else { slow.wait().await };
+
+    if waited != WaitResult::Changed {
+        return examined;
+    }
+    examine::examine(cluster, transport, Request { limit: deadline.recheck_timeout(transport), ..request }).await
 }
 
 fn apply_settings(health: &mut Health, settings: &Settings, also_ignored: &[Code]) {

@@ -11,6 +11,7 @@ use crate::etcd_files::BackupList;
 use crate::host::misplaced::{IDENTITY, SERVICE_MOVED, Wrong};
 use crate::observe::known_runs::KnownRuns;
 use crate::observe::record::LastKnown;
+use crate::observe::slow_members::{Deadline, WaitResult};
 use crate::procedures::health::leftovers::{self, HostLeftovers};
 use crate::procedures::health::verdict::{Circumstances, Health, verdict};
 use crate::procedures::recovery::assess::{Assessment, History};
@@ -20,6 +21,7 @@ use crate::session::calls::fetch_backup_list;
 use crate::session::misplaced::{UnknownService, refuse_other_cluster, require_known};
 use crate::session::remembered::{self, last_record};
 use crate::session::runs::{self, LocalRuns};
+use crate::session::slow_members::wait_for_slow_members;
 use crate::session::takeover::{self, FailedRecoveries};
 use crate::session::{Failure, other_stores};
 use crate::ui::recover_view;
@@ -66,9 +68,15 @@ impl Survey {
             ui.status(Some(&recover_view::checking(&cluster.name)));
         }
         let hosts: Vec<&Host> = cluster.hosts.iter().filter(|host| !dead.contains(&host.name)).collect();
-        let (mut found, left) =
+        let query = || {
             join(planner::find_without(cluster, dead, transport, timeout), leftovers::ask(&hosts, transport, timeout))
-                .await;
+        };
+        let deadline = Deadline::start(transport, timeout);
+        let (mut found, mut left) = query().await;
+        if wait_for_slow_members(context, &found.evidence, dead, transport, deadline).await != WaitResult::Unchanged {
+            (found, left) = query().await;
+        }
+
         if let Some(proxy) = found.evidence.observed.hidden_by_proxy() {
             return Err(Failure::refused(format!("cannot recover {}: {proxy}", cluster.name)).hint(USE_MEMBERS));
         }

@@ -11,10 +11,11 @@ use crate::transport::SILENCE_THRESHOLD;
 impl Survey<'_> {
     /// Whether quorum is verified, and all pending queries are to endpoints that have not responded at all.
     pub(super) fn only_unresponsive_remain(&self) -> bool {
-        let is_silent =
-            |entry: &EndpointResponses| entry.status.is_none() && entry.members.is_none() && entry.read.is_none();
-        let mut outstanding = self.outstanding.iter();
-        self.is_quorum_verified() && outstanding.all(|(endpoint, _)| is_silent(&self.responses.endpoints[*endpoint]))
+        let is_silent = |endpoint: usize| {
+            let entry = &self.responses.endpoints[endpoint];
+            entry.status.is_none() && entry.members.is_none() && entry.read.is_none() && !self.is_slow(endpoint)
+        };
+        self.is_quorum_verified() && self.outstanding.iter().all(|(endpoint, _)| is_silent(*endpoint))
     }
 
     pub(super) fn is_quorum_verified(&self) -> bool {
@@ -71,6 +72,15 @@ impl Survey<'_> {
         matches!(service, Some(Err(error)) if error.is_unreachable()) && self.drops_connections(endpoint)
     }
 
+    /// Whether a read was retried on a member that has since lost its leader. A thorough survey without quorum still
+    /// waits for that read, because it may succeed after an election.
+    fn is_retried_without_leader(&self, endpoint: usize, has_quorum: bool) -> bool {
+        let has_no_leader =
+            self.responses.endpoints[endpoint].status_ok().is_some_and(|status| status.leader.is_none());
+        let is_retried = self.retried.contains(&(endpoint, EndpointQuery::Read));
+        has_no_leader && is_retried && (has_quorum || self.depth == Depth::Brief)
+    }
+
     /// Whether the survey can finish without the response to this query.
     fn can_skip(&self, endpoint: usize, query: EndpointQuery, has_quorum: bool) -> bool {
         let entry = &self.responses.endpoints[endpoint];
@@ -100,6 +110,7 @@ impl Survey<'_> {
         match query {
             EndpointQuery::Status if spare && self.hosts_are_known() => true,
             EndpointQuery::Members | EndpointQuery::Read if spare => true,
+            EndpointQuery::Read if self.is_retried_without_leader(endpoint, has_quorum) => true,
             EndpointQuery::Read => {
                 let enough = has_quorum && self.depth == Depth::Brief && !self.has_unverified_leader(entry);
                 enough && !matches!(entry.status_error(), Some(error) if error.fault == Fault::Auth)

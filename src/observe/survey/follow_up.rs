@@ -24,6 +24,7 @@ impl Survey<'_> {
     pub(super) fn after_status(&mut self, endpoint: usize) {
         if self.depth == Depth::Brief {
             self.query_quota_if_needed(endpoint);
+            self.retry_late_read(endpoint);
             return;
         }
         let entry = &self.responses.endpoints[endpoint];
@@ -268,7 +269,6 @@ impl Survey<'_> {
         }
     }
 
-    /// Repeats a read that timed out although a leader is known, up to the time limit, and asks for the leader again.
     pub(super) fn after_read(&mut self, endpoint: usize) {
         let entry = &self.responses.endpoints[endpoint];
         // The read had to wait for a leader, so by now the status names it.
@@ -284,14 +284,24 @@ impl Survey<'_> {
             self.send(endpoint, EndpointQuery::Live, self.timeout);
             return;
         }
-        let timed_out = error.is_some_and(is_timeout);
+        self.retry_late_read(endpoint);
+    }
+
+    /// Repeats a read that timed out although a leader is known, up to the time limit, and asks for the leader again.
+    fn retry_late_read(&mut self, endpoint: usize) {
+        let entry = &self.responses.endpoints[endpoint];
+        let timed_out = matches!(&entry.read, Some(Err(error)) if is_timeout(error));
         let knows_leader = entry.status_ok().is_some_and(|status| status.leader.is_some());
-        if self.depth == Depth::Brief || !timed_out || !knows_leader || self.is_quorum_verified() {
+        if !timed_out || !knows_leader || !self.retried.insert((endpoint, EndpointQuery::Read)) {
             return;
         }
-        if self.retried.insert((endpoint, EndpointQuery::Read)) {
-            self.send(endpoint, EndpointQuery::Read, self.timeout);
-            self.send(endpoint, EndpointQuery::Status, self.short_timeout());
+
+        self.send(endpoint, EndpointQuery::Read, self.timeout);
+        self.send(endpoint, EndpointQuery::Status, self.short_timeout());
+
+        // The survey may end without the retry. The first attempt then proves no more than a read that was skipped.
+        if self.outstanding.contains(&(endpoint, EndpointQuery::Read)) {
+            self.responses.endpoints[endpoint].read = None;
         }
     }
 }

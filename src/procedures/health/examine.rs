@@ -177,7 +177,9 @@ pub fn examine<'a>(
         // The first list may have been outdated, or that of a separate cluster.
         let listed: Vec<Member> =
             responsive_members(&state.evidence.observed).filter_map(|state| state.member.clone()).collect();
-        inspection.start(if listed.is_empty() { &members } else { &listed });
+        let members = if listed.is_empty() { members } else { listed };
+        inspection.start(&members);
+        inspection.retry_abandoned(&members, &state.evidence);
         loop {
             if let Some(progress) = request.progress {
                 let responses = inspection.responses();

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use reqwest::Client;
 use reqwest::redirect::Policy;
 
-use super::{ATTEMPT_TIMEOUT, DIRECT_TIMEOUT, Dialer, SharedNotes, forward_through_ssh};
+use super::{DIRECT_TIMEOUT, Dialer, SharedNotes, forward_through_ssh};
 use crate::cluster::host::Route;
 use crate::cluster::inventory::address::Address;
 use crate::op::Fault;
@@ -49,7 +49,7 @@ impl Dialer {
             .redirect(Policy::none())
             .pool_max_idle_per_host(0)
             .user_agent("etcdops")
-            .connect_timeout(if first { DIRECT_TIMEOUT } else { ATTEMPT_TIMEOUT });
+            .connect_timeout(if first { DIRECT_TIMEOUT } else { self.dial_timeout });
         let builder = match &self.hosts {
             Some(hosts) if !first && self.route_to(target) != Route::Direct => {
                 builder.unix_socket(forward_through_ssh(hosts, target, notes).await?.socket)

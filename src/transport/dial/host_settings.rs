@@ -22,6 +22,7 @@ impl Dialer {
     pub fn of_cluster(cluster: &ClusterConfig, hosts: Option<Arc<Hosts>>) -> Result<Self, TlsError> {
         let mut dialer = Self::new(Tls::load(&cluster.tls)?, cluster.route, hosts);
         dialer.forwards = Forwards::of_cluster(cluster);
+        dialer.dial_timeout = dialer.dial_timeout.max(cluster.call_timeout.0);
         let of_hosts = cluster.hosts.iter().flat_map(|host| [&host.client_url, &host.peer_url]).flatten();
         for url in cluster.endpoints.iter().chain(of_hosts).collect::<BTreeSet<_>>() {
             let Ok(target) = target_of(url) else { continue };

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use crate::transport::lock;
 use crate::transport::silence::{Silence, SilenceLimits};
+use crate::transport::{Responsiveness, lock};
 
 /// TCP sends two packets within `short`. `shortest` covers a round trip to anywhere.
 const SILENCE_LIMITS: SilenceLimits =
@@ -13,31 +13,55 @@ const SILENCE_LIMITS: SilenceLimits =
 
 /// By `name:port`.
 #[derive(Default)]
-pub struct Silent(Mutex<HashMap<String, Silence>>);
+pub struct Silent {
+    ports: Mutex<HashMap<String, Silence>>,
+    awaited: Mutex<HashMap<String, Responsiveness>>,
+}
 
 impl Silent {
     /// The time limit for connecting to a port, `full` at most. From now on a response is expected from it.
     pub(super) fn timeout(&self, authority: &str, full: Duration) -> Duration {
-        let mut all = lock(&self.0);
+        let mut all = lock(&self.ports);
         let (silence, now) = (all.entry(authority.to_owned()).or_default(), Instant::now());
         let timeout = silence.timeout(full, SILENCE_LIMITS, now);
         silence.attempt_started(now);
-        timeout
+
+        match self.responsiveness(authority) {
+            Responsiveness::Awaited | Responsiveness::Slow => full,
+            _ => timeout,
+        }
+    }
+
+    pub(super) fn responsiveness(&self, authority: &str) -> Responsiveness {
+        lock(&self.awaited).get(authority).copied().unwrap_or_default()
+    }
+
+    pub(super) fn set_responsiveness(&self, authority: String, responsiveness: Responsiveness) {
+        lock(&self.awaited).insert(authority, responsiveness);
     }
 
     pub(super) fn record_response(&self, authority: &str) {
-        lock(&self.0).remove(authority);
+        lock(&self.ports).remove(authority);
+
+        // The host is back, so the report of its peers is outdated.
+        if self.responsiveness(authority) == Responsiveness::LostByPeers {
+            lock(&self.awaited).remove(authority);
+        }
     }
 
     pub(super) fn attempt_failed(&self, authority: &str) {
-        if let Some(silence) = lock(&self.0).get_mut(authority) {
+        if let Some(silence) = lock(&self.ports).get_mut(authority) {
             silence.attempt_failed(Instant::now());
         }
     }
 
-    /// For how long the port has not responded.
+    /// For how long the port has not responded. A port that is known to be slow does not count as silent.
     pub fn silent_for(&self, authority: &str) -> Duration {
-        let all = lock(&self.0);
+        if self.responsiveness(authority) == Responsiveness::Slow {
+            return Duration::ZERO;
+        }
+
+        let all = lock(&self.ports);
         all.get(authority).map_or(Duration::ZERO, |silence| silence.silent_for(Instant::now()))
     }
 }

@@ -49,7 +49,7 @@ pub use ssh::{Forward, SshAliases};
 /// The limit per host. This many calls fit on one connection with sshd's default `MaxSessions` of 10.
 const MAX_CONCURRENT_CALLS: usize = 8;
 
-/// The timeout for a host's first response, before a long query begins.
+/// The timeout for a host's first response, before a long query begins, unless the operator has set a longer one.
 const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The hosts of one cluster. Connects to each on first use.
@@ -152,7 +152,7 @@ impl Hosts {
             HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::VerifyDataDir(_) | HostOp::ReadV2Names(_) => {
                 // An unreachable host must not delay the others for the full read timeout.
                 let first = HostCall {
-                    deadline: Instant::now() + timeout.min(FIRST_CONTACT_TIMEOUT),
+                    deadline: Instant::now() + timeout.min(FIRST_CONTACT_TIMEOUT.max(self.cluster.call_timeout.0)),
                     description: request.description.clone(),
                     ..request
                 };
@@ -279,6 +279,15 @@ impl Hosts {
         }
     }
 
+    /// Gives the next login to a host its whole timeout.
+    pub fn forget_failed_logins(&self, host: &str) {
+        if let Ok(state) = self.host_state(host, "reach it")
+            && let Some(connection) = &state.ssh
+        {
+            connection.forget_failed_logins();
+        }
+    }
+
     /// Waits for the login to a host behind a proxy. Returns whether the host is behind one.
     pub async fn await_proxied_login(&self, host: &str, timeout: Duration) -> bool {
         let Ok(state) = self.host_state(host, "reach it") else { return false };
@@ -312,7 +321,8 @@ impl Hosts {
                     port: *port,
                     config: config.clone(),
                 };
-                Some(ssh::Connection::new(name, target, self.control.clone(), self.etcd_port(&host)))
+                let call_timeout = self.cluster.call_timeout.0;
+                Some(ssh::Connection::new(name, target, self.control.clone(), self.etcd_port(&host), call_timeout))
             }
         };
         let state = Arc::new(HostState {

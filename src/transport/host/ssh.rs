@@ -35,7 +35,7 @@ use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 use crate::transport::trace::TracedRequest;
 
-/// The longest time to wait for a host that does not respond.
+/// The time to wait for a host that does not respond, unless the operator has set a longer timeout.
 const CONTACT: Duration = Duration::from_secs(10);
 /// The least time that a login through a jump host or a proxy command may take. A caller with a longer limit gets up to three times as much.
 const PROXIED_CONTACT: Duration = Duration::from_secs(20);
@@ -97,6 +97,7 @@ pub(super) struct Connection {
     target: SshTarget,
     control: Arc<ControlDir>,
     etcd: Option<EtcdPort>,
+    login_timeout: Duration,
     cached: Mutex<CachedSession>,
     forwards: Mutex<Forwards<Session>>,
     availability: std::sync::Mutex<Availability>,
@@ -111,12 +112,19 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(place: &str, target: SshTarget, control: Arc<ControlDir>, etcd: Option<EtcdPort>) -> Self {
+    pub(super) fn new(
+        place: &str,
+        target: SshTarget,
+        control: Arc<ControlDir>,
+        etcd: Option<EtcdPort>,
+        call_timeout: Duration,
+    ) -> Self {
         Self {
             place: place.to_owned(),
             target,
             control,
             etcd,
+            login_timeout: CONTACT.max(call_timeout),
             cached: Mutex::default(),
             forwards: Mutex::default(),
             availability: std::sync::Mutex::default(),
@@ -168,7 +176,7 @@ impl Connection {
         let settings = self.settings().await;
         let login = {
             let mut last = lock(&self.proxied_login);
-            let limit = timeout.clamp(PROXIED_CONTACT, PROXIED_CONTACT * 3);
+            let limit = timeout.clamp(PROXIED_CONTACT, self.login_timeout.max(PROXIED_CONTACT * 3));
             let login = Login::current(last.take(), || self.log_in(settings, limit));
             last.insert(login).clone()
         };
@@ -209,9 +217,17 @@ impl Connection {
     /// Connects, if there is no connection. A quick failure is not remembered, so that the next call tries again.
     pub(super) async fn connect(&self) {
         let begun = Instant::now();
-        let ended = self.session("reach it", CONTACT).await;
+        let ended = self.session("reach it", self.login_timeout).await;
         if ended.is_err() && begun.elapsed() < FRESH {
             let mut cached = self.cached.lock().await;
+            cached.failed = None;
+        }
+    }
+
+    /// Gives the next login its whole timeout.
+    pub(super) fn forget_failed_logins(&self) {
+        self.availability().record_response();
+        if let Ok(mut cached) = self.cached.try_lock() {
             cached.failed = None;
         }
     }
@@ -240,7 +256,7 @@ impl Connection {
             return self.proxied_session(what, time_limit).await;
         }
         let going_on = self.cached.try_lock().is_err();
-        let timeout = self.availability().timeout(time_limit.min(CONTACT), going_on);
+        let timeout = self.availability().timeout(time_limit.min(self.login_timeout), going_on);
         let ended = tokio::select! {
             biased;
             ended = tokio::time::timeout(timeout, self.connected(what, timeout)) => ended.ok(),
@@ -355,7 +371,7 @@ mod tests {
     async fn a_name_that_is_an_option_is_refused() {
         let target =
             SshTarget { destination: "-oProxyCommand=touch /tmp/x".to_owned(), user: None, port: None, config: None };
-        let connection = Connection::new("x", target, Arc::new(ControlDir::default()), None);
+        let connection = Connection::new("x", target, Arc::new(ControlDir::default()), None, CONTACT);
         let error = connection.open("look", "true", Duration::from_secs(5)).await.err().unwrap();
         assert_eq!((error.fault, error.maybe_done), (Fault::Unsupported, false));
         assert!(error.message.contains("not a host name"), "{error}");

@@ -94,10 +94,13 @@ impl Builder<'_> {
             || parts.any(|name| (self.request.includes)(name).is_ok_and(|part| part.requires.iter().any(checks)))
     }
 
-    /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds, or it refuses the connection.
+    /// Whether a host that cannot be used is nevertheless alive: its sshd or its member responds, it refuses the
+    /// connection, or its peers are connected to it.
     pub(super) fn is_alive(&self, host: &str) -> bool {
         let is_up = |state: &MemberState| {
-            state.standing != MemberHealth::Unreachable || state.symptom() == Some(Symptom::ConnectionRefused)
+            state.standing != MemberHealth::Unreachable
+                || state.symptom() == Some(Symptom::ConnectionRefused)
+                || state.has_connected_peers()
         };
         matches!(self.service(host), Some(Err(error)) if error.is_removable_obstacle())
             || self.observed.on_host(host).is_some_and(is_up)

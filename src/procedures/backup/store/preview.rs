@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{BackupStore, SNAPSHOT};
 use crate::etcd_files::{BackupContent, ClientData, Form, How, Inspected, StoredBackup};
 use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallTarget, DataDirState, ProgressSink, Reply};
-use crate::transport::{FutureLogin, FutureReply, Transport};
+use crate::transport::{FutureLogin, FutureReply, Responsiveness, Transport};
 
 impl BackupStore {
     /// The backup that a copy of this host's database would be, as far as that is known before it is taken.
@@ -80,6 +80,14 @@ impl Transport for PreviewTransport<'_> {
 
     fn silent_for(&self, url: &str) -> Duration {
         self.world.silent_for(url)
+    }
+
+    fn responsiveness(&self, url: &str) -> Responsiveness {
+        self.world.responsiveness(url)
+    }
+
+    fn set_responsiveness(&self, url: &str, responsiveness: Responsiveness) {
+        self.world.set_responsiveness(url, responsiveness);
     }
 
     fn records_dir(&self) -> Option<&std::path::Path> {

@@ -20,7 +20,7 @@ use crate::observe::{Depth, Evidence};
 use crate::op::{self, CallError, Fault};
 use crate::step::peer_links::urls_to_test;
 use crate::transport::kubernetes::NO_SHELL;
-use crate::transport::{SILENCE_THRESHOLD, Transport, query_host};
+use crate::transport::{Responsiveness, SILENCE_THRESHOLD, Transport, query_host};
 
 /// How long a thorough examination waits for a host without a member.
 const SPARE_WAIT: Duration = Duration::from_secs(2);
@@ -67,7 +67,9 @@ pub(super) struct Inspection<'a> {
     wanted: Vec<&'a str>,
     /// The peer URLs of the member list that the queries are based on. `None`: no query was sent yet.
     peer_urls: Option<BTreeSet<String>>,
-    pending: FuturesUnordered<LocalBoxFuture<'a, HostResponse>>,
+    pending: FuturesUnordered<LocalBoxFuture<'a, (&'a str, Result<ServiceState, CallError>)>>,
+    /// The hosts on which SSH has given up before the time limit, because their etcd port was silent too.
+    abandoned: Vec<&'a str>,
     responses: BTreeMap<String, Result<ServiceState, Gap>>,
 }
 
@@ -87,7 +89,17 @@ impl<'a> Inspection<'a> {
         let wanted: Vec<&str> = names.filter(|host| !responses.contains_key(*host)).collect();
         transport.preconnect(&wanted);
         let pending = FuturesUnordered::new();
-        Self { cluster, transport, request, started: transport.now(), wanted, peer_urls: None, pending, responses }
+        Self {
+            cluster,
+            transport,
+            request,
+            started: transport.now(),
+            wanted,
+            peer_urls: None,
+            pending,
+            abandoned: Vec::new(),
+            responses,
+        }
     }
 
     fn elapsed(&self) -> Duration {
@@ -97,27 +109,52 @@ impl<'a> Inspection<'a> {
     /// Sends the queries. They are sent again only if `members` has new peer URLs and there is enough time left.
     pub(super) fn start(&mut self, members: &[Member]) {
         let peer_urls: BTreeSet<String> = members.iter().flat_map(|member| member.peer_urls.clone()).collect();
-        let (limit, transport, cluster) = (self.request.limit, self.transport, self.cluster);
+        let limit = self.request.limit;
         let remaining = limit.0.saturating_sub(self.elapsed());
         if self.peer_urls.as_ref().is_some_and(|sent| peer_urls.is_subset(sent) || remaining < limit.0 / 2) {
             return;
         }
         self.peer_urls = Some(peer_urls);
         self.pending.clear();
-        let (leftovers, started) = (self.request.runs.is_some(), self.started);
-        for &host in &self.wanted {
-            self.responses.remove(host);
-            let members = members.to_vec();
-            self.pending.push(Box::pin(async move {
-                let response = inspect(host, cluster, &members, transport, (Span(remaining), leftovers)).await;
-                let has_expired = transport.now().duration_since(started).unsigned_abs() >= limit.0 / 10 * 9;
-                let gap = |error: CallError| match error.fault {
-                    Fault::Timeout | Fault::NoResponse if has_expired => timed_out(limit.0),
-                    _ => host_gap(&error),
-                };
-                (host.to_owned(), response.map_err(gap))
-            }));
+        self.abandoned.clear();
+        for host in self.wanted.clone() {
+            self.send(host, members);
         }
+    }
+
+    /// Inspects a host again if SSH has given up on it, and its member has responded since.
+    pub(super) fn retry_abandoned(&mut self, members: &[Member], evidence: &Evidence) {
+        for host in std::mem::take(&mut self.abandoned) {
+            let responding = evidence.observed.on_host(host).filter(|state| state.raft_term.is_some());
+            if let Some(state) = responding {
+                self.transport.set_responsiveness(&state.endpoint, Responsiveness::Slow);
+                self.send(host, members);
+            }
+        }
+    }
+
+    fn send(&mut self, host: &'a str, members: &[Member]) {
+        let (cluster, transport) = (self.cluster, self.transport);
+        let timeout = Span(self.request.limit.0.saturating_sub(self.elapsed()));
+        let leftovers = self.request.runs.is_some();
+        let members = members.to_vec();
+
+        self.responses.remove(host);
+        self.pending.push(Box::pin(async move {
+            (host, inspect(host, cluster, &members, transport, (timeout, leftovers)).await)
+        }));
+    }
+
+    fn record(&mut self, host: &'a str, response: Result<ServiceState, CallError>) {
+        let limit = self.request.limit.0;
+        let is_timeout = matches!(&response, Err(error) if matches!(error.fault, Fault::Timeout | Fault::NoResponse));
+        let has_expired = self.elapsed() >= limit / 10 * 9;
+        if is_timeout && !has_expired {
+            self.abandoned.push(host);
+        }
+
+        let gap = |error: CallError| if is_timeout && has_expired { timed_out(limit) } else { host_gap(&error) };
+        self.responses.insert(host.to_owned(), response.map_err(gap));
     }
 
     /// Collects responses until `work` is done.
@@ -127,7 +164,7 @@ impl<'a> Inspection<'a> {
             tokio::select! {
                 biased;
                 Some((host, response)) = self.pending.next() => {
-                    self.responses.insert(host, response);
+                    self.record(host, response);
                 }
                 done = &mut work => return done,
             }
@@ -154,7 +191,7 @@ impl<'a> Inspection<'a> {
                 () = transport.pause(left.unwrap_or_default()), if left.is_some() => None,
             };
             if let Some((host, response)) = response {
-                self.responses.insert(host, response);
+                self.record(host, response);
             } else {
                 let gap = timed_out(timeout.unwrap_or(self.request.limit.0).max(DOWN_WAIT));
                 self.responses.extend(awaited.into_iter().map(|host| (host, Err(gap.clone()))));

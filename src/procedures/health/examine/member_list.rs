@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::op::{Call, CallTarget, EtcdResponse, ProgressSink, Reply};
-use crate::transport::{FutureLogin, FutureReply, Transport};
+use crate::transport::{FutureLogin, FutureReply, Responsiveness, Transport};
 
 /// A transport that forwards every call and watches the replies.
 pub(super) struct MemberListTap<'a> {
@@ -61,6 +61,14 @@ impl Transport for MemberListTap<'_> {
 
     fn silent_for(&self, url: &str) -> Duration {
         self.transport.silent_for(url)
+    }
+
+    fn responsiveness(&self, url: &str) -> Responsiveness {
+        self.transport.responsiveness(url)
+    }
+
+    fn set_responsiveness(&self, url: &str, responsiveness: Responsiveness) {
+        self.transport.set_responsiveness(url, responsiveness);
     }
 
     fn records_dir(&self) -> Option<&Path> {

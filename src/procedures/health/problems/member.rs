@@ -234,10 +234,13 @@ fn remedy(
     let (start, replace) = (etcdops("start").arg(HOST), etcdops("replace-member").arg(MEMBER));
     let if_host_is_lost = |command| Hint::when("If the host is gone for good", command);
     if is_ssh_down(evidence, state) && matches!(cause, Some(CauseKind::Connect | CauseKind::Timeout)) {
+        let if_slow = Hint::when("If the host is only slow", etcdops("health").args(["--timeout", "60s"]));
         // A port that refuses connections belongs to a host that is on.
         if state.symptom() == Some(Symptom::ConnectionRefused) {
-            return Hint::text("Restore SSH access to {host}, or start etcd from the console.")
-                .line(Hint::when("If the host is only slow", etcdops("health").args(["--timeout", "60s"])));
+            return Hint::text("Restore SSH access to {host}, or start etcd from the console.").line(if_slow);
+        }
+        if state.has_connected_peers() {
+            return Hint::text("Check the network and firewalls between this machine and {host}.").line(if_slow);
         }
         let last = match verdict {
             ClusterVerdict::Healthy | ClusterVerdict::Degraded => if_host_is_lost(lost_host::command(evidence, state)),

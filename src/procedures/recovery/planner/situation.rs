@@ -181,6 +181,7 @@ impl Reading<'_> {
             let has_started = row.member.as_ref().is_none_or(Member::started);
             has_started && row.standing != MemberHealth::Unreachable
                 || row.symptom() == Some(Symptom::ConnectionRefused)
+                || row.has_connected_peers()
         };
         if is_silent && !row.is_some_and(responds) { Reach::Unreachable } else { Reach::Unmanaged }
     }
