@@ -2,7 +2,7 @@
 //!
 //! A failed step does not end the chain, so one run reports all failures. `docs/platforms/supported-setups.md` lists what these tests cover.
 
-mod site;
+pub(super) mod site;
 mod steps;
 
 use std::env;
@@ -38,6 +38,16 @@ fn run(setup: &str, options: &[&str], is_selected: impl Fn(&Step) -> bool) {
     println!("{setup}: {}", row.join(", "));
     assert!(!row.is_empty(), "no step was selected");
     assert!(failures.is_empty(), "{setup}\n\n{}", failures.join("\n\n"));
+}
+
+/// Runs steps of the chain as part of another test, and panics at the first failure.
+pub(super) fn run_steps(context: &mut StepContext, names: &[&str]) {
+    for name in names {
+        let step = STEPS.iter().find(|step| step.name == *name).unwrap();
+        if let Err(failure) = (step.run)(context).and_then(|_| context.verify()) {
+            panic!("{name}: {failure}");
+        }
+    }
 }
 
 fn whole_chain(setup: &str) {
@@ -106,7 +116,7 @@ mod short {
     }
 }
 
-/// Every layout, and every condition on at least one layout.
+/// Every layout, and every condition on at least one layout. The stories cover `flatcar` and `wikimedia`.
 mod all {
     macro_rules! chains {
         ($($name:ident: $setup:literal,)*) => {$(
@@ -123,7 +133,6 @@ mod all {
         compose: "compose",
         debian: "debian firewall slow-jump",
         docker_script: "docker-script",
-        flatcar: "flatcar stopped-unit",
         githubixx: "githubixx use-pty banner",
         hardway: "hardway secure-path tcsh",
         hardway_single: "hardway-single",
@@ -136,6 +145,5 @@ mod all {
         rpm: "rpm german",
         template: "template noexec-var",
         two_instances: "two-instances firewall jump",
-        wikimedia: "wikimedia umask",
     }
 }

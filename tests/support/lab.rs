@@ -182,6 +182,19 @@ impl Lab {
         ended.good();
     }
 
+    /// Copies a file or directory from the host into the home directory of the bastion.
+    pub fn fetch(&self, host: &str, path: &str) {
+        let (parent, name) = path.rsplit_once('/').expect("an absolute path");
+        let file = fs::File::create(self.bastion.home().join("fetched.tar")).expect("a writable home");
+
+        let mut pack = run_as_root(&[]);
+        pack.arg(door(&self.dir, host)).args(["tar", "-C", parent, "-c", name]).stdout(file);
+        Finished::from(pack.output().expect("the lab's program starts")).good();
+
+        let mut unpack = self.bastion.command("tar", &["--no-same-owner", "-xf", "fetched.tar"]);
+        Finished::from(unpack.output().expect("tar starts")).good();
+    }
+
     /// Puts a script ahead of a tool on root's PATH.
     pub fn shadow_tool(&self, host: &str, tool: &str, script: &str) {
         self.exec(host, &format!("install /dev/stdin /usr/local/sbin/{tool} <<'END'\n{script}\nEND"));

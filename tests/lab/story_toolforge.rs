@@ -1,0 +1,138 @@
+//! A cluster that Puppet manages, behind slow connections: health checks, debug logging, membership changes, and
+//! backups of a stopped member.
+
+#![expect(clippy::disallowed_methods, reason = "tests write files of their own")]
+
+use std::fs;
+use std::time::Duration;
+
+use super::chain::run_steps;
+use super::chain::site::StepContext;
+use super::slow_members::while_cut_off;
+use crate::support::writer::Writer;
+
+const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
+const LOCK: &str = "/var/cache/puppet/state/agent_disabled.lock";
+
+/// An agent that starts etcd every second unless it is disabled. As in Puppet, a second lock keeps the first reason.
+const PUPPET: &str = r#"
+mkdir -p /var/cache/puppet/state
+cat >/usr/bin/puppet <<'EOF'
+#!/bin/sh
+lock=/var/cache/puppet/state/agent_disabled.lock
+case "$1 $2" in
+  "agent --disable") test -e $lock || echo "$3" >$lock ;;
+  "agent --enable") rm -f $lock ;;
+  "agent --onetime") test -e $lock || systemctl start --no-block etcd ;;
+  "config print") echo $lock ;;
+esac
+EOF
+chmod 755 /usr/bin/puppet
+systemd-run --quiet --unit=puppet-run --on-active=1s --on-unit-inactive=1s --timer-property=AccuracySec=100ms \
+  /usr/bin/puppet agent --onetime
+"#;
+
+#[test]
+fn on_3_4() {
+    let mut context = StepContext::up("wikimedia", &["--etcd", "3.4.23", "--set", "ETCD_ENABLE_V2=true"]);
+    follow_the_procedures(&mut context, "3.4.23");
+}
+
+#[test]
+fn on_3_3() {
+    let mut context = StepContext::up("wikimedia umask", &["--etcd", "3.3.25"]);
+    run_steps(&mut context, &["init", "replace", "restore", "survivor", "restart"]);
+    fs::remove_dir_all(context.lab.bastion().home().join(".config/etcdops")).unwrap();
+    follow_the_procedures(&mut context, "3.3.25");
+}
+
+fn follow_the_procedures(context: &mut StepContext, version: &str) {
+    start_with_puppet(context);
+    check_health_over_a_slow_connection(context);
+    run_steps(context, &["logs", "debug-log"]);
+
+    let writer = Writer::start(&context.lab, version, &HOSTS[..2]);
+    stop_and_start_a_member(context);
+    remove_and_add_a_member(context);
+    writer.end(&context.lab);
+
+    restore_the_backup_of_a_stopped_member(context);
+    restore_a_backup_made_with_etcdctl(context);
+}
+
+fn read_puppet_locks(context: &StepContext) -> Vec<String> {
+    context.on_all(&format!("cat {LOCK} 2>/dev/null; true")).unwrap()
+}
+
+fn start_with_puppet(context: &StepContext) {
+    context.on_all(PUPPET).unwrap();
+    context.etcdops(&["init", "etcd-1", "--yes"]).shows(0, &["puppet agent --disable"]);
+
+    let path = context.lab.bastion().home().join(".config/etcdops/etcdops.yaml");
+    let freeze = "    freeze: {on: puppet agent --disable etcdops, off: puppet agent --enable}\n    endpoints:";
+    fs::write(&path, fs::read_to_string(&path).unwrap().replacen("    endpoints:", freeze, 1)).unwrap();
+}
+
+fn check_health_over_a_slow_connection(context: &StepContext) {
+    let check = || context.etcdops(&["health", "--timeout", "30s"]);
+    let report = while_cut_off(&context.lab, "etcd-2", Duration::from_secs(9), check).shows(0, &["3 of 3"]);
+    assert!(!report.contains("--dead") && !report.contains("not checked"), "{report}");
+}
+
+fn stop_and_start_a_member(context: &StepContext) {
+    context.etcdops(&["stop", "etcd-3", "--yes"]).good();
+    assert_eq!(read_puppet_locks(context), ["", "", "etcdops\n"]);
+    assert_eq!(context.lab.try_exec("etcd-3", "systemctl is-active etcd").code, Some(3));
+
+    context.etcdops(&["start", "etcd-3", "--yes"]).good();
+    assert_eq!(read_puppet_locks(context), ["", "", ""]);
+}
+
+fn remove_and_add_a_member(context: &StepContext) {
+    context.etcdops(&["remove-member", "etcd-3", "--yes"]).good();
+    assert_eq!(context.lab.etcdctl_on("etcd-1", &["member", "list"]).good().lines().count(), 2);
+
+    context.etcdops(&["add-member", "etcd-3", "--yes"]).good();
+    context.verify().unwrap();
+    assert_eq!(read_puppet_locks(context), ["", "", ""]);
+}
+
+/// The offline backup is newer than the snapshot, and an operator has disabled Puppet on its host.
+fn restore_the_backup_of_a_stopped_member(context: &mut StepContext) {
+    context.etcdops(&["backup", "--yes"]).good();
+    for _ in 0..7 {
+        context.add_key().unwrap();
+    }
+    context.verify().unwrap();
+
+    context.lab.exec("etcd-3", "puppet agent --disable 'broken manifest'");
+    let backup = context.etcdops(&["backup", "--offline", "etcd-3", "--yes"]);
+    backup.shows(0, &["Freeze configuration management on etcd-3, then left as it was found"]);
+    context.put("/chain/after-the-backup").unwrap();
+
+    context.etcdops(&["recover", "--from-backup", "--yes"]).good();
+    context.verify().unwrap();
+    assert_eq!(read_puppet_locks(context), ["", "", "broken manifest\n"]);
+}
+
+fn restore_a_backup_made_with_etcdctl(context: &StepContext) {
+    let lab = &context.lab;
+    let v2 = |host: &str, command: &str| {
+        lab.exec(host, &format!("ETCDCTL_API=2 etcdctl --timeout 30s -C https://{host}:2379 {command}"))
+    };
+    let data_dir = &context.layout.members[0].data_dir;
+
+    v2("etcd-1", "set /flannel/config kept");
+    lab.exec("etcd-1", "puppet agent --disable backup && systemctl stop etcd");
+    lab.exec("etcd-1", &format!("ETCDCTL_API=2 etcdctl backup --data-dir {data_dir} --backup-dir /srv/backup"));
+    lab.exec("etcd-1", "systemctl start etcd && puppet agent --enable");
+    v2("etcd-1", "set /flannel/late lost");
+
+    lab.fetch("etcd-1", "/srv/backup");
+    context.etcdops(&["recover", "--from-backup", "./backup", "--accept", "backup", "--yes"]).good();
+
+    for host in HOSTS {
+        assert_eq!(v2(host, "ls /flannel"), "/flannel/config\n");
+    }
+    context.etcdops(&["health"]).shows(0, &["3 of 3"]);
+}
