@@ -11,6 +11,7 @@ use crate::host::service::{Absence, ServiceState};
 use crate::observe::losses::LossKind;
 use crate::observe::record::LastKnown;
 use crate::op::data_dir::{DataDirState, MemberRole};
+use crate::procedures::membership::steps::service_unused::{has_no_client_data, is_separate_local_etcd};
 use crate::procedures::recovery::assess::{Assessment, DataDirs};
 use crate::step::explain::{Reason, explain, is_hung};
 use crate::step::peer_links::configured_url;
@@ -298,11 +299,12 @@ impl Reading<'_> {
             }
             let is_known = data_dir.cluster.is_some() && data_dir.cluster == self.id
                 || self.found.placement.retired.contains_key(name);
+            let is_unused = is_separate_local_etcd(service, self.id) && has_no_client_data(data_dir);
             if data_dir.has_data && is_known || self.assessment.is_superseded_on(name) {
                 let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
                 let (name, reach) = (name.clone(), Reach::Reachable);
                 former.push(MemberCondition { name, reach, process, data: Data::Foreign, role: Role::Removed });
-            } else if service.is_verified_stopped() {
+            } else if service.is_verified_stopped() || is_unused {
                 spares.push(name.clone());
             }
         }
