@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::duration::Span;
+use crate::op::host::ClockState;
 use crate::op::{self, Observations};
 use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, hosts_or_default, refuse};
@@ -21,6 +22,9 @@ pub struct ClocksAgree {
     /// The maximum skew. Default: 60s.
     #[serde(default = "default_max_skew")]
     pub within: Span,
+    /// If the hosts agree with each other and only this machine differs, warn instead of failing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub relative: bool,
 }
 
 pub const KIND: ConditionKind =
@@ -28,6 +32,41 @@ pub const KIND: ConditionKind =
 
 fn default_max_skew() -> Span {
     Span::seconds(60)
+}
+
+/// The clock that all offsets are measured against.
+const THIS_MACHINE: ClockState = ClockState { round_trip_ms: 0.0, offset_ms: 0.0 };
+
+impl ClocksAgree {
+    /// Allows for the measurement error.
+    fn agree(&self, one: &ClockState, other: &ClockState) -> bool {
+        let error = f64::midpoint(one.round_trip_ms, other.round_trip_ms);
+        (one.offset_ms - other.offset_ms).abs() - error <= self.within.0.as_secs_f64() * 1000.0
+    }
+
+    /// The clock that most hosts agree with, if no host agrees with this machine.
+    fn find_common_clock<'o>(
+        &self,
+        context: &StepContext<'_>,
+        observations: &'o Observations,
+    ) -> Option<&'o ClockState> {
+        let named = observations.query_hosts(hosts_or_default(&self.of, context), &op::Clock);
+        let is_off = |clock: &ClockState| !self.agree(clock, &THIS_MACHINE);
+        if !self.relative || !named.iter().all(|(_, clock)| clock.is_ok_and(is_off)) {
+            return None;
+        }
+
+        let hosts = context.cluster.hosts.iter().filter(|host| !context.dead_hosts.contains(&host.name));
+        let replies = observations.query_hosts(hosts.map(|host| host.name.as_str()), &op::Clock);
+        let clocks: Vec<&ClockState> = replies.iter().filter_map(|(_, clock)| clock.ok()).collect();
+        // One clock decides only if there is no other host.
+        if clocks.len() < replies.len().min(2) || !clocks.iter().copied().all(is_off) {
+            return None;
+        }
+
+        let count_agreeing = |clock: &ClockState| clocks.iter().filter(|other| self.agree(clock, other)).count();
+        clocks.iter().copied().find(|clock| count_agreeing(clock) * 2 > clocks.len())
+    }
 }
 
 impl Condition for ClocksAgree {
@@ -41,16 +80,16 @@ impl Condition for ClocksAgree {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let allowed = self.within.0.as_secs_f64() * 1000.0;
+        let reference = self.find_common_clock(context, observations).unwrap_or(&THIS_MACHINE);
         let mut messages = Vec::new();
         let mut worst = 0.0_f64;
         for (host, clock) in observations.query_hosts(hosts_or_default(&self.of, context), &op::Clock) {
             let clock = clock?;
-            let (off, error) = (clock.offset_ms.abs(), clock.round_trip_ms / 2.0);
+            let offset = clock.offset_ms - reference.offset_ms;
+            let (off, error) = (offset.abs(), clock.round_trip_ms / 2.0);
             worst = worst.max(off);
-            let text = format!("{host} is {:.1} s off (± {:.1} s)", clock.offset_ms / 1000.0, error / 1000.0);
-            // Allow for the measurement error.
-            if off - error > allowed {
+            let text = format!("{host} is {:.1} s off (± {:.1} s)", offset / 1000.0, error / 1000.0);
+            if !self.agree(clock, reference) {
                 return refuse(text, "synchronize the clocks of the host and this machine, for example with chrony");
             }
             if off > MIN_REPORTED_SKEW_MS {
@@ -61,6 +100,15 @@ impl Condition for ClocksAgree {
             messages.push(format!("off by {:.2} s at most", worst / 1000.0));
         }
         Ok(messages.join(", "))
+    }
+
+    fn warning(&self, context: &StepContext<'_>, observations: &Observations) -> Option<String> {
+        let common = self.find_common_clock(context, observations)?;
+        let direction = if common.offset_ms < 0.0 { "ahead of" } else { "behind" };
+        Some(format!(
+            "The clock of this machine is more than {} {direction} the hosts. The ages of backups may be wrong.",
+            self.within
+        ))
     }
 }
 
@@ -76,7 +124,7 @@ mod tests {
     #[test]
     fn a_clock_is_refused_only_beyond_the_measurement_error() {
         with_context(|context| {
-            let clock = ClocksAgree { of: vec!["etcd-1".to_owned()], within: default_max_skew() };
+            let clock = ClocksAgree { of: vec!["etcd-1".to_owned()], within: default_max_skew(), relative: false };
             let judge = |offset_ms, round_trip_ms| {
                 let observation = Observation::Host(HostResponse::Clock(ClockState { round_trip_ms, offset_ms }));
                 clock.evaluate_with(context, &[observation])

@@ -66,6 +66,10 @@ pub trait Condition: Send + Sync {
         observations: &Observations,
         earlier: Option<&Observations>,
     ) -> Verdict;
+    /// What the plan warns of although the condition holds.
+    fn warning(&self, _context: &StepContext<'_>, _observations: &Observations) -> Option<String> {
+        None
+    }
     /// Whether its failure is the reason for the plan's other refusals, which are then left out.
     fn causes_other_refusals(&self, _context: &StepContext<'_>, _observations: &Observations) -> bool {
         false

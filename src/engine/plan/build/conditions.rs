@@ -5,11 +5,12 @@ use serde_json::Value;
 use crate::engine::plan::bind::Scope;
 use crate::engine::plan::types::CheckedCondition;
 use crate::engine::registry::{build_condition, host_fields, is_acceptable};
-use crate::engine::runbook::embedded::is_part;
+use crate::engine::runbook::embedded::{is_built_in, is_part};
 use crate::engine::runbook::types::SingleKeyMap;
 use crate::op::{Observations, Query};
 use crate::step::Invocation;
 use crate::step::actions::messages;
+use crate::step::checks::clock;
 use crate::step::condition::Unmet;
 
 use super::Builder;
@@ -23,6 +24,7 @@ const HOST_CONDITIONS: [(&str, &str); 12] = [
     ("configurable", "of"),
     ("disk", "of"),
     ("listens", "on"),
+    ("members_listen", "found"),
     ("next_start", "on"),
     ("peers", "and"),
     ("quota", "of"),
@@ -116,7 +118,8 @@ impl Builder<'_> {
         let judge = |host: &Value| {
             let mut alone = failed.clone();
             alone.with[field] = if named.is_array() { Value::Array(vec![host.clone()]) } else { host.clone() };
-            let (host, alone) = (host.as_str()?, build_condition(&alone).ok()?);
+            // The result of an inspection names its host.
+            let (host, alone) = (host.get("host").unwrap_or(host).as_str()?, build_condition(&alone).ok()?);
             match self
                 .observations
                 .try_evaluate(|observations| alone.evaluate(&self.context(None, at), observations, None))?
@@ -156,9 +159,14 @@ impl Builder<'_> {
     }
 
     fn check_required_condition(&mut self, at: &str, keyed: &SingleKeyMap, scope: &Scope) -> Result<(), String> {
-        let named = self.eval_entry(keyed, scope)?;
+        let mut named = self.eval_entry(keyed, scope)?;
         if has_empty_host_lists(&named) {
             return Ok(());
+        }
+        // The clock of this machine must not prolong an outage. This also applies to the runbooks that a recovery includes.
+        if named.name == clock::KIND.name && is_built_in(self.request.name) && self.request.name.starts_with("recover-")
+        {
+            named.with["relative"] = Value::Bool(true);
         }
         let condition = build_condition(&named)?;
         let host = scope.root("host").and_then(|host| host.get("name")?.as_str());
@@ -182,6 +190,9 @@ impl Builder<'_> {
         };
         let (saw, hint) = match verdict {
             Ok(saw) => {
+                if let Some(warning) = condition.warning(&context, self.observations) {
+                    self.warn_once(warning);
+                }
                 let found =
                     CheckedCondition { condition: named, text, saw: self.replace_member_ids(&saw), accepted: false };
                 // A requirement that an include repeats is shown once.
