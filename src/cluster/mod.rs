@@ -6,6 +6,7 @@ pub mod doubt;
 pub mod host;
 pub mod inventory;
 pub mod member;
+pub mod member_hosts;
 pub mod member_lookup;
 pub mod metrics;
 pub mod model;

@@ -166,6 +166,9 @@ pub struct MemberState {
     /// The member is unreachable from this machine, but is probably running. See `observe::reach`.
     #[serde(skip)]
     pub is_out_of_reach: bool,
+    /// The other host whose client URL etcd lists for this member. `member` then has the name and URL of its own host.
+    #[serde(skip)]
+    pub listed_as: Option<String>,
 }
 
 /// A member's own member list (IDs, peer URLs, learners) compared with that of the others.

@@ -3,4 +3,5 @@
 pub mod misplaced;
 pub mod service;
 pub mod settings;
+pub mod sightings;
 pub mod systemd;

@@ -39,10 +39,12 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use crate::base::duration::Span;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
+use crate::cluster::member_hosts::MemberHosts;
 use crate::cluster::metrics::Metrics;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::Links;
 use crate::host::service::ServiceState;
+use crate::host::sightings;
 use crate::op::host::{HostOp, PodState, RecentLog};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::v2::V2Content;
@@ -148,6 +150,17 @@ impl Evidence {
         self.pods.get(state.host.as_ref()?)
     }
 
+    /// The hosts of the last known members.
+    fn locate_last_known<'c>(&self, cluster: &'c ClusterConfig) -> MemberHosts<'c> {
+        let services = self.services.iter().filter_map(|(host, service)| Some((host, service.as_ref().ok()?)));
+        sightings::locate_members(cluster, &Vec::from_iter(&self.last_known_members), &self.observed, services)
+    }
+
+    pub fn last_known_member_on(&self, cluster: &ClusterConfig, host: &str) -> Option<&Member> {
+        let hosts = self.locate_last_known(cluster);
+        self.last_known_members.iter().find(|member| hosts.is_on(member, host))
+    }
+
     /// The unexplained losses since an earlier look.
     pub fn unexplained_losses(&self) -> impl Iterator<Item = &UnexplainedLoss> {
         self.state_before_loss.iter().flat_map(|record| &record.findings)
@@ -163,10 +176,8 @@ impl Evidence {
             return self.drop_spares(cluster);
         }
         self.last_known_members = members.to_vec();
-        let had_member = |host: &String| {
-            let mut hosts = members.iter().filter_map(|member| cluster.host_of_member(member));
-            hosts.any(|known| known.name == *host)
-        };
+        let hosts = self.locate_last_known(cluster);
+        let had_member = |host: &String| members.iter().any(|member| hosts.is_on(member, host));
         let is_shown = |state: &MemberState| {
             state.standing != MemberHealth::Unreachable || state.host.as_ref().is_none_or(had_member)
         };
@@ -198,10 +209,11 @@ impl Evidence {
     /// The observed state for display and monitoring. Rows without a member are filled in from the last known member
     /// list.
     pub fn with_last_known_members(&self, cluster: &ClusterConfig) -> Observed {
+        let hosts = self.locate_last_known(cluster);
         let mut observed = self.observed.clone();
         for state in observed.members.iter_mut().filter(|state| state.member.is_none()) {
             let matches_row = |member: &&Member| {
-                let on = cluster.host_of_member(member).map(|host| &host.name);
+                let on = hosts.host_of(member).map(|host| &host.name);
                 member.client_urls.contains(&state.endpoint) || on.is_some() && on == state.host.as_ref()
             };
             let mut known = self.last_known_members.iter().filter(matches_row);

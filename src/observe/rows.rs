@@ -2,6 +2,7 @@
 
 mod endpoint_row;
 mod evidence;
+mod identity;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +12,7 @@ use super::responses::EndpointResponses;
 use super::separate_clusters::SeparateCluster;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
+use crate::cluster::member_hosts::MemberHosts;
 use crate::cluster::observed::{Cause, MemberHealth, MemberListView, MemberState, Role};
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Fault;
@@ -44,6 +46,7 @@ pub fn is_not_ready(endpoint: &EndpointResponses) -> bool {
 /// Builds the member rows from the responses of all endpoints.
 struct RowBuilder<'a> {
     cluster: &'a ClusterConfig,
+    hosts: &'a MemberHosts<'a>,
     cluster_id: Option<Id>,
     member_list_known: bool,
     endpoints: &'a [EndpointResponses],
@@ -58,14 +61,19 @@ impl RowBuilder<'_> {
         let mut rows = Vec::new();
         let mut used = vec![false; self.endpoints.len()];
         for member in members {
-            let mut row = self.member_row(member, common, &mut used);
+            let impersonator = self.hosts.find_impersonator(member);
+            let corrected = impersonator.map(|host| identity::undo_impersonation(self.hosts, member, host, members));
+            let mut row = self.member_row(corrected.as_ref().unwrap_or(member), common, &mut used);
+            row.listed_as = impersonator.map(|host| host.name.clone());
             if let Some((index, found)) = self.separate.iter().find(|(_, found)| found.member == Some(member.id)) {
                 used[*index] = true;
                 mark_as_separate(&mut row, found);
             }
             rows.push(row);
         }
-        self.assign_hosts_by_endpoint(&mut rows);
+        if rows.iter().any(|row| row.listed_as.is_some()) {
+            rows.sort_by_key(|row| row.member.as_ref().map(|member| (!member.started(), member.name.clone())));
+        }
         for (index, endpoint) in self.endpoints.iter().enumerate().filter(|(index, _)| !used[*index]) {
             let twin = self.separate.get(&index).filter(|found| found.has_same_ids);
             rows.extend(match twin {
@@ -82,7 +90,7 @@ impl RowBuilder<'_> {
 
     /// Builds a member's row. Endpoints are matched by the member ID that they report, or else by URL.
     fn member_row(&self, member: &Member, common: &[Member], used: &mut [bool]) -> MemberState {
-        let host = self.cluster.host_of_member(member);
+        let host = self.hosts.host_of(member);
         let mut best: Option<&EndpointResponses> = None;
         let mut impostor = None;
         let others = self.endpoints.iter().enumerate();
@@ -155,30 +163,6 @@ impl RowBuilder<'_> {
         let errors = ours.filter_map(|status| status.errors.as_ref()).flatten();
         let all: BTreeSet<Alarm> = errors.filter_map(|error| Alarm::parse(error)).collect();
         all.into_iter().collect()
-    }
-
-    /// If a member's name and URLs match no host, assigns the host at whose endpoint the member responded.
-    fn assign_hosts_by_endpoint(&self, rows: &mut [MemberState]) {
-        // If the inventory has fewer hosts than members, an endpoint may be a load balancer that leads to several of them.
-        if self.cluster.hosts.len() < rows.len() {
-            return;
-        }
-        let taken: BTreeSet<String> = rows.iter().filter_map(|row| row.host.clone()).collect();
-        for row in rows.iter_mut().filter(|row| row.host.is_none()) {
-            let Some(member) = &row.member else { continue };
-            let own = |endpoint: &&EndpointResponses| {
-                let status = endpoint.status_ok();
-                status.is_some_and(|status| self.is_from(status, member))
-            };
-            let responding = self.endpoints.iter().filter(own);
-            let hosts = responding.filter_map(|endpoint| self.cluster.host_of_url(&endpoint.url));
-            let hosts: BTreeSet<&String> = hosts.map(|host| &host.name).collect();
-            if let [host] = Vec::from_iter(hosts).as_slice()
-                && !taken.contains(*host)
-            {
-                row.host = Some((*host).clone());
-            }
-        }
     }
 
     /// A row for an endpoint that is not a member, or has no known member.

@@ -16,6 +16,16 @@ impl World {
         });
     }
 
+    /// Stops etcd, and replaces its data directory with a copy of that on `from`.
+    pub fn clone_data(&self, host: &str, from: &str) {
+        let copy = self.touch(from, |state, place| state.data_dirs[state.current_data(place).unwrap()].clone());
+        self.stop_etcd(host);
+        self.touch(host, |state, place| {
+            let data = state.current_data(place).unwrap();
+            state.data_dirs[data] = copy;
+        });
+    }
+
     /// Drops the packets between the host and all other hosts. The bastion still reaches it.
     pub fn isolate_from_peers(&self, host: &str) {
         self.touch(host, |state, place| {

@@ -1,6 +1,6 @@
 //! Builds `Evidence` from the responses of a survey.
 
-use super::{RowBuilder, belongs_to_cluster, is_not_ready, is_stalled, most_reported_leader};
+use super::{RowBuilder, belongs_to_cluster, identity, is_not_ready, is_stalled, most_reported_leader};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{Authentication, Observed, PermanentKeys, Symptom};
@@ -36,16 +36,14 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         let list = own.find_map(|index| endpoints[index].member_list());
         members = list.map_or(members, <[_]>::to_vec);
     }
-    let builder = RowBuilder { cluster, cluster_id, member_list_known, endpoints: &endpoints, separate: &separate };
+    let hosts = &identity::locate_members(cluster, cluster_id, &members, &endpoints, &services);
+    let builder =
+        RowBuilder { cluster, hosts, cluster_id, member_list_known, endpoints: &endpoints, separate: &separate };
     let rows = builder.rows(&members);
     let urls = |is: fn(&EndpointResponses) -> bool| {
         let those = endpoints.iter().filter(|endpoint| is(endpoint));
         those.map(|endpoint| endpoint.url.clone()).collect()
     };
-    let mut v2 = Box::<V2Content>::default();
-    for listing in endpoints.iter().filter_map(|endpoint| endpoint.v2_keys.as_ref()?.as_ref().ok()) {
-        v2.add_listing(V2Kind::Key, listing);
-    }
     let counts = endpoints.iter().filter_map(|endpoint| Some((endpoint.url.clone(), endpoint.keys?)));
     Evidence {
         observed: Observed {
@@ -80,7 +78,7 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         read_denied: endpoints
             .iter()
             .any(|endpoint| matches!(&endpoint.read, Some(Err(error)) if error.fault == Fault::Auth)),
-        v2,
+        v2: collect_v2_keys(&endpoints),
         alarms: builder.alarms(),
         key_counts: counts.collect(),
         metrics: endpoints
@@ -94,6 +92,14 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         other_member_lists,
         ..Evidence::default()
     }
+}
+
+fn collect_v2_keys(endpoints: &[EndpointResponses]) -> Box<V2Content> {
+    let mut v2 = Box::<V2Content>::default();
+    for listing in endpoints.iter().filter_map(|endpoint| endpoint.v2_keys.as_ref()?.as_ref().ok()) {
+        v2.add_listing(V2Kind::Key, listing);
+    }
+    v2
 }
 
 /// From etcd 3.5, the status may require a login, which requires a leader. Only `/health` responds then.

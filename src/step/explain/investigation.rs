@@ -7,7 +7,8 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::host::service::ServiceState;
-use crate::host::service::signs::{HAS_LEADER, HOST, RAFT_STATE, READY, When, start};
+use crate::host::service::signs::{HAS_LEADER, HOST, RAFT_STATE, READY, When, replace, start};
+use crate::host::sightings::is_configured_as;
 use crate::op::host::search_log::{RECENT_SECONDS, RecentLine, RecentLog};
 use crate::op::{Observations, SearchLog};
 
@@ -102,6 +103,10 @@ impl<'a> Investigation<'a> {
     /// The cause, if it is known.
     pub fn cause(&self) -> Option<Explanation> {
         let service = self.subject.service?;
+        if let Some(copied) = self.explain_copied_data(service) {
+            return Some(copied);
+        }
+
         let on_host = explain(service, self.observed.is_new_on(self.subject.host))
             .or_else(|| explain_starting_container(service));
         let sign = find_known_sign(service).map(|(sign, _)| sign);
@@ -151,6 +156,19 @@ impl<'a> Investigation<'a> {
     pub(super) fn unresolved_lines(&self) -> impl Iterator<Item = &'a RecentLine> + use<'a> {
         let resolves = |line: &RecentLine| HAS_LEADER.iter().chain(&[READY]).any(|pattern| line.text.contains(pattern));
         self.lines_since_start(self.subject.log).rev().take_while(move |line| !resolves(line))
+    }
+
+    /// The data directory has the ID of a member that belongs on another host, as after the cloning of a machine.
+    fn explain_copied_data(&self, service: &ServiceState) -> Option<Explanation> {
+        let (own, found) = (self.subject.member?, service.ids?.member);
+        let original = self.others.iter().find(|other| other.member.is_some_and(|member| member.id == found))?;
+
+        // With the settings of that member, SSH leads to its host.
+        let is_copy = own.started() && own.id != found && !is_configured_as(service, original.member?);
+        is_copy.then(|| {
+            let text = format!("the data directory is a copy of the data of {} (member {found})", original.host);
+            Explanation { is_permanent: true, ..new_explanation(Reason::DataLost, text, replace()) }
+        })
     }
 
     /// A member cannot finish its start if it has committed more entries than the cluster has.

@@ -184,6 +184,7 @@ pub static FAULTS: &[Fault] = &[
     fault("data-moved-aside", |scene| scene.each(&[World::put_data_aside])),
     fault("wal-corrupt", |scene| scene.each(&[World::stop_etcd, World::damage_wal, World::start_etcd])).destructive(),
     fault("wal-deleted", |scene| scene.each(&[|world, host| world.delete_data_file(host, DataFile::Wal)])),
+    fault("cloned", |scene| scene.each(&[|world, host| world.clone_data(host, "etcd-1")])).destructive().only(not_all),
     fault("rolled-back", roll_back).destructive(),
     fault("diverged", |scene| scene.each(&[World::corrupt, |world, host| world.raise_alarm(host, "CORRUPT")]))
         .destructive()

@@ -9,6 +9,10 @@ use crate::findings::problem::{Code, Severity};
 use crate::step::explain::HOST;
 
 pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option<Fault> {
+    if let Some(other) = &state.listed_as {
+        return Some(describe_impersonation(other));
+    }
+
     // Only a response of the member itself shows how it can be reached.
     let member = state.member.as_ref().filter(|_| state.raft_term.is_some())?;
     let working_url = parse_url(&state.endpoint)?;
@@ -47,6 +51,21 @@ pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option
         hint: Hint::text(format!("On {HOST}, set ETCD_ADVERTISE_CLIENT_URLS=\"{right}\" or the equivalent flag."))
             .line(Hint::when("Then run", etcdops("restart").arg(HOST))),
     })
+}
+
+fn describe_impersonation(other: &str) -> Fault {
+    Fault {
+        reason: None,
+        severity: Severity::Warning,
+        code: Code::ClientUrlWrong,
+        state: "listed incorrectly",
+        text: format!("the member list has the client URL of {other} for it"),
+        detail: Some(format!("This happens if etcd starts on {other} with a copy of this member's data")),
+        hint: Hint::when(
+            "Once all members are healthy, publish its own name and URL again",
+            etcdops("restart").arg(HOST),
+        ),
+    }
 }
 
 /// The URL at which this machine reaches the member: that of the inventory, since the one that responded may be a load

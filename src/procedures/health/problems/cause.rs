@@ -2,7 +2,6 @@
 
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::member::Member;
 use crate::cluster::observed::MemberState;
 use crate::findings::Outcome;
 use crate::host::service::LinkFault;
@@ -19,9 +18,8 @@ pub(super) fn case<'a>(
     let own = state.host.as_deref()?;
     let party = |host: &'a str| {
         let party = MemberEvidence::from_observed(host, &evidence.observed);
-        let is_there = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == host);
         MemberEvidence {
-            member: party.member.or_else(|| evidence.last_known_members.iter().find(is_there)),
+            member: party.member.or_else(|| evidence.last_known_member_on(cluster, host)),
             service: evidence.services.get(host).and_then(|service| service.as_ref().ok()),
             log: evidence.logs.get(host),
             ..party

@@ -4,7 +4,6 @@ use super::host_or_name;
 use crate::base::hint::etcdops;
 use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::member::Member;
 use crate::cluster::observed::{MemberState, Symptom};
 use crate::findings::problem::{Code, Problem, critical};
 use crate::host::service::ServiceState;
@@ -55,8 +54,7 @@ fn old_and_new_url<'a>(
     state: &'a MemberState,
 ) -> Option<(&'a str, String)> {
     let host = state.host.as_ref()?;
-    let is_there = |member: &&Member| cluster.host_of_member(member).is_some_and(|home| home.name == *host);
-    let member = state.member.as_ref().or_else(|| evidence.last_known_members.iter().find(is_there));
+    let member = state.member.as_ref().or_else(|| evidence.last_known_member_on(cluster, host));
     let listed = &member?.peer_urls;
     let set = evidence.service_of(state).and_then(|service| service.setting("initial-advertise-peer-urls"));
     let now = set.map(str::to_owned).or_else(|| cluster.host(host)?.peer_url.clone())?;

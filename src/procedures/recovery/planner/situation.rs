@@ -6,8 +6,10 @@ use super::states::{Data, MemberCondition, Process, Reach, Role, Service, Situat
 use super::{BackupFound, Basis, Findings, Goal, HostFault, Impasse, Planner};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::{Id, Member};
+use crate::cluster::member_hosts::MemberHosts;
 use crate::cluster::observed::{MemberHealth, MemberState, Symptom};
 use crate::host::service::{Absence, ServiceState};
+use crate::host::sightings::locate_members;
 use crate::observe::losses::LossKind;
 use crate::observe::record::LastKnown;
 use crate::op::data_dir::{DataDirState, MemberRole};
@@ -34,7 +36,8 @@ impl Situation {
         let reading =
             Reading { cluster, found: findings, assessment, data_dirs: assessment.data_dirs(), goal, service, id };
         let listed = reading.members(backups.iter().find(|backup| !backup.v2 && backup.doubt.is_none()), record);
-        let mut members: Vec<MemberCondition> = listed.iter().map(|member| reading.state(member)).collect();
+        let hosts = locate_members(cluster, &Vec::from_iter(&listed), &findings.evidence.observed, &findings.services);
+        let mut members: Vec<MemberCondition> = listed.iter().map(|member| reading.state(member, &hosts)).collect();
         let (former, spares) = reading.other_hosts(&members);
         members.extend(former);
         for member in &mut members {
@@ -133,11 +136,11 @@ impl Reading<'_> {
         [on_disk, known, in_backup].into_iter().find(|members| !members.is_empty()).unwrap_or_default()
     }
 
-    fn state(&self, member: &Member) -> MemberCondition {
+    fn state(&self, member: &Member, hosts: &MemberHosts<'_>) -> MemberCondition {
         let observed = &self.found.evidence.observed;
         let by_id = observed.by_id(member.id);
         let host = by_id.and_then(|row| row.host.as_deref());
-        let host = host.or_else(|| Some(self.cluster.host_of_member(member)?.name.as_str()));
+        let host = host.or_else(|| Some(hosts.host_of(member)?.name.as_str()));
         let row = by_id.or_else(|| observed.on_host(host?));
         let role = match member {
             Member { learner: true, .. } => Role::Learner,

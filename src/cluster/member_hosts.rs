@@ -1,0 +1,210 @@
+//! Matches members to hosts. A member is on the host whose process or disk has its ID. Names and URLs come second,
+//! because faults change them: hosts get new addresses, and a copied data directory publishes another host's name.
+
+use std::collections::BTreeMap;
+
+use super::host::{ClusterConfig, Host, Shell};
+use super::inventory::address::{Address, parse_url};
+use super::member::{Id, Member};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IdSource {
+    /// etcd has reported the ID at the host's own client URL.
+    Process,
+    Disk,
+}
+
+/// A member ID that was found on a host.
+#[derive(Clone, Copy, Debug)]
+pub struct Sighting<'a> {
+    pub host: &'a str,
+    pub member: Id,
+    pub source: IdSource,
+}
+
+/// The host of each member.
+#[derive(Clone, Debug)]
+pub struct MemberHosts<'a> {
+    cluster: &'a ClusterConfig,
+    by_id: BTreeMap<Id, &'a Host>,
+}
+
+impl<'a> MemberHosts<'a> {
+    pub fn new(cluster: &'a ClusterConfig, members: &[&Member], sightings: &[Sighting<'_>]) -> Self {
+        let listed = members.iter().map(|member| (member.id, host_by_urls(cluster, member)));
+        let listed = listed.map(|(id, host)| (id, host.map(|host| host.name.as_str()))).collect();
+        let matching = Matching { listed, sightings };
+
+        let by_id = matching
+            .listed
+            .iter()
+            .filter_map(|&(member, listed)| Some((member, cluster.host(matching.find_host(member, listed)?)?)));
+        Self { cluster, by_id: by_id.collect() }
+    }
+
+    pub fn host_of(&self, member: &Member) -> Option<&'a Host> {
+        self.by_id.get(&member.id).copied().or_else(|| host_by_urls(self.cluster, member))
+    }
+
+    pub fn is_on(&self, member: &Member, host: &str) -> bool {
+        self.host_of(member).is_some_and(|own| own.name == host)
+    }
+
+    /// The other host whose client URL this member is listed with. An etcd that starts from a copy of a member's data
+    /// publishes its own name and client URL under that member's ID. They stay until the real member restarts.
+    pub fn find_impersonator(&self, member: &Member) -> Option<&'a Host> {
+        let (own, [url]) = (self.host_of(member)?, member.client_urls.as_slice()) else { return None };
+        let address = parse_url(url).filter(|address| !address.is_local())?;
+        if member.peer_urls.iter().filter_map(|url| parse_url(url)).any(|peer| peer.host == address.host) {
+            return None;
+        }
+
+        host_at(self.cluster, &address).filter(|host| host.name != own.name)
+    }
+}
+
+/// The only host that has this client URL. A URL that several hosts share belongs to a load balancer.
+pub fn host_at_client_url<'a>(cluster: &'a ClusterConfig, url: &str) -> Option<&'a Host> {
+    let is_url = |own: &String| own.trim_end_matches('/') == url.trim_end_matches('/');
+    find_only_host(cluster, |host| host.client_url.as_ref().is_some_and(is_url))
+}
+
+/// Only an operator changes the peer URL, whereas any process with the member's ID can publish a client URL. The client
+/// URL is more exact if both are on one machine, which may have several members.
+fn host_by_urls<'a>(cluster: &'a ClusterConfig, member: &Member) -> Option<&'a Host> {
+    let clients: Vec<Address> = member.client_urls.iter().filter_map(|url| parse_url(url)).collect();
+    let by_peer_url = member.peer_urls.iter().find_map(|url| {
+        let peer = parse_url(url).filter(|peer| !peer.is_local() && clients.iter().all(|at| at.host != peer.host))?;
+        cluster.host_of_url(url).or_else(|| host_at(cluster, &peer).filter(|_| member.started()))
+    });
+    by_peer_url.or_else(|| cluster.host_of_member(member))
+}
+
+/// The only host on the machine with this address.
+fn host_at<'a>(cluster: &'a ClusterConfig, address: &Address) -> Option<&'a Host> {
+    find_only_host(cluster, |host| is_at(host, &address.host) || has_client_url_at(host, address))
+}
+
+fn find_only_host(cluster: &ClusterConfig, is_wanted: impl Fn(&Host) -> bool) -> Option<&Host> {
+    let mut hosts = cluster.hosts.iter().filter(|host| is_wanted(host));
+    hosts.next().filter(|_| hosts.next().is_none())
+}
+
+fn is_at(host: &Host, machine: &str) -> bool {
+    host.name == machine
+        || host.is_pod_at(machine)
+        || matches!(&host.shell, Shell::Ssh { destination, .. } if destination == machine)
+}
+
+fn has_client_url_at(host: &Host, address: &Address) -> bool {
+    host.client_url.as_deref().and_then(parse_url).is_some_and(|own| own.host == address.host)
+}
+
+struct Matching<'a> {
+    /// Each member with the host that its URLs and name lead to.
+    listed: Vec<(Id, Option<&'a str>)>,
+    sightings: &'a [Sighting<'a>],
+}
+
+impl<'a> Matching<'a> {
+    fn find_host(&self, member: Id, listed: Option<&str>) -> Option<&'a str> {
+        if let Some(host) = self.find_only_sighting(member, IdSource::Process) {
+            return Some(host);
+        }
+
+        // A disk may have an old copy, so it does not overrule a listed host that is silent or empty.
+        let has_other_member = |host: &str| {
+            let mut found = self.sightings.iter().filter(|sighting| sighting.host == host);
+            found.any(|sighting| sighting.member != member && self.listed.iter().any(|(id, _)| *id == sighting.member))
+        };
+        self.find_only_sighting(member, IdSource::Disk).filter(|_| listed.is_none_or(has_other_member))
+    }
+
+    fn find_only_sighting(&self, member: Id, source: IdSource) -> Option<&'a str> {
+        let found = self.sightings.iter().filter(|sighting| sighting.member == member && sighting.source == source);
+        let mut hosts = found.map(|sighting| sighting.host).filter(|host| !self.is_copy(member, host));
+        let first = hosts.next()?;
+        hosts.all(|host| host == first).then_some(first)
+    }
+
+    /// Whether the host belongs to another member that was not found elsewhere, so that this ID has replaced its own.
+    fn is_copy(&self, member: Id, host: &str) -> bool {
+        let has_moved = |id: Id| self.sightings.iter().any(|sighting| sighting.member == id && sighting.host != host);
+        self.listed.iter().any(|&(id, listed)| id != member && listed == Some(host) && !has_moved(id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::IdSource::{Disk, Process};
+    use super::*;
+
+    fn cluster() -> ClusterConfig {
+        let host = |(name, number): (&str, u8)| Host {
+            client_url: Some(format!("http://10.0.0.{number}:2379")),
+            ..Host::named(name)
+        };
+        let hosts = [("a", 1), ("b", 2), ("c", 3), ("spare", 4)].map(host).to_vec();
+        ClusterConfig { hosts, ..ClusterConfig::default() }
+    }
+
+    fn member(id: u64, peer: &str, client: &str) -> Member {
+        Member {
+            id: Id(id),
+            name: "default".to_owned(),
+            peer_urls: vec![format!("http://{peer}:2380")],
+            client_urls: vec![format!("http://{client}:2379")],
+            learner: false,
+        }
+    }
+
+    fn members_at(addresses: [&str; 3]) -> Vec<Member> {
+        addresses.iter().zip(1..).map(|(at, id)| member(id, at, at)).collect()
+    }
+
+    /// The host of each member, or `-`.
+    fn place(members: &[Member], found: &[(&str, u64, IdSource)]) -> String {
+        let sightings: Vec<Sighting<'_>> =
+            found.iter().map(|&(host, id, source)| Sighting { host, member: Id(id), source }).collect();
+        let inventory = cluster();
+        let located = MemberHosts::new(&inventory, &Vec::from_iter(members), &sightings);
+        let hosts = members.iter().map(|member| located.host_of(member).map_or("-", |host| &host.name));
+        hosts.collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn members_follow_their_disks_to_new_addresses() {
+        let disks = [("a", 1, Disk), ("b", 2, Disk), ("c", 3, Disk)];
+        let gone = members_at(["10.9.0.1", "10.9.0.2", "10.9.0.3"]);
+        assert_eq!(place(&gone, &[]), "- - -");
+        assert_eq!(place(&gone, &disks), "a b c");
+        assert_eq!(place(&members_at(["10.0.0.2", "10.0.0.3", "10.0.0.1"]), &disks), "a b c");
+    }
+
+    #[test]
+    fn a_copy_does_not_move_its_member() {
+        let members = members_at(["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
+        for found in [("c", 2, Disk), ("c", 2, Process), ("spare", 2, Disk)] {
+            assert_eq!(place(&members, &[found]), "a b c", "{found:?}");
+        }
+
+        let gone = members_at(["10.9.0.1", "10.9.0.2", "10.9.0.3"]);
+        assert_eq!(place(&gone, &[("a", 1, Disk), ("b", 2, Disk), ("c", 2, Disk)]), "a - -");
+    }
+
+    #[test]
+    fn a_client_url_that_a_copy_has_published_is_ignored() {
+        let mut members = members_at(["10.0.0.1", "10.0.0.2", "10.0.0.3"]);
+        members[1] = member(2, "10.0.0.2", "10.0.0.3");
+        assert_eq!(place(&members, &[]), "a b c");
+        let inventory = cluster();
+        let hosts = MemberHosts::new(&inventory, &[], &[]);
+        let impersonators: Vec<_> =
+            members.iter().map(|member| Some(hosts.find_impersonator(member)?.name.as_str())).collect();
+        assert_eq!(impersonators, [None, Some("c"), None]);
+
+        // The peers have a network of their own.
+        members[1] = member(2, "10.9.0.2", "10.0.0.3");
+        assert_eq!(place(&members, &[("b", 2, Process), ("c", 2, Process), ("c", 2, Disk)]), "a b c");
+    }
+}
