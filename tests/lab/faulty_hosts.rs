@@ -73,6 +73,18 @@ fn without_enough_spare_hosts_the_operator_repairs_or_abandons() {
 }
 
 #[test]
+fn a_host_with_a_closed_peer_port_is_not_the_survivor() {
+    let (lab, keys) = with_keys(&["--spare", "2"]);
+    lab.cut("etcd-2", &["--port", "2380", "--one-way"]);
+    catalog::cause(&lab, &[ReadOnlyDisk, Stopped, Stopped]);
+
+    let menu = flat(&ends(&lab, &["recover", "--plan"], 0));
+    assert!(menu.contains("etcd cannot run on etcd-2") && !menu.contains("The checks refuse"), "{menu}");
+    ends(&lab, &FULL, 0);
+    assert_eq!(lab.keys_of_voters(&["etcd-3", "etcd-4", "etcd-5"]), keys);
+}
+
+#[test]
 fn repaired_hosts_are_started_instead_of_replaced() {
     let (lab, keys) = with_keys(&["--spare", "2"]);
     catalog::cause(&lab, &[Sound, ReadOnlyDisk, OwnedByRoot]);

@@ -33,6 +33,7 @@ mod hint_loops;
 mod hints;
 mod host_tools;
 mod init_outage;
+mod identity;
 mod init_routes;
 mod installers;
 mod keys;

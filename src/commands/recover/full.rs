@@ -81,8 +81,32 @@ fn add_alternative(restorer: &Restorer<'_>, survey: &Survey, refusal: Failure) -
     refusal.hint(lines.join("\n"))
 }
 
+/// Has the guards check the full recovery that the menu offers. Returns their refusal if it is the recommended one.
+pub(super) async fn check_offer(restorer: &Restorer<'_>, survey: &mut Survey) -> Option<Failure> {
+    let mut refusal = None;
+    // Each host that the guards refuse changes the offer.
+    while let Some(offer) = survey.planner(restorer).list_choices().full {
+        let abandons_more = offer.without != survey.goal.without && offer.dead == survey.goal.dead;
+        if !offer.sound && !abandons_more {
+            break;
+        }
+
+        restorer.context.ui.status(Some("Checking the full recovery"));
+        let refused_before = survey.found.refused_hosts.len();
+        let named = std::mem::replace(&mut survey.goal.without, offer.without);
+        refusal = Box::pin(check(restorer, survey)).await.err().filter(|_| offer.sound);
+        survey.goal.without = named;
+        restorer.context.ui.status(None);
+
+        if refusal.is_some() || survey.found.refused_hosts.len() == refused_before {
+            break;
+        }
+    }
+    refusal
+}
+
 /// Has the guards check the full recovery, and plans around the hosts that they refuse. Nothing is stored or changed.
-pub(super) async fn check(restorer: &Restorer<'_>, survey: &mut Survey) -> Result<(), Failure> {
+async fn check(restorer: &Restorer<'_>, survey: &mut Survey) -> Result<(), Failure> {
     let Restorer { context, options, settings, transport, .. } = *restorer;
     while let Some(sequence) = survey.planner(restorer).plan_full().ok().filter(|sequence| !sequence.is_empty()) {
         if !sequence.fence_first.is_empty() {

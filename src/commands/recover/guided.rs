@@ -87,13 +87,8 @@ async fn offer(
     is_down: bool,
     fallen: Option<RevisionDrop>,
 ) -> Result<Choices, Failure> {
-    let mut refusal = None;
     let lock = survey.refuse_unfinished_run(restorer).await.err();
-    if lock.is_none() && survey.planner(restorer).list_choices().full.is_some_and(|full| full.sound) {
-        restorer.context.ui.status(Some("Checking the recommended recovery"));
-        refusal = Box::pin(full::check(restorer, survey)).await.err();
-        restorer.context.ui.status(None);
-    }
+    let refusal = if lock.is_none() { full::check_offer(restorer, survey).await } else { None };
     let (context, cluster, found) = (restorer.context, &restorer.settings.cluster, &survey.found);
     let mut choices = survey.planner(restorer).list_choices();
     if let Some(refusal) = refusal {

@@ -10,8 +10,10 @@ mod conditions;
 mod deletions;
 mod facts;
 mod findings;
+mod peer_links;
 mod reach;
 mod requirements;
+mod restored_addresses;
 mod root_role;
 mod services;
 mod skipped;
@@ -78,6 +80,8 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
         builder.note_once(&format!("{host} has the data of another cluster, so it is skipped."));
     }
     builder.build();
+    builder.blame_blocked_links();
+    builder.check_restored_addresses();
     builder.request_service_states();
     let mut unusable_hosts = builder.check_reach();
     if unusable_hosts.is_empty() {

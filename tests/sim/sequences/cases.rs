@@ -130,6 +130,43 @@ fn a_host_that_a_guard_refuses_is_replaced() {
 }
 
 #[test]
+fn a_survivor_that_no_host_reaches_is_only_the_source() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[Write(5), On(vec![1], Stop), On(vec![2, 3], Wipe)]);
+        cluster.testbed.world.isolate_from_peers("etcd-1");
+        cluster.expect(0, "recover", 3, "restore the data of etcd-1 on etcd-2, etcd-3 and etcd-4");
+        cluster.expect(0, "recover --full", 0, "abandons and fences etcd-1");
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_wrong_clock_on_this_machine_is_only_a_warning() {
+    play(Setup::THREE, &[(-90_000, 2, "ahead of"), (28_800_000, 1, "behind")], |cluster, (skew, first, direction)| {
+        cluster.given(&[On((first..=3).collect(), Wipe)]);
+        for number in 1..=4 {
+            cluster.testbed.world.skew_clock(&format!("etcd-{number}"), skew);
+        }
+        cluster.expect(0, "recover", 3, "(recommended)");
+        cluster.expect(0, "recover --full", 0, &format!("{direction} the hosts"));
+        assert_eq!(cluster.testbed.truth().serving, [1, 2, 3].into());
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
+fn a_host_with_a_wrong_clock_is_found_although_this_machine_has_one_too() {
+    play(Setup::THREE, &[()], |cluster, ()| {
+        cluster.given(&[Write(5), On(vec![2, 3], Wipe)]);
+        for (host, skew) in [("etcd-1", 90_000), ("etcd-2", 3_600_000), ("etcd-3", 90_000), ("etcd-4", 90_000)] {
+            cluster.testbed.world.skew_clock(host, skew);
+        }
+        cluster.expect(0, "recover --full", 0, "abandons and fences etcd-2");
+        cluster.serves_all_but(3, &Writes::new());
+    });
+}
+
+#[test]
 fn an_abandoned_member_that_serves_leaves_after_its_successor_has_joined() {
     play(Setup { members: 1, ..Setup::THREE }, &[()], |cluster, ()| {
         cluster.expect(0, "recover --full --without etcd-9", 2, "not found in the inventory");

@@ -1,5 +1,16 @@
 //! A reason why etcd cannot run on a host, whatever data it has.
 
+/// A connection to a peer port that the checks of a plan have tested.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TestedLink {
+    pub from: String,
+    pub to: String,
+    /// `to` gets a new member, and `from` has one by then. Otherwise it is the reverse.
+    pub to_new: bool,
+    /// Why the connection has failed.
+    pub fault: Option<String>,
+}
+
 /// How a fault is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Basis {
@@ -32,5 +43,64 @@ impl HostFault {
 
     pub fn is_certain(&self) -> bool {
         self.basis >= Basis::StartCheck
+    }
+
+    /// The hosts without which all of these connections work.
+    pub fn from_links(links: &[TestedLink]) -> Vec<Self> {
+        let mut links = Vec::from_iter(links);
+        let mut faults = Vec::new();
+        while let Some((host, link)) = find_suspect(&links) {
+            let cure = format!("Allow connections from {} to the peer port of {}", link.from, link.to);
+            faults.push(Self::new(host, Basis::Guard, link.fault.clone().unwrap_or_default(), cure));
+            links.retain(|other| other.from != host && other.to != host);
+        }
+        faults
+    }
+}
+
+/// The host that best explains a failed connection, with that connection.
+fn find_suspect<'a>(links: &[&'a TestedLink]) -> Option<(&'a str, &'a TestedLink)> {
+    let failed = || links.iter().copied().filter(|link| link.fault.is_some());
+    let working = || links.iter().filter(|link| link.fault.is_none());
+
+    // Of two hosts that are cut off from each other, the new one is cheaper to leave out.
+    let closed_ports = failed().filter(|link| working().all(|other| other.to != link.to));
+    if let Some(link) = closed_ports.min_by_key(|link| !link.to_new) {
+        return Some((&link.to, link));
+    }
+    if let Some(link) = failed().find(|link| working().all(|other| other.from != link.from)) {
+        return Some((&link.from, link));
+    }
+
+    let link = failed().next()?;
+    Some((if link.to_new { &link.to } else { &link.from }, link))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The hosts to blame if `hosts` join in this order.
+    fn blame(hosts: &str, is_blocked: fn(char, char) -> bool) -> String {
+        let pairs = hosts.chars().flat_map(|from| hosts.chars().map(move |to| (from, to)));
+        let links = pairs.filter(|(from, to)| from != to).map(|(from, to)| TestedLink {
+            from: from.to_string(),
+            to: to.to_string(),
+            to_new: from < to,
+            fault: is_blocked(from, to).then(|| "timed out".to_owned()),
+        });
+        HostFault::from_links(&links.collect::<Vec<_>>()).into_iter().map(|fault| fault.host).collect()
+    }
+
+    #[test]
+    fn a_failed_connection_is_blamed_on_the_host_that_explains_it() {
+        assert_eq!(blame("abc", |_, _| false), "");
+        assert_eq!(blame("ab", |_, to| to == 'a'), "a");
+        assert_eq!(blame("ab", |_, _| true), "b");
+        assert_eq!(blame("abc", |from, to| from == 'a' || to == 'a'), "a");
+        assert_eq!(blame("abc", |from, _| from == 'a'), "a");
+        assert_eq!(blame("abc", |from, _| from == 'b'), "b");
+        assert_eq!(blame("abc", |from, to| from != 'b' && to != 'b'), "c");
+        assert_eq!(blame("abc", |_, to| to != 'c'), "ba");
     }
 }

@@ -24,7 +24,7 @@ mod unrelated;
 pub use self::backups::{BackupCandidate, BackupRevision, BackupStanding};
 pub use self::data_dirs::{Absent, ClusterDataDirs, DataDirs, Unfit, Unread};
 pub use self::history::History;
-pub use self::host_fault::{Basis, HostFault};
+pub use self::host_fault::{Basis, HostFault, TestedLink};
 pub use self::limit::{DataMark, LossLimit, UpTo, is_in_serving_cluster};
 pub use self::loss::{BackupGap, Loss, OtherLoss};
 pub use self::replay::{ReplayBase, Restorable};

@@ -199,9 +199,13 @@ impl Findings {
 
     /// Returns whether any of these hosts is new.
     pub fn add_refused_hosts(&mut self, faults: &[HostFault]) -> bool {
-        let is_new = faults.iter().any(|fault| self.refused_hosts.iter().all(|known| known.host != fault.host));
-        self.refused_hosts.extend_from_slice(faults);
-        is_new
+        let known = self.refused_hosts.len();
+        for fault in faults {
+            if self.refused_hosts.iter().all(|refused| refused.host != fault.host) {
+                self.refused_hosts.push(fault.clone());
+            }
+        }
+        self.refused_hosts.len() > known
     }
 
     pub(super) fn data_dir_on(&self, host: &str) -> Option<&DataDirState> {

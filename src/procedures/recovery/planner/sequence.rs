@@ -351,7 +351,7 @@ fn rebuild(situation: &Situation, method: Option<&Method>) -> Result<Sequence, I
         // Any group of hosts can be restored, so the largest is taken.
         let links =
             |host: &String| situation.members.iter().filter(|other| situation.are_linked(host, &other.name)).count();
-        hosts.sort_by_key(|host| std::cmp::Reverse(links(host)));
+        hosts.sort_by_key(|host| (situation.has_closed_port(host), std::cmp::Reverse(links(host))));
     }
     let (_, skipped) = situation.fill(&mut sequence.voters, situation.free_hosts(&hosts), sequence.size);
     sequence.close(situation, skipped);
