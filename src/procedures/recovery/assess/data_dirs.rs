@@ -193,8 +193,14 @@ impl<'a> DataDirs<'a> {
         chosen: &DataDirState,
         left_out: impl Fn(&&str) -> bool,
     ) -> Option<Vec<&'a str>> {
-        let hosts = self.voters_of(chosen).into_iter().filter(|host| !left_out(host));
-        enough(chosen, hosts.collect()).filter(|_| self.voters_lacking_commits(chosen).is_none())
+        let hosts: Vec<&str> = self.voters_of(chosen).into_iter().filter(|host| !left_out(host)).collect();
+
+        // A copy of a member's data directory adds no vote.
+        let members: BTreeSet<Id> = hosts.iter().filter_map(|host| self.on(host)?.member).collect();
+        if members.len() < model::quorum_size(chosen.voters.len()) {
+            return None;
+        }
+        enough(chosen, hosts).filter(|_| self.voters_lacking_commits(chosen).is_none())
     }
 
     /// Hosts whose voters lack committed entries, if they are enough to elect each other: then a start would lose what
