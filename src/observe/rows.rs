@@ -63,7 +63,7 @@ impl RowBuilder<'_> {
         for member in members {
             let impersonator = self.hosts.find_impersonator(member);
             let corrected = impersonator.map(|host| identity::undo_impersonation(self.hosts, member, host, members));
-            let mut row = self.member_row(corrected.as_ref().unwrap_or(member), common, &mut used);
+            let mut row = self.member_row(corrected.as_ref().unwrap_or(member), impersonator, common, &mut used);
             row.listed_as = impersonator.map(|host| host.name.clone());
             if let Some((index, found)) = self.separate.iter().find(|(_, found)| found.member == Some(member.id)) {
                 used[*index] = true;
@@ -89,7 +89,13 @@ impl RowBuilder<'_> {
     }
 
     /// Builds a member's row. Endpoints are matched by the member ID that they report, or else by URL.
-    fn member_row(&self, member: &Member, common: &[Member], used: &mut [bool]) -> MemberState {
+    fn member_row(
+        &self,
+        member: &Member,
+        impersonator: Option<&Host>,
+        common: &[Member],
+        used: &mut [bool],
+    ) -> MemberState {
         let host = self.hosts.host_of(member);
         let mut best: Option<&EndpointResponses> = None;
         let mut impostor = None;
@@ -98,6 +104,10 @@ impl RowBuilder<'_> {
             let status = endpoint.status_ok();
             let by_url = endpoint.expected_member == Some(member.id) || has_url(member, host, &endpoint.url);
             let by_id = status.is_some_and(|status| self.is_from(status, member));
+            // The response of a copy says nothing about the member's own host.
+            if impersonator.is_some_and(|other| other.client_url.as_ref() == Some(&endpoint.url)) {
+                continue;
+            }
             if !(by_id || by_url && status.is_none()) {
                 if by_url && !endpoint.configured {
                     impostor = Some(endpoint);

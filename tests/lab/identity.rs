@@ -15,7 +15,6 @@ fn a_cloned_data_directory_is_named_and_replaced() {
     let (lab, keys) = with_keys(&["--inventory", "smallest"]);
     lab.freeze("etcd-2");
     let archive = lab.exec("etcd-2", &format!("tar -C {MEMBER} -cz --exclude '*.tmp' . | base64"));
-    lab.thaw("etcd-2");
     let file = lab.dir().join("clone");
     std::fs::write(&file, archive).unwrap();
     lab.put(&file, "etcd-3", "/root/clone", "600");
@@ -23,6 +22,12 @@ fn a_cloned_data_directory_is_named_and_replaced() {
     let unpack = format!("rm -r {MEMBER}/*; base64 -d /root/clone | tar -C {MEMBER} -xz");
     lab.exec("etcd-3", &format!("systemctl stop etcd; {unpack}; systemctl start --no-block etcd"));
     wait_until("the clone has published its name", || count_members_named(&lab, "etcd-3") == 2);
+
+    // Two processes with one ID race until either crashes. A new term makes the leader forget what the clone has received.
+    lab.exec("etcd-3", "systemctl kill -s KILL etcd; systemctl stop etcd");
+    lab.exec("etcd-1", "systemctl kill -s KILL etcd; systemctl stop etcd; systemctl start --no-block etcd");
+    lab.thaw("etcd-2");
+    wait_until("the others have quorum", || lab.etcdctl_at(&THREE[..2], &["endpoint", "health"]).code == Some(0));
     wait_until("health names the clone", || {
         lab.advice().is_some_and(|advice| advice.text.contains("copy of the data of etcd-2"))
     });
