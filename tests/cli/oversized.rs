@@ -44,7 +44,12 @@ fn an_archive_of_many_data_directories_names_five() {
         archive.append_data(&mut header, format!("{number:05}/member/snap/db"), &[][..]).unwrap();
     }
     archive.into_inner().unwrap().flush().unwrap();
-    refused(&cli, &["backups", "add", "all.tar"], 3, "60000 data directories (00000/member/,");
+    refused(
+        &cli,
+        &["backups", "add", "all.tar"],
+        3,
+        "60000 data directories (00000/, 00001/, 00002/, 00003/, 00004/, …)",
+    );
 }
 
 #[test]

@@ -117,7 +117,9 @@ fn check_commands(version: &str, sample: &Sample, path: &str) {
 
     if !sample.has_v3_keys {
         expect_refusal(&cli, &["backups", "keys", path], 3, "it has no v3 keys");
-        expect_refusal(&cli, &["backups", "extract", path], 3, "intact, but has only v2 data");
+        for command in ["salvage", "extract"] {
+            expect_refusal(&cli, &["backups", command, path], 3, "intact, but has only v2 data");
+        }
         return;
     }
 
@@ -201,7 +203,7 @@ fn an_unknown_format_is_not_reported_as_damage() {
         ("./empty.db", "the empty database of `etcdctl backup`"),
         (without_database.as_str(), "before etcd 3.3"),
     ] {
-        for (command, code) in [("verify", 1), ("add", 3), ("keys", 3), ("extract", 3)] {
+        for (command, code) in [("verify", 1), ("add", 3), ("keys", 3), ("extract", 3), ("salvage", 3)] {
             let message = expect_refusal(&cli, &["backups", command, path], code, reason);
             assert!(!message.contains("failed verification") && !message.contains("backups salvage"), "{message}");
         }

@@ -68,8 +68,14 @@ impl BackupStore {
         if wanted.replay && wrecks.iter().all(|wreck| wreck.log.is_empty()) {
             made.salvaged.revisions.push((found.content.store_revision() + 1, None));
         }
-        if found.content.keys == 0 && !wanted.replay {
-            return Err(refused(what, tokio::task::block_in_place(|| self.explain_missing_keys(wanted))));
+        if found.content.readable_keys() == 0 && !wanted.replay {
+            if let Some(reason) = tokio::task::block_in_place(|| self.explain_missing_keys(wanted)) {
+                return Err(refused(what, reason));
+            }
+            if found.content.keys == 0 {
+                let places: Vec<&str> = wrecks.iter().map(|wreck| wreck.name.as_str()).collect();
+                return Err(refused(what, format!("no v3 key could be read on {}", places.join(", "))));
+            }
         }
         let mut manifest = Manifest {
             step: wanted.step.clone(),
@@ -88,18 +94,18 @@ impl BackupStore {
         opened.map_err(|error| unreadable(Path::new(&backup.path), error))
     }
 
-    /// Why there is nothing to salvage. The data may be intact, or have an unknown format.
-    fn explain_missing_keys(&self, wanted: &Salvage) -> String {
-        if let [DamagedData { host: None, data, .. }] = wanted.from.as_slice() {
-            match self.open_file(data) {
-                Ok(backup) => return format!("{data}: {}", describe_missing_v3_keys(&backup.manifest)),
-                Err(error) if error.fault == Fault::Unsupported => return format!("{data}: {}", error.message),
-                Err(_) => {}
-            }
-        }
+    /// Why a local path has no v3 keys, if the reason is not damage.
+    fn explain_missing_keys(&self, wanted: &Salvage) -> Option<String> {
+        let [DamagedData { host: None, data, .. }] = wanted.from.as_slice() else { return None };
 
-        let places: Vec<&str> = wanted.from.iter().map(|from| from.host.as_deref().unwrap_or(&from.data)).collect();
-        format!("no v3 key could be read on {}", places.join(", "))
+        let reason = match self.open_file(data) {
+            Ok(StoredBackup { manifest, .. }) if manifest.v2_data || manifest.omits_v3_data() => {
+                describe_missing_v3_keys(&manifest)
+            }
+            Err(error) if error.fault == Fault::Unsupported => error.message,
+            _ => return None,
+        };
+        Some(format!("{data}: {reason}"))
     }
 
     /// Damaged data on this machine, in any form that `backups add` accepts.

@@ -355,7 +355,7 @@ fn choose(names: &[(String, u64)]) -> Result<BackupInArchive, String> {
             return Err(format!(
                 "it holds {} data directories ({}): unpack it, and take one of them",
                 several.len(),
-                first_names(several.iter().map(String::as_str))
+                first_names(several.iter().map(|dir| dir.strip_suffix("member/").unwrap_or(dir)))
             ));
         }
     }

@@ -19,7 +19,7 @@ fn the_backup_among_the_files_of_an_archive_is_found() {
     let several = choose(&["a.db", "b.db"]).unwrap_err();
     assert!(several.contains("2 files (a.db, b.db)"), "{several}");
     let several = choose(&["a/member/snap/db", "b/member/snap/db"]).unwrap_err();
-    assert!(several.contains("2 data directories (a/member/, b/member/)"), "{several}");
+    assert!(several.contains("2 data directories (a/, b/)"), "{several}");
     assert_eq!(choose(&[]).unwrap_err(), "it holds no file");
 }
 
