@@ -35,8 +35,7 @@ fn peer_auto_tls_and_client_certificates_reach_a_spare_in_a_recovery() {
     reinstall(&lab, "etcd-3", PackageState::Running);
 
     lab.kill("etcd-2");
-    lab.etcdops(&["recover", "--full", "--dead", "etcd-2", "--yes"])
-        .good();
+    lab.etcdops(&["recover", "--full", "--dead", "etcd-2", "--yes"]).good();
     assert!(lab.keys_of_voters(&["etcd-1", "etcd-3"]).contains("kept"));
     let settings = lab.exec("etcd-3", "cat /etc/default/etcd");
     assert!(settings.contains("ETCD_PEER_AUTO_TLS=") && !settings.contains("ETCD_PEER_CERT_FILE"), "{settings}");

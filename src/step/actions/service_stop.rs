@@ -257,7 +257,8 @@ mod tests {
 
     #[test]
     fn a_running_etcd_leads_to_the_advice_to_freeze() {
-        let in_state = |active: &str| ServiceState { exists: true, active: active.to_owned(), ..ServiceState::default() };
+        let in_state =
+            |active: &str| ServiceState { exists: true, active: active.to_owned(), ..ServiceState::default() };
 
         assert!(super::explain_if_not_stopped(&in_state("active")).unwrap().contains("set `freeze`"));
         assert!(!super::explain_if_not_stopped(&in_state("deactivating")).unwrap().contains("freeze"));

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Id;
 use crate::host::service::ServiceState;
-use crate::op::data_dir::DataDirState;
 use crate::host::settings::called::FOR_PEERS;
+use crate::op::data_dir::DataDirState;
 use crate::op::{self, Observations};
 use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
 
