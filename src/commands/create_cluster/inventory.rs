@@ -79,7 +79,7 @@ fn draft_inventory(args: &CreateClusterArgs, directory: &Path) -> Result<Cluster
     if args.tls {
         let path = |file: &str| Some(directory.join("pki").join(&draft.name).join(file));
         draft.tls =
-            TlsFiles { ca: path("ca.crt"), cert: path("client.crt"), key: path("client.key"), server_name: None };
+            TlsFiles { ca: path("ca.crt"), cert: path("client.crt"), key: path("client.key"), ..TlsFiles::default() };
     }
     Ok(draft)
 }

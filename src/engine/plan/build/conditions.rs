@@ -18,7 +18,7 @@ use crate::engine::plan::request::{FailedCheck, Refusal, RefusalDetail};
 use crate::procedures::recovery::assess::{Basis, HostFault};
 
 /// The conditions that check whether a host can run etcd, each with the parameter that names the hosts.
-const HOST_CONDITIONS: [(&str, &str); 12] = [
+const HOST_CONDITIONS: &[(&str, &str)] = &[
     ("certificates", "of"),
     ("clock", "of"),
     ("configurable", "of"),

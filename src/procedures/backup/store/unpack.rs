@@ -336,9 +336,9 @@ fn root_of(name: &str) -> Option<&str> {
 /// The paths of the `member` directories. Under another name, or at the top level, one needs a database and a WAL.
 fn list_member_dirs(names: &[(String, u64)]) -> BTreeSet<String> {
     let names = || names.iter().map(|(name, _)| name.as_str());
-    let named: BTreeSet<String> = names().filter_map(root_of).map(|root| format!("{root}member/")).collect();
-    if !named.is_empty() {
-        return named;
+    let member_dirs: BTreeSet<String> = names().filter_map(root_of).map(|root| format!("{root}member/")).collect();
+    if !member_dirs.is_empty() {
+        return member_dirs;
     }
 
     let with_wal: BTreeSet<&str> = names().filter_map(|name| Some(name.rsplit_once("wal/")?.0)).collect();
