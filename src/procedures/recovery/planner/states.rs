@@ -186,7 +186,7 @@ impl Situation {
             member.can_survive() && !self.is_blocked(&member.name) && !lacks_space
         };
         let usable = self.members.iter().filter(is_usable).filter(|_| self.can_force && self.can_start);
-        usable.min_by_key(|member| (self.has_closed_port(&member.name), member.data == Data::Stale))
+        usable.min_by_key(|member| (member.data == Data::Stale, self.has_closed_port(&member.name)))
     }
 
     /// Whether the peer port of this host explains all blocked connections.
