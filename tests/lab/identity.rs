@@ -32,7 +32,8 @@ fn a_cloned_data_directory_is_named_and_replaced() {
         lab.advice().is_some_and(|advice| advice.text.contains("copy of the data of etcd-2"))
     });
 
-    ends(&lab, &["replace-member", "etcd-3", "--yes"], 0);
+    let replaced = flat(&ends(&lab, &["replace-member", "etcd-3", "--yes"], 0));
+    assert!(!replaced.contains("etcdops start"), "{replaced}");
     assert_eq!(lab.keys_of_voters(&THREE), keys);
     assert_eq!(lab.problem_codes(), ["client-url-wrong"]);
 
