@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 36] = [
+const LAYERS: [&str; 37] = [
     "base",
     "cluster",
     "findings",
@@ -15,6 +15,7 @@ const LAYERS: [&str; 36] = [
     "host/settings",
     "host/service",
     "host/misplaced",
+    "host/sightings",
     "op",
     "transport",
     "observe",

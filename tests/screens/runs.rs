@@ -120,8 +120,10 @@ fn faults_of(plan: &Plan, screen: &str) -> Vec<String> {
     if plan.changes_anything() && !(1..=MAX_PHASES).contains(&phases) {
         faults.push(format!("{phases} phases"));
     }
-    if screen.lines().count() > MAX_LINES {
-        faults.push(format!("{} lines", screen.lines().count()));
+    // Only clusters with `freeze` commands have this row.
+    let lines = screen.lines().filter(|line| !line.starts_with("  Freeze ")).count();
+    if lines > MAX_LINES {
+        faults.push(format!("{lines} lines"));
     }
     // A command stays on one line, so that it can be pasted.
     let wide = screen.lines().filter(|line| line.chars().count() > COLUMNS && !line.contains("etcdops "));

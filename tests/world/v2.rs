@@ -45,6 +45,7 @@ impl State {
         let mut report = V2Report::default();
         if self.v2_data {
             let keys = KEYS.len() as u64;
+            report.content.served.insert(V2Name::new(V2Kind::Key, DIRECTORY));
             report.by_top_level.insert(V2Name::new(V2Kind::Key, DIRECTORY), KeyCounts { keys, hidden: 1, expiring: 0 });
             if self.v2.is_copied {
                 report.equal = keys;

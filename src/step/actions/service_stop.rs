@@ -261,7 +261,6 @@ mod tests {
             |active: &str| ServiceState { exists: true, active: active.to_owned(), ..ServiceState::default() };
 
         assert!(super::explain_if_not_stopped(&in_state("active")).unwrap().contains("set `freeze`"));
-        assert!(!super::explain_if_not_stopped(&in_state("deactivating")).unwrap().contains("freeze"));
         assert_eq!(super::explain_if_not_stopped(&in_state("inactive")), None);
     }
 

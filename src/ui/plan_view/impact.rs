@@ -71,8 +71,11 @@ fn describe_freeze(plan: &Plan, open: &[PendingStep<'_>]) -> Option<String> {
         "then left as it was found"
     };
 
-    let names: Vec<String> = frozen.iter().map(|host| escape_line(&host.name)).collect();
-    Some(format!("configuration management on {}, {afterwards}", and_list(&names)))
+    let hosts = match frozen.as_slice() {
+        [host] => escape_line(&host.name),
+        several => format!("{} hosts", several.len()),
+    };
+    Some(format!("configuration management on {hosts}, {afterwards}"))
 }
 
 /// `step 2`, `steps 2 and 4`.
