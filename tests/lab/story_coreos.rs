@@ -20,9 +20,10 @@ fn a_cluster_is_resized_repaired_and_recovered() {
 }
 
 fn shrink_and_grow(context: &StepContext) {
-    context.etcdops(&["remove-member", "etcd-3", "--yes"]).good();
+    let name = context.layout.members[2].name.as_str();
+    context.etcdops(&["remove-member", name, "--yes"]).good();
     assert_eq!(context.lab.etcdctl_on("etcd-1", &["member", "list"]).good().lines().count(), 2);
 
-    context.etcdops(&["add-member", "etcd-3", "--yes"]).good();
+    context.etcdops(&["add-member", name, "--yes"]).good();
     context.verify().unwrap();
 }
