@@ -37,7 +37,7 @@ fn a_cloned_data_directory_is_named_and_replaced() {
     assert_eq!(lab.keys_of_voters(&THREE), keys);
     assert_eq!(lab.problem_codes(), ["client-url-wrong"]);
 
-    lab.follow_hints();
+    ends(&lab, &["restart", "etcd-2", "--yes"], 0);
     assert_eq!(THREE.map(|name| count_members_named(&lab, name)), [1, 1, 1]);
     assert_eq!(lab.keys_of_voters(&THREE), keys);
 }
