@@ -31,7 +31,7 @@ pub struct MemberHosts<'a> {
 
 impl<'a> MemberHosts<'a> {
     pub fn new(cluster: &'a ClusterConfig, members: &[&Member], sightings: &[Sighting<'_>]) -> Self {
-        let listed = members.iter().map(|member| (member.id, host_by_urls(cluster, member)));
+        let listed = members.iter().map(|member| (member.id, cluster.host_of_member(member)));
         let listed = listed.map(|(id, host)| (id, host.map(|host| host.name.as_str()))).collect();
         let matching = Matching { listed, sightings };
 
@@ -43,7 +43,7 @@ impl<'a> MemberHosts<'a> {
     }
 
     pub fn host_of(&self, member: &Member) -> Option<&'a Host> {
-        self.by_id.get(&member.id).copied().or_else(|| host_by_urls(self.cluster, member))
+        self.by_id.get(&member.id).copied().or_else(|| self.cluster.host_of_member(member))
     }
 
     pub fn is_on(&self, member: &Member, host: &str) -> bool {
@@ -69,15 +69,37 @@ pub fn host_at_client_url<'a>(cluster: &'a ClusterConfig, url: &str) -> Option<&
     find_only_host(cluster, |host| host.client_url.as_ref().is_some_and(is_url))
 }
 
+impl ClusterConfig {
+    /// The host that a member's URLs and name lead to. Use [`MemberHosts`] if processes or disks have been inspected.
+    pub fn host_of_member(&self, member: &Member) -> Option<&Host> {
+        host_by_peer_url(self, member)
+            .or_else(|| list_urls(member).find_map(|url| self.host_of_url(url)))
+            .or_else(|| self.host(&member.name))
+            .or_else(|| host_by_machine(self, member))
+    }
+}
+
+fn list_urls(member: &Member) -> impl Iterator<Item = &String> {
+    member.client_urls.iter().chain(&member.peer_urls)
+}
+
 /// Only an operator changes the peer URL, whereas any process with the member's ID can publish a client URL. The client
 /// URL is more exact if both are on one machine, which may have several members.
-fn host_by_urls<'a>(cluster: &'a ClusterConfig, member: &Member) -> Option<&'a Host> {
+fn host_by_peer_url<'a>(cluster: &'a ClusterConfig, member: &Member) -> Option<&'a Host> {
     let clients: Vec<Address> = member.client_urls.iter().filter_map(|url| parse_url(url)).collect();
-    let by_peer_url = member.peer_urls.iter().find_map(|url| {
+    member.peer_urls.iter().find_map(|url| {
         let peer = parse_url(url).filter(|peer| !peer.is_local() && clients.iter().all(|at| at.host != peer.host))?;
         cluster.host_of_url(url).or_else(|| host_at(cluster, &peer).filter(|_| member.started()))
-    });
-    by_peer_url.or_else(|| cluster.host_of_member(member))
+    })
+}
+
+/// The only host on a machine that the member's URLs name. An unstarted member has only a peer URL, whose address is
+/// also compared with the hosts' client URLs.
+fn host_by_machine<'a>(cluster: &'a ClusterConfig, member: &Member) -> Option<&'a Host> {
+    let addresses: Vec<Address> = list_urls(member).filter_map(|url| parse_url(url)).collect();
+    find_only_host(cluster, |host| {
+        addresses.iter().any(|at| is_at(host, &at.host) || !member.started() && has_client_url_at(host, at))
+    })
 }
 
 /// The only host on the machine with this address.
@@ -198,6 +220,7 @@ mod tests {
         members[1] = member(2, "10.0.0.2", "10.0.0.3");
         assert_eq!(place(&members, &[]), "a b c");
         let inventory = cluster();
+        assert_eq!(inventory.host_of_member(&members[1]).unwrap().name, "b");
         let hosts = MemberHosts::new(&inventory, &[], &[]);
         let impersonators: Vec<_> =
             members.iter().map(|member| Some(hosts.find_impersonator(member)?.name.as_str())).collect();

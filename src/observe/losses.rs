@@ -7,6 +7,7 @@ use crate::base::clock::rfc3339;
 use crate::cluster::doubt::KnownLoss;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
+use crate::cluster::member_lookup;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 
 /// A cluster with fewer keys than this can become empty in normal operation.
@@ -153,7 +154,7 @@ impl CurrentState<'_> {
         if now.iter().copied().filter(is_voter).count() >= before.members.iter().filter(is_voter).count() {
             return Vec::new();
         }
-        let host_of = |member: &Member| self.cluster.host_of_member(member).map(|host| &host.name);
+        let host_of = |member: &Member| member_lookup::host_of(self.cluster, member, self.observed);
         let is_present = |old: &Member| {
             now.iter().any(|member| member.id == old.id || host_of(old).is_some() && host_of(old) == host_of(member))
         };
@@ -166,10 +167,9 @@ impl CurrentState<'_> {
     fn absent_hosts(&self, before: &LastKnown) -> Vec<String> {
         let serves = |state: &&MemberState| state.standing != MemberHealth::Unreachable && state.revision.is_some();
         let serving = self.observed.members.iter().filter(serves);
-        let serving: Vec<&String> = serving.filter_map(|state| state.host.as_ref()).collect();
-        let hosts = before.members.iter().filter_map(|member| self.cluster.host_of_member(member));
-        let hosts = hosts.map(|host| &host.name);
-        hosts.filter(|host| !serving.contains(host)).cloned().collect()
+        let serving: Vec<&str> = serving.filter_map(|state| state.host.as_deref()).collect();
+        let hosts = before.members.iter().filter_map(|old| member_lookup::host_of(self.cluster, old, self.observed));
+        hosts.filter(|host| !serving.contains(host)).map(str::to_owned).collect()
     }
 }
 

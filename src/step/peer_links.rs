@@ -7,7 +7,6 @@ use crate::base::humanize::and_list;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
-use crate::cluster::member_hosts::MemberHosts;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Observed};
 use crate::findings::{Gap, Outcome};
 use crate::host::service::{LinkFault, PeerLinkState, PeerReply, ServiceState};
@@ -30,8 +29,7 @@ pub fn responsive_members(observed: &Observed) -> impl Iterator<Item = &MemberSt
 
 /// The peer URLs to test from a host. A spare host has none.
 pub fn urls_to_test(cluster: &ClusterConfig, members: &[Member], host: &str) -> Vec<String> {
-    let hosts = MemberHosts::new(cluster, &[], &[]);
-    let is_here = |member: &Member| hosts.host_of(member).map(|own| own.name == host);
+    let is_here = |member: &Member| cluster.host_of_member(member).map(|own| own.name == host);
     if members.iter().all(|member| is_here(member) == Some(false)) {
         return Vec::new();
     }

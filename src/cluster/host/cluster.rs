@@ -5,10 +5,9 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::install::without_command;
-use super::{FreezeCommands, Host, Install, OffSite, Shell};
+use super::{FreezeCommands, Host, Install, OffSite};
 use crate::base::duration::Span;
 use crate::base::secret::Secret;
-use crate::cluster::inventory::address::parse_url;
 use crate::cluster::member::Member;
 use crate::cluster::model::quorum_size;
 use crate::cluster::statefulset::StatefulSet;
@@ -253,28 +252,6 @@ impl ClusterConfig {
     /// Whether the operator has configured this URL, and therefore expects it to be reachable.
     pub fn lists_url(&self, url: &str) -> bool {
         self.endpoints.iter().any(|endpoint| endpoint == url) || self.host_of_url(url).is_some()
-    }
-
-    /// The host that runs this member: by client or peer URL, by name, by the name in a URL. An unstarted member has only a peer
-    /// URL, whose address is also compared with that of the hosts' client URLs.
-    pub fn host_of_member(&self, member: &Member) -> Option<&Host> {
-        let urls = || member.client_urls.iter().chain(&member.peer_urls);
-        urls()
-            .find_map(|url| self.host_of_url(url))
-            .or_else(|| self.hosts.iter().find(|host| host.name == member.name))
-            .or_else(|| {
-                let machines: Vec<String> = urls().filter_map(|url| Some(parse_url(url)?.host)).collect();
-                let named = |host: &&Host| {
-                    let client = host.client_url.as_deref().and_then(parse_url);
-                    machines.contains(&host.name)
-                        || machines.iter().any(|machine| host.is_pod_at(machine))
-                        || client.is_some_and(|client| !member.started() && machines.contains(&client.host))
-                        || matches!(&host.shell, Shell::Ssh { destination, .. } if machines.contains(destination))
-                };
-                // Several members on one machine (a playground) cannot be distinguished by the machine's name.
-                let mut hosts = self.hosts.iter().filter(named);
-                hosts.next().filter(|_| hosts.next().is_none())
-            })
     }
 
     /// Whether the voters on these hosts alone are a quorum.

@@ -59,7 +59,8 @@ fn surviving_hosts(
             .cause("the survivor has data of the v2 API, which a snapshot does not contain. To discard that data, add --accept v2_data")
             .hint("to keep it, omit --then-restore: etcdops recover --from-survivor"));
     }
-    let members = data_dir.map(|data_dir| data_dir.members.as_slice()).unwrap_or_default();
-    let hosts = members.iter().filter_map(|member| restorer.settings.cluster.host_of_member(member));
-    Ok(hosts.map(|host| host.name.clone()).collect())
+
+    let Some(data_dir) = data_dir else { return Ok(Vec::new()) };
+    let hosts = assessment.data_dirs().member_hosts(data_dir, &restorer.settings.cluster);
+    Ok(hosts.into_iter().map(str::to_owned).collect())
 }

@@ -9,7 +9,7 @@ use crate::base::expr::EngineValue;
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
-use crate::cluster::member_lookup::restored_hosts;
+use crate::cluster::member_lookup::{host_of, restored_hosts};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{LastKnownState, MemberState, Observed};
 use crate::cluster::url_policy::UrlPolicy;
@@ -204,7 +204,7 @@ impl ExpressionCache<'_> {
     /// The hosts of known members; if these are unknown, the hosts in `endpoints`, or else all.
     fn member_hosts(&self) -> Vec<Value> {
         let config = self.sources.config;
-        let host_names = self.known.members.iter().map(|member| Some(config.host_of_member(member)?.name.as_str()));
+        let host_names = self.known.members.iter().map(|member| host_of(config, member, self.sources.observed));
         let host_names: Option<Vec<&str>> = host_names.collect();
         let host_names = host_names.unwrap_or_default();
         let has_member = |host: &Host| host_names.contains(&host.name.as_str());

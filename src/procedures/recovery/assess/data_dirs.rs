@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::host::ClusterConfig;
-use crate::cluster::member::Id;
+use crate::cluster::member::{Id, Member};
+use crate::cluster::member_hosts::{IdSource, MemberHosts, Sighting};
 use crate::cluster::model;
 use crate::op::data_dir::{DataDirState, MemberRole};
 use crate::op::{CallError, QueryResult};
@@ -104,6 +105,23 @@ impl<'a> DataDirs<'a> {
     /// The hosts whose data directory matches `wanted`.
     pub fn hosts(&self, wanted: impl Fn(&str, &DataDirState) -> bool) -> Vec<&'a str> {
         self.read.iter().filter(|(host, data_dir)| wanted(host, data_dir)).map(|(host, _)| *host).collect()
+    }
+
+    /// The hosts of the members in `chosen`, in their order.
+    pub fn member_hosts<'c>(&self, chosen: &DataDirState, cluster: &'c ClusterConfig) -> Vec<&'c str> {
+        let hosts = self.locate_members(chosen, cluster);
+        chosen.members.iter().filter_map(|member| hosts.host_of(member)).map(|host| host.name.as_str()).collect()
+    }
+
+    /// Places the members in `chosen` by the IDs in the data directories of their cluster.
+    fn locate_members<'c>(&self, chosen: &DataDirState, cluster: &'c ClusterConfig) -> MemberHosts<'c> {
+        let of_cluster = self.read.iter().filter(|(_, data_dir)| data_dir.cluster == chosen.cluster);
+        let sightings: Vec<Sighting<'_>> = of_cluster
+            .filter_map(|&(host, data_dir)| Some(Sighting { host, member: data_dir.member?, source: IdSource::Disk }))
+            .collect();
+
+        let members: Vec<&Member> = chosen.members.iter().collect();
+        MemberHosts::new(cluster, &members, &sightings)
     }
 
     /// The hosts of the voters in `chosen`: by their own data directories, or else by the inventory.
@@ -311,8 +329,9 @@ impl<'a> DataDirs<'a> {
     /// The hosts of voters of `chosen` without any data: it is lost, or its disk is not mounted.
     pub fn hosts_without_data(&self, chosen: &DataDirState, cluster: &ClusterConfig) -> Vec<&'a str> {
         let voters = chosen.members.iter().filter(|member| chosen.voters.contains(&member.id) && member.started());
+        let located = self.locate_members(chosen, cluster);
         let hosts: Vec<&str> =
-            voters.filter_map(|member| cluster.host_of_member(member)).map(|host| host.name.as_str()).collect();
+            voters.filter_map(|member| located.host_of(member)).map(|host| host.name.as_str()).collect();
         self.hosts(|host, data_dir| !data_dir.has_data && hosts.contains(&host))
     }
 }
@@ -332,4 +351,32 @@ fn votes(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
 /// A voter of `chosen` that needs only a start.
 fn counts(data_dir: &DataDirState, chosen: &DataDirState) -> bool {
     data_dir.has_unit && votes(data_dir, chosen)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::host::Host;
+
+    #[test]
+    fn members_with_unknown_names_and_urls_are_found_by_their_disks() {
+        let member = |id: u64| Member {
+            id: Id(id),
+            name: format!("m{id}"),
+            peer_urls: vec![format!("http://10.9.0.{id}:2380")],
+            client_urls: vec![format!("http://10.9.0.{id}:2379")],
+            learner: false,
+        };
+        let data_dir = |cluster: u64, id: u64| DataDirState {
+            cluster: Some(Id(cluster)),
+            member: Some(Id(id)),
+            members: (1..=3).map(member).collect(),
+            ..DataDirState::default()
+        };
+        let cluster = ClusterConfig { hosts: ["a", "b", "c"].map(Host::named).to_vec(), ..ClusterConfig::default() };
+        let disks = [data_dir(9, 2), data_dir(9, 1), data_dir(7, 3)];
+
+        let found = DataDirs::of(["a", "b", "c"].into_iter().zip(disks.iter().map(Ok)));
+        assert_eq!(found.member_hosts(&disks[0], &cluster), ["b", "a"]);
+    }
 }

@@ -176,8 +176,7 @@ impl<'a> Rebuild<'a> {
         survivor: &'a HostRemains<'a>,
         data_dir: &'a DataDirState,
     ) -> Self {
-        let homes = data_dir.members.iter().filter_map(|member| context.cluster.host_of_member(member));
-        let homes: Vec<&str> = homes.map(|host| host.name.as_str()).collect();
+        let homes = assessment.data_dirs().member_hosts(data_dir, context.cluster);
         // On an empty host that carries no member there is nothing to keep from serving.
         let is_idle = |host: &HostRemains<'_>| {
             let carries = homes.contains(&host.name) || remains.model.on_host(host.name).is_some();
