@@ -302,7 +302,9 @@ impl Reading<'_> {
             }
             let is_known = data_dir.cluster.is_some() && data_dir.cluster == self.id
                 || self.found.placement.retired.contains_key(name);
-            let is_unused = is_separate_local_etcd(service, self.id) && has_no_client_data(data_dir);
+            // `data_dir` hides a blank database if the cluster had keys.
+            let as_read = self.found.data_dir_on(name);
+            let is_unused = is_separate_local_etcd(service, self.id) && as_read.is_some_and(has_no_client_data);
             if data_dir.has_data && is_known || self.assessment.is_superseded_on(name) {
                 let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
                 let (name, reach) = (name.clone(), Reach::Reachable);
