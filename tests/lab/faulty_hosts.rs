@@ -79,9 +79,19 @@ fn a_host_with_a_closed_peer_port_is_not_the_survivor() {
     catalog::cause(&lab, &[ReadOnlyDisk, Stopped, Stopped]);
 
     let menu = flat(&ends(&lab, &["recover", "--plan"], 0));
-    assert!(menu.contains("etcd cannot run on etcd-2") && !menu.contains("The checks refuse"), "{menu}");
+    assert!(menu.contains("etcd-2 fails a check") && !menu.contains("The checks refuse"), "{menu}");
     ends(&lab, &FULL, 0);
     assert_eq!(lab.keys_of_voters(&["etcd-3", "etcd-4", "etcd-5"]), keys);
+}
+
+#[test]
+fn a_spare_host_without_a_system_tool_is_not_used() {
+    let (lab, keys) = with_keys(&["--spare", "2"]);
+    lab.shadow_tool("etcd-4", "namei", "#!/bin/sh\nexit 1");
+    lab.kill("etcd-3");
+
+    ends(&lab, &[&FULL[..], &["--dead", "etcd-3"]].concat(), 0);
+    assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-2", "etcd-5"]), keys);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use crate::engine::plan::request::Refusal;
 use crate::host::service::ServiceState;
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS, Requirement, group_by_tool};
 use crate::op::Query;
+use crate::procedures::recovery::assess::{Basis, HostFault};
 use crate::step::Risk;
 
 impl Builder<'_> {
@@ -21,16 +22,20 @@ impl Builder<'_> {
         let groups = group_by_tool(found.filter(|(host, unmet)| self.depends_on(host, unmet.requirement)));
         let mut refusals = Vec::new();
         for (unmet, hosts) in groups {
-            let hosts = hosts.join(", ");
-            let reason = unmet.describe(&hosts);
-            if !self.accept_guard((HOST_TOOLS, HAS_TOOLS), &reason) {
-                let hint = format!("install {} on {hosts}, then run: etcdops config check", unmet.requirement.name);
-                refusals.push(Refusal {
-                    hint: Some(hint),
-                    accept: Some(HOST_TOOLS.to_owned()),
-                    ..Refusal::at("", reason)
-                });
+            let names = hosts.join(", ");
+            let reason = unmet.describe(&names);
+            if self.accept_guard((HOST_TOOLS, HAS_TOOLS), &reason) {
+                continue;
             }
+
+            let hint = format!("install {} on {names}, then run: etcdops config check", unmet.requirement.name);
+            let mut refusal =
+                Refusal { hint: Some(hint), accept: Some(HOST_TOOLS.to_owned()), ..Refusal::at("", reason) };
+            for host in &hosts {
+                let cure = format!("Install {} on {host}", unmet.requirement.name);
+                refusal.detail.unfit_hosts.push(HostFault::new(host, Basis::Guard, unmet.describe(host), cure));
+            }
+            refusals.push(refusal);
         }
         refusals
     }

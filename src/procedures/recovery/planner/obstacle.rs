@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Serialize, Serializer};
 
-use super::HostFault;
+use super::{Basis, HostFault};
 use crate::cluster::model;
 use crate::procedures::recovery::assess::text::{self, list};
 use crate::procedures::recovery::assess::{Shortfall, StartObstacle, SurvivorObstacle, Unread};
@@ -98,6 +98,7 @@ impl Obstacle {
             },
             Self::HostUnusable(Unread { host, .. }) => return format!("{host} cannot be managed"),
             Self::NoHostReachable => "no host is reachable",
+            Self::HostFault(fault) if fault.basis == Basis::Guard => return format!("{} fails a check", fault.host),
             Self::HostFault(fault) => return format!("etcd cannot run on {}", fault.host),
             Self::Serving => "the cluster is serving",
             Self::EmptyCluster(host) => return format!("{host} serves an empty cluster"),

@@ -18,7 +18,8 @@ impl HostFault {
         let Self { host, cause, .. } = self;
         match self.basis {
             Basis::Operator => format!("--without excludes {host}"),
-            Basis::StartCheck | Basis::Guard => format!("etcd cannot run on {host}: {cause}"),
+            Basis::StartCheck => format!("etcd cannot run on {host}: {cause}"),
+            Basis::Guard => format!("{host} fails a check: {cause}"),
             Basis::Log | Basis::FailedRun => format!("etcd has failed on {host}: {cause}"),
         }
     }
