@@ -120,8 +120,7 @@ fn faults_of(plan: &Plan, screen: &str) -> Vec<String> {
     if plan.changes_anything() && !(1..=MAX_PHASES).contains(&phases) {
         faults.push(format!("{phases} phases"));
     }
-    // Only clusters with `freeze` commands have this row.
-    let lines = screen.lines().filter(|line| !line.starts_with("  Freeze ")).count();
+    let lines = screen.lines().count();
     if lines > MAX_LINES {
         faults.push(format!("{lines} lines"));
     }

@@ -31,7 +31,7 @@ const OUTPUT: &[Output] = &[
         "The new member's `initial-cluster` after the removal. Empty if its host has no peer URL.",
     ),
     Output::text("why", "The reason for the order."),
-    Output::text("warning", "The reason again if the old member's data differs from the majority's, otherwise empty."),
+    Output::text("warning", "A warning if the old member's data differs from the majority's, otherwise empty."),
 ];
 
 /// The order, and its reason.
@@ -148,7 +148,10 @@ impl MemberOrder {
             None => self.order(&model)?,
         };
         let initial_cluster = self.initial_cluster(context, observed)?;
-        let warning = if outsider.is_some() { reason.as_str() } else { "" };
+        let warning = match outsider {
+            Some((old, _)) => format!("{} is removed first, so that its diverged data cannot be copied.", old.name),
+            None => String::new(),
+        };
         Ok(json!({ "add_first": add_first, "initial_cluster": initial_cluster, "why": reason, "warning": warning }))
     }
 }
