@@ -119,7 +119,7 @@ pub(super) fn member(
     let reason = explanation.as_ref().map(|reason| reason.reason);
     let code = code(member_state, reason);
     let hint = suggest_for_pod(cluster, member_state, explanation.as_ref())
-        .unwrap_or_else(|| remedy(evidence, member_state, explanation, (verdict, quorum)));
+        .unwrap_or_else(|| remedy(evidence, cluster, member_state, explanation, (verdict, quorum)));
     let hint = if verdict == ClusterVerdict::NoQuorum { no_quorum::without_quorum(&hint) } else { hint };
     let fault = Fault { severity, code, reason, state: state(code, member_state), text, detail, hint };
     Some(reach::add_peer_report(cluster, member_state, fault))
@@ -190,9 +190,15 @@ fn check_log_hint(state: &MemberState) -> Hint {
     }
 }
 
+fn suggest_longer_timeout(cluster: &ClusterConfig) -> Hint {
+    let seconds = cluster.call_timeout.0.as_secs().saturating_mul(2).max(60);
+    Hint::when("If the host is only slow", etcdops("health").arg("--timeout").arg(format!("{seconds}s")))
+}
+
 /// What to do, with `{host}`, `{member}` and `{endpoint}`.
 fn remedy(
     evidence: &Evidence,
+    cluster: &ClusterConfig,
     state: &MemberState,
     reason: Option<Explanation>,
     (verdict, quorum): (ClusterVerdict, Quorum),
@@ -234,7 +240,7 @@ fn remedy(
     let (start, replace) = (etcdops("start").arg(HOST), etcdops("replace-member").arg(MEMBER));
     let if_host_is_lost = |command| Hint::when("If the host is gone for good", command);
     if is_ssh_down(evidence, state) && matches!(cause, Some(CauseKind::Connect | CauseKind::Timeout)) {
-        let if_slow = Hint::when("If the host is only slow", etcdops("health").args(["--timeout", "60s"]));
+        let if_slow = suggest_longer_timeout(cluster);
         // A port that refuses connections belongs to a host that is on.
         if state.symptom() == Some(Symptom::ConnectionRefused) {
             return Hint::text("Restore SSH access to {host}, or start etcd from the console.").line(if_slow);
@@ -334,4 +340,19 @@ fn hint_if_running(evidence: &Evidence, state: &MemberState) -> Option<Hint> {
         etcdops("config check"),
     );
     Some(Hint::text(firewall).line(through_ssh))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::duration::Span;
+
+    #[test]
+    fn the_suggested_timeout_is_longer_than_the_current_one() {
+        for (seconds, suggested) in [(5, "--timeout 60s"), (90, "--timeout 180s")] {
+            let cluster = ClusterConfig { call_timeout: Span::seconds(seconds), ..ClusterConfig::default() };
+            let hint = suggest_longer_timeout(&cluster).to_string();
+            assert!(hint.ends_with(suggested), "{hint}");
+        }
+    }
 }
