@@ -26,7 +26,8 @@ impl Op for Freeze {
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
-        Some(vec![commands(prompt.host).ok()?.on.clone()])
+        let on = commands(prompt.host).ok()?.on.clone();
+        Some(vec!["# Skip this if configuration management is already paused.".to_owned(), on])
     }
 }
 

@@ -21,6 +21,7 @@ impl Op for Thaw {
     }
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
-        Some(vec![freeze::commands(prompt.host).ok()?.off.clone()])
+        let off = freeze::commands(prompt.host).ok()?.off.clone();
+        Some(vec!["# Skip this if configuration management was paused before you began.".to_owned(), off])
     }
 }
