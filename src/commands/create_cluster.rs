@@ -73,6 +73,10 @@ pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Fa
     }
     let transport = context.connect(&settings).await?;
     plan_and_run_on(context, &args.act, &settings, &transport, ("create-cluster", &parameters)).await?;
+
+    if let Some(key) = args.ca_key.as_ref().filter(|_| settings.cluster.tls.ca_key.is_none()) {
+        context.ui.hint(&format!("to issue certificates for later members, set `tls.ca_key: {key}` in the inventory"));
+    }
     Ok(Exit::Done)
 }
 
