@@ -279,7 +279,10 @@ fn what_goes_wrong_on_the_new_host_is_told_and_resumed() {
             "the bastion is cut off",
             |lab, host| lab.cut(host, &["--from", "bastion"]),
             |lab, host| lab.heal(host),
-            &["ssh: Connection timed out|ssh: connect to host", "hint: test the connections: etcdops config check"],
+            &[
+                "ssh: Connection timed out|ssh: connect to host",
+                "hint: test the connections: etcdops config check|hint: check the power and network of etcd-4",
+            ],
         ),
     ];
     let (mut old, mut new) = ("etcd-3", "etcd-4");
