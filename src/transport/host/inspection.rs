@@ -90,13 +90,17 @@ impl HostCall<'_> {
                 Some(op) => op.extend(inspect, self.left()),
                 None => inspect,
             };
+            let started = Instant::now();
             let frame = self.run_query(&inspect).await?;
             if !frame.is_yes("inspected") {
                 let reason = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
                 return Err(self.error(Fault::Missing, reason));
             }
             *lock(&self.state.binary_versions) = BinaryVersions::read(&frame);
-            let service = inspect::read(host, &frame);
+            let mut service = inspect::read(host, &frame);
+            if let Some(listener) = *lock(&self.state.abandoned_listener) {
+                listener.hide_from(&mut service, started);
+            }
             if let Some(op) = links.take() {
                 peer_links = op.parse_links(&frame, &service);
                 leftovers = op.leftovers.then(|| op::Leftovers::parse_from_inspection(&frame).map(Arc::new));

@@ -19,6 +19,7 @@ mod script;
 mod shell;
 mod ssh;
 mod sudo;
+mod test_listener;
 mod transfer;
 mod wire;
 
@@ -75,6 +76,7 @@ struct HostState {
     compresses_scripts: AtomicBool,
     transfer: transfer::TransferProfile,
     last_inspection: Mutex<Option<inspection::LastInspection>>,
+    abandoned_listener: PlainMutex<Option<test_listener::AbandonedListener>>,
     change_count: AtomicU64,
     has_read_certificates: AtomicBool,
     /// The versions of etcd's binaries, and the files that they were read from.
@@ -141,6 +143,7 @@ impl Hosts {
             HostOp::InspectForUpgrade(_) => request.inspect_for_upgrade().await.map(Into::into),
             HostOp::InspectWithLinks(op) => request.inspect_with_links(op).await.map(Into::into),
             HostOp::ReadConfig(_) => request.read_config().await.map(|config| HostResponse::Config(Box::new(config))),
+            HostOp::PeerListen(listen) => Box::pin(request.listen_on_peer_port(listen)).await,
             HostOp::Clock(_) => request.clock().await,
             HostOp::Certificates(_) => request.certificates().await,
             HostOp::ReadPart(op::ReadPart { path, offset, length }) => {
@@ -334,6 +337,7 @@ impl Hosts {
             response_count: AtomicU64::default(),
             idle: idle::Idle::default(),
             last_inspection: Mutex::default(),
+            abandoned_listener: PlainMutex::default(),
             change_count: AtomicU64::default(),
             has_read_certificates: AtomicBool::default(),
             binary_versions: PlainMutex::default(),

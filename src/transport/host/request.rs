@@ -59,7 +59,7 @@ impl HostCall<'_> {
         response
     }
 
-    async fn execute(
+    pub(super) async fn execute(
         &self,
         op: &HostOp,
         tag: Option<&Tag>,
