@@ -65,12 +65,27 @@ fn create_one_member(lab: &Lab) {
 fn replace_a_reinstalled_member(lab: &Lab) {
     reinstall(lab, "etcd-3", PackageState::Running);
     serves(lab);
+    refuse_to_overwrite_a_certificate(lab);
     lab.etcdops(&["replace-member", "etcd-3", "--yes"]).good();
 
     let key =
         lab.exec("etcd-3", "stat -c '%U %a' /etc/etcd/pki/server.key; grep -rl 'PRIVATE KEY' /var/lib/etcdops; true");
     assert_eq!(key, "etcd 600\n");
     lab.exec("etcd-3", "grep '^ETCD_CLIENT_CERT_AUTH=.*true' /etc/default/etcd");
+}
+
+/// The host has a self-signed certificate at the path that the members use.
+fn refuse_to_overwrite_a_certificate(lab: &Lab) {
+    let create = "openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=other -keyout server.key -out server.crt";
+    lab.exec("etcd-3", &format!("mkdir -p /etc/etcd/pki && cd /etc/etcd/pki && {create}"));
+    let hash_files = || lab.exec("etcd-3", "sha256sum /etc/etcd/pki/*");
+    let before = hash_files();
+
+    lab.etcdops(&["replace-member", "etcd-3", "--yes"]).shows(3, &["server.crt", "overwrites no certificate"]);
+    assert_eq!(hash_files(), before);
+    assert_eq!(lab.etcdctl_at(&["etcd-1"], &["member", "list"]).good().lines().count(), 3);
+
+    lab.exec("etcd-3", "rm -r /etc/etcd");
 }
 
 fn renew_with_the_created_ca(lab: &Lab) {
