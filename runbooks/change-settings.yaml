@@ -44,9 +44,12 @@ steps:
               - {id: await, include: parts/await-member, with: {host: "${{ host }}"}}
       - {id: result, do: {plan.result: {text: "Changed ${{ facts.change.names }}"}}}
       - id: disarm
-        # etcd 3.3 does not report its alarms.
-        when: facts.change.raises_quota and ('NOSPACE' in cluster.alarms or cluster.version is not none and cluster.version < '3.4')
-        do: {plan.next_step: {text: Disarm the NOSPACE alarm to allow writes, command: etcdops alarms disarm}}
+        when: facts.change.raises_quota
+        steps:
+          - id: if_raised
+            # etcd 3.3 does not report its alarms.
+            when: "'NOSPACE' in cluster.alarms or cluster.version is not none and cluster.version < '3.4'"
+            do: {plan.next_step: {text: Disarm the NOSPACE alarm to allow writes, command: etcdops alarms disarm}}
       - id: kubeadm
         when: facts.change.static_pods
         do:

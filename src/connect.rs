@@ -26,6 +26,7 @@ use crate::transport::host::Hosts;
 use crate::transport::host_access::HostAccess;
 use crate::transport::http::Http;
 use crate::transport::kubernetes::{Forwards, Pods};
+use crate::transport::rejection;
 use crate::transport::target::target_of;
 use crate::transport::tls::{Tls, TlsError};
 use crate::transport::trace::TracedRequest;
@@ -268,7 +269,8 @@ impl Transport for RealTransport {
             let mut response = match self.find_forwarded_target(&call.to).filter(|_| !call.to.is_change()) {
                 Some(forwarded) => Box::pin(self.query_through_forward(forwarded, call, &watch)).await,
                 None => self.carry_out(call, &watch).await,
-            };
+            }
+            .map_err(rejection::classify);
             let is_data = matches!(&call.to, CallTarget::Http(request) if request.kind == RequestKind::V2Data);
             if !is_data || response.is_err() {
                 scrub::redact_response(&mut response);

@@ -2,6 +2,7 @@
 //! them and run them without parsing text.
 
 mod command;
+mod parse;
 #[cfg(test)]
 mod tests;
 
@@ -11,6 +12,7 @@ use std::ops::Add;
 use serde::Serialize;
 
 pub use self::command::{Command, etcdops};
+pub use self::parse::SUBCOMMANDS;
 use super::quote::quote;
 
 /// Lines of advice, in the order in which to follow them.
@@ -96,17 +98,24 @@ impl Hint {
         self.lines.iter().flat_map(|line| line.mentions().chain(&line.step))
     }
 
+    /// The commands to run, without those that are only mentioned.
+    pub fn steps(&self) -> impl Iterator<Item = &Command> {
+        self.lines.iter().filter_map(|line| line.step.as_ref())
+    }
+
     /// The command of the first line, if that line is a command without a condition.
     pub fn first_step(&self) -> Option<&Command> {
         self.lines.first().filter(|line| line.prose.is_empty())?.step.as_ref()
     }
 
-    /// All commands with their conditions.
+    /// The commands with their conditions. Those that were found in text are left out, because their arguments are
+    /// not exact.
     pub fn suggestions(&self) -> Vec<Suggestion> {
         let mut all = Vec::new();
         for line in &self.lines {
-            all.extend(line.mentions().map(|command| Suggestion { argv: command.argv(), when: None, runnable: false }));
-            all.extend(line.step.iter().map(|command| Suggestion {
+            let mentions = line.mentions().filter(|command| command.is_exact());
+            all.extend(mentions.map(|command| Suggestion { argv: command.argv(), when: None, runnable: false }));
+            all.extend(line.step.iter().filter(|command| command.is_exact()).map(|command| Suggestion {
                 argv: command.argv(),
                 when: (!line.prose.is_empty()).then(|| line.prose_text()),
                 runnable: command.is_complete(),
@@ -200,6 +209,12 @@ impl From<Command> for Hint {
 
 impl From<&str> for Hint {
     fn from(text: &str) -> Self {
+        Self::text(text)
+    }
+}
+
+impl From<&String> for Hint {
+    fn from(text: &String) -> Self {
         Self::text(text)
     }
 }

@@ -141,7 +141,7 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
         Ok(cli) => cli,
         Err(rejected) => return handle_rejected(&argv, rejected, for_monitoring),
     };
-    let context = Context::new(GlobalOptions { subcommands: list_subcommands(), ..cli.global });
+    let context = Context::new(cli.global);
     if let Some(failure) = unsupported_format(context.ui.options.format, cli.command.as_ref()) {
         failure.show(&context.ui);
         return Exit::Usage;
@@ -177,10 +177,6 @@ fn unsupported_format(format: Format, command: Option<&CliCommand>) -> Option<Fa
         }
         _ => None,
     }
-}
-
-fn list_subcommands() -> Vec<String> {
-    command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
 }
 
 /// Runs the command, or shows the cluster's status if there is none.

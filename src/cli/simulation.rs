@@ -3,8 +3,7 @@
 use std::ffi::OsString;
 use std::sync::Arc;
 
-use super::{Cli, Rejected, dispatch, list_subcommands, parse};
-use crate::session::settings::GlobalOptions;
+use super::{Cli, Rejected, dispatch, parse};
 use crate::session::{Context, Exit, Failure};
 use crate::transport::Transport;
 use crate::ui::screen::Screen;
@@ -26,7 +25,6 @@ pub async fn simulate(argv: &[String], cluster: Arc<dyn Transport>) -> Simulated
     let (ui, output) = Ui::captured(manner, Screen::plain(80));
     let result = match parsed {
         Ok(Cli { global, command: Some(command) }) => {
-            let global = GlobalOptions { subcommands: list_subcommands(), ..global };
             let context =
                 Context { ui: Arc::clone(&ui), global, simulation: Some(cluster), skips_password: false, fleet: None };
             Box::pin(dispatch(&context, &command)).await

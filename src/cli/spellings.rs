@@ -330,7 +330,7 @@ mod tests {
         ] {
             let Err(Rejected::Spelling(failure)) = parse(&mut split_argv(typed)) else { panic!("{typed}") };
             assert!(!format!("{failure:?}").contains("hunter2"), "{failure:?}");
-            assert!(failure.hint.as_ref().unwrap().contains(hint), "{typed}: {failure:?}");
+            assert!(failure.hint_text().unwrap().contains(hint), "{typed}: {failure:?}");
         }
     }
 

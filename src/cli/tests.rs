@@ -1,5 +1,6 @@
 //! Checks the definition of the command line.
 
+use crate::base::hint::SUBCOMMANDS;
 use crate::session::runs::locking_commands;
 use crate::ui::cluster_flags::ClusterFlags;
 
@@ -33,13 +34,21 @@ fn commands_that_another_run_blocks_are_known() {
     assert_eq!(found, known);
 }
 
+#[test]
+fn hints_recognize_every_subcommand() {
+    let command = super::command();
+    let mut names: Vec<&str> = command.get_subcommands().map(clap::Command::get_name).collect();
+    names.sort_unstable();
+    assert_eq!(names, SUBCOMMANDS);
+}
+
 /// A suggested command has the flags that select the cluster, if it needs them.
 #[test]
 fn each_command_either_needs_a_cluster_or_not() {
     let alone = ["apply", "completions", "generate", "help", "init", "playground", "resume", "runbooks", "runs"];
-    let flags = ClusterFlags { subcommands: super::list_subcommands(), ..ClusterFlags::default() }.of_cluster("b");
-    for name in &flags.subcommands {
+    let flags = ClusterFlags::default().of_cluster("b");
+    for name in SUBCOMMANDS {
         let suggested = flags.add_to_text(&format!("etcdops {name}"));
-        assert!(suggested.contains("--cluster b") != alone.contains(&name.as_str()), "{suggested}");
+        assert!(suggested.contains("--cluster b") != alone.contains(&name), "{suggested}");
     }
 }

@@ -89,7 +89,7 @@ mod tests {
             [("statr", "start"), ("stpo", "stop"), ("recovr", "recover"), ("backu", "backup"), ("helth", "health")]
         {
             let failure = unknown_command(&Scan::new(&root, &[]), typed, &[]);
-            assert_eq!(failure.hint, Some(format!("etcdops help {meant}")));
+            assert_eq!(failure.hint_text(), Some(format!("etcdops help {meant}")));
         }
     }
 }

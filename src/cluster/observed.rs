@@ -95,6 +95,21 @@ impl Cause {
     }
 }
 
+/// A query that was answered with an error, so that its result is unknown.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedQuery {
+    pub operation: String,
+    /// The host or endpoint.
+    pub target: String,
+    pub message: String,
+}
+
+impl fmt::Display for FailedQuery {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "failed to {} on {}: {}", self.operation, self.target, self.message)
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -329,6 +344,9 @@ pub struct Observed {
     pub permanent_keys: Option<PermanentKeys>,
     #[serde(skip)]
     pub authentication: Option<Authentication>,
+    /// The queries whose failure has left a gap in the fields above.
+    #[serde(skip)]
+    pub failed_queries: Vec<FailedQuery>,
 }
 
 /// What the replies of a cluster show about its authentication, from the least to the most restricted.

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::hint::Hint;
+use crate::base::hint::{Command, Hint};
 use crate::base::quote::join;
 
 /// The manual page, relative to the repository or to /usr/share/doc/etcdops.
@@ -72,11 +72,11 @@ impl StatefulSet {
     }
 }
 
-/// Replaces the lines that suggest a command for hosts with a reference to the manual.
-pub fn without_host_commands(hint: &Hint) -> Hint {
-    let (refused, kept): (Vec<Hint>, Vec<Hint>) =
-        hint.lines().partition(|line| line.commands().any(|command| needs_hosts(command.name())));
-    kept.into_iter().chain((!refused.is_empty()).then(manual_hint)).collect()
+/// Whether a StatefulSet refuses the command, or one of its flags.
+pub fn refuses(command: &Command) -> bool {
+    let words = command.name_and_args();
+    let is_offline_backup = command.starts_with(&["backup"]) && words.contains(&"--offline");
+    is_offline_backup || needs_hosts(&words[..words.len().min(2)].join(" "))
 }
 
 pub fn manual_hint() -> Hint {

@@ -78,7 +78,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let known = evidence.observed.members.iter().any(|state| state.alarms.is_some());
     let mut problems = of_alarms(&evidence, cluster);
     for problem in &mut problems {
-        problem.hint = context.ui.cluster_flags().add_to(&problem.hint);
+        problem.hint = context.ui.cluster_flags().adapt(&problem.hint);
     }
     show(context, &evidence, known, &problems);
     Ok(if known { Exit::Done } else { Exit::Unknown })

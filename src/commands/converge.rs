@@ -201,7 +201,7 @@ mod tests {
         assert_eq!(failure.exit, Exit::Differs);
         let causes = failure.causes.join("\n");
         assert!(causes.starts_with("declared: etcd 3.9; found: ") && causes.ends_with("\nno host is free"), "{causes}");
-        assert_eq!(failure.hint.as_deref(), Some("add one"));
+        assert_eq!(failure.hint_text().as_deref(), Some("add one"));
         // Who did not give the member list says nothing about its size.
         let blind = Observed { member_list_known: false, ..observed(three_voters()) };
         assert_eq!(differences(&blind, Some(5), None), Vec::<String>::new());

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use crate::base::duration::Span;
 use crate::base::files::write_private;
 use crate::cluster::proxy::USE_MEMBERS;
-use crate::cluster::statefulset::without_host_commands;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::procedures::diagnosis::archive;
 use crate::procedures::diagnosis::collect::{Request, collect};
@@ -65,10 +64,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
         return Err(Failure::new(Exit::Unknown, what).hint("etcdops health"));
     }
     let mut report = Report::of(&cluster.name, &samples);
-    if cluster.statefulset.is_some() {
-        report.next_steps = without_host_commands(&report.next_steps);
-    }
-    report.next_steps = ui.cluster_flags().add_to(&report.next_steps);
+    report.next_steps = ui.cluster_flags().adapt(&report.next_steps);
     if ui.is_json() {
         ui.json(&report);
     } else {

@@ -111,7 +111,7 @@ pub(crate) async fn run_with_suggestions(context: &Context) -> Result<(Exit, Vec
     let mut rounds = Rounds::default();
     let (evidence, health) = examine(context, &settings, &transport, timeout, &mut rounds, Mode::Once).await;
     show(context, &settings, &evidence, &health, &advice(context, &settings, &evidence, &health, &rounds), false);
-    Ok((exit(context.ui.options.format, &health), with_flags(&health, context.ui.cluster_flags()).problems()))
+    Ok((exit(context.ui.options.format, &health), with_flags(&health, &context.ui.cluster_flags()).problems()))
 }
 
 async fn once(
@@ -165,7 +165,7 @@ fn same_data(found: &Comparison) -> Option<String> {
 fn with_flags(health: &Health, flags: &ClusterFlags) -> Health {
     let mut health = health.clone();
     for problem in health.problems_mut() {
-        problem.hint = flags.add_to(&problem.hint);
+        problem.hint = flags.adapt(&problem.hint);
     }
     health
 }
@@ -174,7 +174,7 @@ fn show(context: &Context, settings: &Settings, evidence: &Evidence, health: &He
     let ui = &context.ui;
     let cluster = &settings.cluster;
     let observed = &evidence.with_last_known_members(cluster);
-    let health = with_flags(health, ui.cluster_flags());
+    let health = with_flags(health, &ui.cluster_flags());
     match ui.options.format {
         Format::Json => health_view::health_json(ui, cluster, observed, &health, again),
         Format::Nagios => ui.data(&health_view::nagios_line(cluster, observed, &health, nagios(&health))),

@@ -294,7 +294,6 @@ fn select_new_cluster(context: &Context, place: &write::InventoryFile, draft: &C
         color: context.global.color,
         quiet: context.global.quiet,
         verbose: context.global.verbose,
-        subcommands: context.global.subcommands.clone(),
         ..GlobalOptions::default()
     };
     Context::new(global)

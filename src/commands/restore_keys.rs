@@ -212,8 +212,8 @@ fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) 
 /// The keys, with `+` for new ones, `~` for another value, `-` for those that are deleted.
 fn differences(context: &Context, restorer: KeyRestorer<'_>, plan: &Plan, is_result: bool) -> Result<(), CallError> {
     let ui = &context.ui;
-    let list = find_restore_action(plan).and_then(|action| action.with["list"].as_str());
-    let listed = list.map(|list| restorer.open_list(&plan.run, list)).transpose()?;
+    let list = find_restore_action(plan).map(|action| action.list);
+    let listed = list.map(|list| restorer.open_list(&plan.run, &list)).transpose()?;
     let Some(mut listed) = listed.flatten() else {
         return Ok(());
     };

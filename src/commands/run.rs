@@ -14,6 +14,7 @@ use crate::session::act::{self, plan_and_run};
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::closing::InventoryUpdate;
 use crate::session::inventory_change::UpdateMode;
+use crate::session::parameters::ask_for_missing;
 use crate::session::{Context, Exit, Failure, choose, run_retention};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -43,10 +44,14 @@ pub struct ApplyArgs {
 }
 
 pub async fn run(context: &Context, args: &RunArgs) -> Result<Exit, Failure> {
-    let parameters = parameters(&args.parameters)?;
+    let mut parameters = parameters(&args.parameters)?;
     let runbook = choose::select_runbook(context, &args.act, args.runbook.as_deref()).await?;
     let options = ActOptions { write_inventory: args.write_inventory, is_named: true, ..args.act.clone() };
-    plan_and_run(context, &options, &runbook, parameters).await
+
+    let (settings, transport) = context.load_and_connect().await?;
+    ask_for_missing(context, &options, &settings, &transport, &runbook, &mut parameters).await?;
+    act::plan_and_run_on(context, &options, &settings, &transport, (&runbook, &parameters)).await?;
+    Ok(Exit::Done)
 }
 
 /// The same as `run --plan`.
@@ -127,6 +132,6 @@ mod tests {
         assert_eq!(given(&["hosts=a,b", "text=x=y"]).unwrap()["text"], "x=y");
         assert!(given(&["=a"]).is_err());
         let twice = given(&["hosts=a", "hosts=b"]).unwrap_err();
-        assert_eq!(twice.hint.as_deref(), Some("to pass a list: --set hosts=a,b,c"));
+        assert_eq!(twice.hint_text().as_deref(), Some("to pass a list: --set hosts=a,b,c"));
     }
 }

@@ -8,9 +8,13 @@ use crate::engine::plan::promises::{InitialState, UnmetPromise};
 use crate::engine::plan::types::Plan;
 
 /// The format of journals, named in their first line. Format 2 omits the commands of the inventory, and refers to secrets by their source.
-/// Format 3 adds the records `baseline`, `verified` and `reverting`.
-pub const FORMAT: u32 = 3;
-pub const SCHEMA: &str = "etcdops/journal/v3";
+/// Format 3 adds the records `baseline`, `verified` and `reverting`, and format 4 adds `paused`.
+pub const FORMAT: u32 = 4;
+
+/// The oldest format that can hold a run of this plan, so that a bastion with an earlier release can still resume it.
+pub fn journal_schema(plan: &Plan) -> &'static str {
+    if plan.has_effect(|effects| effects.instruction().is_some()) { "etcdops/journal/v4" } else { "etcdops/journal/v3" }
+}
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Event {
@@ -81,6 +85,11 @@ pub enum EventKind {
     StepEnded {
         step: String,
         outcome: Outcome,
+    },
+    /// The run has shown the instruction of a manual step. The end of that step's call is the acknowledgment.
+    Paused {
+        step: String,
+        instruction: String,
     },
     /// Another process continues the run, maybe on another bastion.
     Resumed {
@@ -153,18 +162,22 @@ impl EventKind {
 #[serde(rename_all = "kebab-case")]
 pub enum CallEnd {
     /// `already` is true if the desired state existed without a call.
-    Done {
-        output: Value,
-        already: bool,
-    },
+    Done { output: Value, already: bool },
     Failed {
         why: String,
         hint: Option<String>,
+        /// The cause lies outside the call's host, so a recovery does not avoid that host.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        external: bool,
     },
     /// The call may or may not have taken effect.
-    InDoubt {
-        why: String,
-    },
+    InDoubt { why: String },
+}
+
+impl CallEnd {
+    pub fn failed(why: impl Into<String>, hint: Option<String>) -> Self {
+        Self::Failed { why: why.into(), hint, external: false }
+    }
 }
 
 /// The outcome of a step, ordered from best to worst.

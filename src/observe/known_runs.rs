@@ -99,7 +99,7 @@ impl KnownRuns {
         self.0.iter().enumerate().filter_map(|(at, run)| {
             let supersedes = |KnownRun { summary: later, .. }: &KnownRun| {
                 later.is_done()
-                    && (later.is_recovery() || later.rewrites_history() || later.runbook == run.summary.runbook)
+                    && (later.is_recovery() || later.rewrites_history() || later.has_runbook_of(&run.summary))
             };
             (!run.summary.is_closed() && !self.0[..at].iter().any(supersedes)).then_some(run)
         })

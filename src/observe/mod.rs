@@ -319,7 +319,7 @@ pub fn execute_query<'a>(
                 return Observation::V2Content(Box::new(Box::pin(v2::find_content(sources, transport)).await));
             }
             Query::V2Report(op) => CallTarget::V2(op.clone()),
-            Query::Health { .. } => {
+            Query::Health { .. } | Query::HealthSummary { .. } => {
                 let reason = "only plans and runs can ask for the health checks";
                 return Observation::Failed(CallError::new(
                     Fault::Unsupported,

@@ -8,8 +8,7 @@ use crate::base::duration::Span;
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::comparison::host_or_endpoint;
-use crate::op::etcd::COMPACTED;
-use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, NoProgress, Reply, StoreState};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, NoProgress, Rejection, Reply, StoreState};
 use crate::transport::Transport;
 use crate::transport::target::DialError;
 
@@ -106,10 +105,10 @@ impl<'a> StoreReader<'a> {
         }
     }
 
-    /// The hash of exactly this revision. See [`COMPACTED`] for the second query.
+    /// The hash of exactly this revision. See [`Rejection::Compacted`] for the second query.
     pub async fn hash(&self, revision: u64) -> Result<StoreHash, CallError> {
         match self.query_hash(revision).await {
-            Err(error) if error.message.contains(COMPACTED) => {
+            Err(error) if error.is(Rejection::Compacted) => {
                 self.query_hash(0).await.ok().filter(|latest| latest.revision == revision).ok_or(error)
             }
             result => result,
@@ -121,7 +120,7 @@ impl<'a> StoreReader<'a> {
         let (hash, keys) = join(self.hash(at), self.count_keys(at)).await;
         let StoreHash { hash, revision, compacted } = match hash {
             // A restore that raises the revision also compacts it, and revoked leases or clients add the next one at once.
-            Err(error) if error.message.contains(COMPACTED) => {
+            Err(error) if error.is(Rejection::Compacted) => {
                 self.query_hash(at + 1).await.ok().filter(|next| next.compacted == at).ok_or(error)?
             }
             result => result?,

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use crate::base::duration::Span;
 use crate::cluster::observed::{MemberHealth, Observed};
 use crate::op::comparison::{host_or_endpoint, is_started_voter};
-use crate::op::{Call, CallError, CallTarget, EtcdOp, Fault, NoProgress};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, Fault, NoProgress, Rejection};
 use crate::transport::Transport;
 
 /// Sends a test write through each healthy voter, and returns the failures by host. Learners accept no writes.
@@ -31,5 +31,5 @@ pub fn is_conclusive(error: &CallError) -> bool {
 
 /// Whether the member's `max-request-bytes` is below the size of the test write.
 pub fn exceeds_limit(error: &CallError) -> bool {
-    error.message.contains("request is too large")
+    error.is(Rejection::RequestTooLarge)
 }

@@ -36,9 +36,10 @@ pub async fn find_content(sources: &V2Sources, transport: &dyn Transport) -> V2C
     let (listings, disks) = join(listings, disks).await;
 
     let mut content = V2Content::default();
-    if disks.iter().all(Result::is_err) {
-        content.disk_error = disks.iter().find_map(|disk| disk.as_ref().err().cloned());
-    }
+    // The v2 store is replicated, so a host that is down is missed only if no other disk was read.
+    let is_any_read = disks.iter().any(Result::is_ok);
+    let mut errors = disks.iter().filter_map(|disk| disk.as_ref().err());
+    content.disk_error = errors.find(|error| !is_any_read || !error.is_unreachable()).cloned();
     for disk in disks.into_iter().flatten() {
         content.disk.names.extend(disk.names);
         content.disk.hidden.extend(disk.hidden);

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use crate::base::files::is_disk_full;
-use crate::cluster::observed::{Cause, CauseKind, Symptom};
+use crate::cluster::observed::{Cause, CauseKind, FailedQuery, Symptom};
 use crate::cluster::statefulset::MANUAL;
 
 /// The kind of failure; it decides the hint, and whether a change may have happened.
@@ -53,6 +53,32 @@ impl Fault {
     }
 }
 
+/// Why etcd or systemd rejected a request, as `transport::rejection` reads it from the message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rejection {
+    /// A learner serves only a few kinds of requests.
+    UnsupportedForLearner,
+    /// The requested revision has been compacted. Before 3.4.27 and 3.5.10, etcd also says so about the hash of exactly
+    /// the revision up to which it has compacted. That hash can then only be queried as the latest one (revision 0).
+    Compacted,
+    /// A member has not been connected to enough voters for 5 s.
+    UnhealthyCluster,
+    /// There is no leader, or it has changed.
+    Election,
+    Overloaded,
+    RequestTooLarge,
+    NoSpace,
+    LeaseNotFound,
+    MemberNotFound,
+    /// The ID or the peer URL belongs to a member.
+    MemberExists,
+    LearnerNotReady,
+    NotLearner,
+    DowngradeInProgress,
+    /// The host is already shutting down.
+    ShutdownInProgress,
+}
+
 /// The `target` of an error on the machine that runs etcdops.
 pub const THIS_MACHINE: &str = "this machine";
 
@@ -68,6 +94,7 @@ pub const ALLOW_FORWARDING_HINT: &str =
 pub struct CallError {
     pub fault: Fault,
     pub symptom: Option<Symptom>,
+    pub rejection: Option<Rejection>,
     /// What was tried: `stop unit etcd`.
     pub operation: String,
     /// The host or endpoint.
@@ -85,6 +112,12 @@ impl From<&CallError> for String {
     }
 }
 
+impl From<&CallError> for FailedQuery {
+    fn from(error: &CallError) -> Self {
+        Self { operation: error.operation.clone(), target: error.target.clone(), message: error.message.clone() }
+    }
+}
+
 impl CallError {
     pub fn new(
         fault: Fault,
@@ -95,13 +128,25 @@ impl CallError {
         let maybe_done =
             matches!(fault, Fault::Timeout | Fault::NoResponse | Fault::ConnectionLost | Fault::InvalidResponse);
         let symptom = (fault == Fault::NoResponse).then_some(Symptom::Silent);
-        Self { fault, symptom, operation: operation.into(), target: target.into(), message: message.into(), maybe_done }
+        Self {
+            fault,
+            symptom,
+            rejection: None,
+            operation: operation.into(),
+            target: target.into(),
+            message: message.into(),
+            maybe_done,
+        }
     }
 
     /// Sets the symptom. `None` keeps the present one.
     #[must_use]
     pub fn with_symptom(self, symptom: impl Into<Option<Symptom>>) -> Self {
         Self { symptom: symptom.into().or(self.symptom), ..self }
+    }
+
+    pub fn is(&self, rejection: Rejection) -> bool {
+        self.rejection == Some(rejection)
     }
 
     /// Whether the host is up, and the query failed for a reason that the operator can fix. Such a host cannot be

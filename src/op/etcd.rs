@@ -10,10 +10,6 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::PermanentKeys;
 use crate::cluster::version::Version;
 
-/// etcd's message for a compacted revision. Before 3.4.27 and 3.5.10, etcd also sends it for the hash of exactly the revision up to which it
-/// has compacted. That hash can then only be queried as the latest one (revision 0).
-pub const COMPACTED: &str = "required revision has been compacted";
-
 /// The payload of [`EtcdOp::TestWrite`] in bytes: several packets, like an ordinary Kubernetes object.
 pub const TEST_WRITE_BYTES: usize = 4096;
 

@@ -16,7 +16,7 @@ pub mod v2;
 
 pub use backup_store::{BackupStoreOp, BackupStoreResponse};
 pub use data_dir::{DataDirState, MemberRole};
-pub use error::{ALLOW_FORWARDING_HINT, CHECK_CONNECTIONS_HINT, CallError, Fault, THIS_MACHINE};
+pub use error::{ALLOW_FORWARDING_HINT, CHECK_CONNECTIONS_HINT, CallError, Fault, Rejection, THIS_MACHINE};
 pub use etcd::{EtcdOp, EtcdResponse};
 pub use host::all::*;
 pub use host::{HostOp, HostQuery, HostResponse, Op, Tag};

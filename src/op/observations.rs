@@ -55,7 +55,8 @@ impl Observations {
         hosts.into_iter().map(AsRef::as_ref).map(|host| (host, self.query_host(host, query.clone()))).collect()
     }
 
-    /// Every member and endpoint.
+    /// Every member and endpoint. The only error is that the query has not run yet, because the result records the
+    /// failures of the members.
     pub fn cluster(&self) -> QueryResult<'_, Observed> {
         self.read(&Query::Cluster)
     }

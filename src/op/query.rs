@@ -10,7 +10,7 @@ use super::http::{HttpRequest, HttpResponse};
 use super::v2::{V2Content, V2Op, V2Report, V2Sources};
 use crate::base::duration::Span;
 use crate::cluster::observed::Observed;
-use crate::findings::Report;
+use crate::findings::{HealthSummary, Report};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Query {
@@ -42,6 +42,10 @@ pub enum Query {
     Health {
         hosts: Vec<String>,
     },
+    /// The verdict of all health checks. Every host that is not dead is inspected.
+    HealthSummary {
+        dead: Vec<String>,
+    },
     /// A read-only operation on the backup store.
     BackupStore(BackupStoreOp),
     /// The names of the v2 keys, users and roles.
@@ -61,6 +65,7 @@ pub enum Observation {
     Hashes(StoreStates),
     Comparison(Comparison),
     Health(Report),
+    HealthSummary(HealthSummary),
     BackupStore(BackupStoreResponse),
     CommandOutput(RunOutput),
     V2Content(Box<V2Content>),

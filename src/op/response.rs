@@ -23,7 +23,7 @@ use crate::etcd_files::leased::Leased;
 use crate::etcd_files::off_site::{OffSiteCopies, Sent};
 use crate::etcd_files::wal::V2OnDisk;
 use crate::etcd_files::{BackupList, StoredBackup};
-use crate::findings::Report;
+use crate::findings::{HealthSummary, Report};
 use crate::host::service::{DiskState, ServiceState};
 use crate::host::settings::ConfigState;
 use crate::op::THIS_MACHINE;
@@ -116,6 +116,7 @@ responses! {
     V2Content: Observation::V2Content(value) => value,
     V2Report: Observation::V2Report(value) => value,
     Report: Observation::Health(value) => value,
+    HealthSummary: Observation::HealthSummary(value) => value,
     BackupList: Observation::BackupStore(BackupStoreResponse::BackupList(value)) => value,
     Sent: Observation::BackupStore(BackupStoreResponse::UploadRecord(value)) => value,
     Vec<OffSiteCopies>: Observation::BackupStore(BackupStoreResponse::OffSiteCopies(value)) => value,

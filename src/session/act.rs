@@ -8,7 +8,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use serde_json::Value;
 
 use super::act_options::{ActOptions, Parameters};
-use super::closing::{InventoryUpdate, report_outcome};
+use super::closing::InventoryUpdate;
 use super::confirm::no_terminal_error;
 use super::inventory_change::UpdateMode;
 use super::manual::{inspect_overridden_services, manual_commands};
@@ -16,7 +16,7 @@ use super::refusal::{check_names, failure_from_refusals};
 use super::remembered::last_known;
 use super::settings::Settings;
 use super::takeover::Takeover;
-use super::{Context, Exit, Failure, catch_up, dirs, run_retention, runs, secrets};
+use super::{Context, Exit, Failure, catch_up, dirs, resume, run_retention, runs, secrets};
 use crate::base::files::write_private;
 use crate::base::id::RunId;
 use crate::base::quote::quote;
@@ -38,6 +38,7 @@ use crate::engine::runbook::check::check_runbook;
 use crate::procedures::backup::store::BackupStore;
 use crate::procedures::health::notes::backup_elsewhere;
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
+use crate::step::effects::BackupEffect;
 use crate::transport::Transport;
 use crate::ui::live;
 use crate::ui::plan_view::{self, View};
@@ -294,11 +295,20 @@ pub(crate) async fn show_plan(
         let apply = format!("Saved the plan to {}. To run it: etcdops apply {file}", path.display());
         ui.info(&ui.with_cluster_flags(&apply));
     }
-    let print = |view: &View<'_>| ui.data(&ui.with_cluster_flags(&plan_view::render(plan, view)));
-    let view = || View::new(ui.screen.prose_width(), ui.paint());
+    let flags = ui.cluster_flags();
+    let print = |view: &View<'_>| ui.data(&plan_view::render(plan, view));
+    let view = || View { flags: Some(&flags), ..View::new(ui.screen.prose_width(), ui.paint()) };
     if options.manual {
         let units = inspect_overridden_services(plan, transport).await;
-        let commands = |step: &PlannedStep, call: &PlannedCall| manual_commands(plan, step, call, &units);
+        let commands = |step: &PlannedStep, call: &PlannedCall| {
+            let lines = manual_commands(plan, step, call, &units);
+            // A script must be printed as it would run.
+            if call.effects().opaque.is_some() {
+                lines
+            } else {
+                lines.iter().map(|line| flags.add_to_text(line)).collect()
+            }
+        };
         print(&View { commands: Some(&commands), ..view() });
     } else if ui.is_json() {
         if options.is_dry_run() {
@@ -307,8 +317,8 @@ pub(crate) async fn show_plan(
     } else if options.plan && ui.options.verbose > 0 {
         print(&view());
     } else if options.plan {
-        let view = View::new(ui.screen.prose_width().min(MAX_PLAN_WIDTH), ui.paint());
-        ui.data(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, false)));
+        let view = View { columns: ui.screen.prose_width().min(MAX_PLAN_WIDTH), ..view() };
+        ui.data(&plan_view::short::render(plan, &view, false));
     } else if plan.changes_anything() && !options.is_dry_run() && !options.is_previewed {
         show_before_confirmation(context, plan, (&[], None), options.yes || options.is_confirmed);
     }
@@ -339,8 +349,14 @@ pub(crate) fn show_before_confirmation(
     if ui.options.verbose > 0 {
         ui.eprint(&render_full_plan(context, plan, done));
     } else {
-        let view = View { done, now, ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_stderr()) };
-        ui.eprint(&ui.with_cluster_flags(&plan_view::short::render(plan, &view, !yes)));
+        let flags = ui.cluster_flags();
+        let view = View {
+            done,
+            now,
+            flags: Some(&flags),
+            ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_stderr())
+        };
+        ui.eprint(&plan_view::short::render(plan, &view, !yes));
     }
     // A prompt brings its own empty line.
     if yes {
@@ -350,8 +366,10 @@ pub(crate) fn show_before_confirmation(
 
 /// The full plan, for stderr.
 fn render_full_plan(context: &Context, plan: &Plan, done: &[String]) -> String {
-    let view = View { done, ..View::new(context.ui.screen.talk_width(), context.ui.paint_stderr()) };
-    context.ui.with_cluster_flags(&plan_view::render(plan, &view))
+    let flags = context.ui.cluster_flags();
+    let view =
+        View { done, flags: Some(&flags), ..View::new(context.ui.screen.talk_width(), context.ui.paint_stderr()) };
+    plan_view::render(plan, &view)
 }
 
 /// The function that starts a run: [`begin`], or its counterpart for a saved plan.
@@ -383,12 +401,14 @@ pub(crate) async fn confirm_and_execute(
         operator: operator::current_operator(),
     };
     let ending = begin(&confirmation, run_context).await;
-    report_outcome(context, plan, transport, ending, inventory).await
+    resume::conclude(context, plan, transport, ending, inventory).await
 }
 
 /// Refuses a plan that takes a backup if this account cannot add one to the backup store.
 fn check_store(plan: &Plan) -> Result<(), Failure> {
-    let takes_backup = plan.calls().any(|(_, call)| matches!(call.action.name.as_str(), "backup.take" | "backup.copy"));
+    let takes_backup = plan.has_effect(|effects| {
+        matches!(effects.backups, Some(BackupEffect::TakesSnapshot | BackupEffect::CopiesDataDir))
+    });
     let Some(store) = BackupStore::for_cluster(&plan.cluster).filter(|_| takes_backup) else { return Ok(()) };
     store
         .check_access()

@@ -91,7 +91,7 @@ impl RefreshedState {
 }
 
 fn removes_running_voter(plan: &Plan, call: &PlannedCall) -> bool {
-    let named = call.action.with["member"].as_str().filter(|_| call.action.name == "member.remove");
+    let named = call.effects().removed_member();
     let member = named.and_then(|word| plan.baseline.model.find(word).ok()?);
     member.is_some_and(|member| member.up && !member.learner)
 }

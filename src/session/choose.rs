@@ -83,8 +83,7 @@ pub(crate) async fn select_hosts(context: &Context, options: &ActOptions, verb: 
     }
     let transport = context.connect(&settings).await?;
     let observed = observe_members(&settings, &transport).await;
-    let state = |name: &str| observed.on_host(name).map_or_else(|| "no member".to_owned(), describe_health);
-    let mut choices: Vec<(String, String)> = names.iter().map(|name| (name.clone(), state(name))).collect();
+    let mut choices = host_choices(&settings, &observed);
     // First the hosts on which the command has an effect.
     let is_healthy = |row: &(String, String)| {
         observed.on_host(&row.0).is_some_and(|row_state| row_state.standing == MemberHealth::Healthy)
@@ -118,8 +117,17 @@ pub(crate) async fn select_runbook(
     Ok(choices[index].0.clone())
 }
 
+/// The name of each host, and the state of its member.
+pub(super) fn host_choices(settings: &Settings, observed: &Observed) -> Vec<(String, String)> {
+    let state = |name: &str| observed.on_host(name).map_or_else(|| "no member".to_owned(), describe_health);
+    settings.cluster.hosts.iter().map(|host| (host.name.clone(), state(&host.name))).collect()
+}
+
 /// The ID, name and state of each member. Unhealthy members come first, so that one of them is the default.
-fn member_choices(observed: &Observed, wanted: impl Fn(&MemberState) -> bool) -> Vec<(Id, (String, String))> {
+pub(super) fn member_choices(
+    observed: &Observed,
+    wanted: impl Fn(&MemberState) -> bool,
+) -> Vec<(Id, (String, String))> {
     let mut members: Vec<&MemberState> =
         observed.members.iter().filter(|row_state| row_state.member.is_some() && wanted(row_state)).collect();
     members.sort_by_key(|row_state| row_state.standing == MemberHealth::Healthy);

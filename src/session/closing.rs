@@ -195,7 +195,11 @@ pub fn failure_from_ending(ending: RunResult, cluster: Option<(&str, &Observed)>
     let causes = ending.causes.into_iter().chain(state);
     causes
         .fold(
-            Failure { needs_new_plan: ending.is_auto_abandoned, ..Failure::new(exit, ending.headline) },
+            Failure {
+                needs_new_plan: ending.is_auto_abandoned,
+                is_paused: ending.is_paused,
+                ..Failure::new(exit, ending.headline)
+            },
             Failure::cause,
         )
         .maybe_hint(hint)

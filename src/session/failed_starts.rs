@@ -11,8 +11,6 @@ use crate::engine::run::store::StoredRun;
 use crate::observe::known_runs::KnownRuns;
 use crate::procedures::health::verdict::Health;
 
-/// Runbooks that do no more than start etcd.
-pub(super) const START_RUNBOOKS: [&str; 3] = ["start", "restart", "recover-start"];
 /// After this time another attempt may succeed.
 const RETRY_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_hours(1);
 
@@ -53,7 +51,7 @@ fn advice_after_failure(hint: &Hint, attempts: &[&RunSummary]) -> Option<Hint> {
     let hosts = hosts_to_start(hint)?;
     let newest = attempts.iter().find(|attempt| hosts.iter().any(|host| attempt.hosts.contains(host)))?;
     let (at, outcome) = (newest.last, newest.progress.ended?);
-    if outcome == RunOutcome::Done || !START_RUNBOOKS.contains(&newest.runbook.as_str()) {
+    if outcome == RunOutcome::Done || !newest.kind().only_starts {
         return None;
     }
     let failed = Hint::when(

@@ -1,5 +1,6 @@
 //! Command errors, and the exit codes that tell whether the cluster was changed.
 
+use crate::base::hint::Hint;
 use crate::base::machine::NeedsLinux;
 use crate::op::CallError;
 use crate::procedures::recovery::planner::HostFault;
@@ -95,13 +96,15 @@ pub struct Failure {
     /// The underlying causes, outermost first and without duplicates.
     pub causes: Vec<String>,
     /// The exact next command, or what to do.
-    pub hint: Option<String>,
+    pub hint: Option<Hint>,
     /// An annotated source excerpt, printed verbatim before the message.
     pub snippet: Option<String>,
     /// Set if the command failed because it has no cluster to work on.
     pub no_cluster: Option<NoCluster>,
     /// The data has changed since the confirmation. Nothing was replaced, so a new plan can follow.
     pub needs_new_plan: bool,
+    /// The run waits at a manual step, and has not failed.
+    pub is_paused: bool,
     /// The hosts that the checks of a plan have found unfit for etcd.
     pub unfit_hosts: Box<[HostFault]>,
 }
@@ -116,6 +119,7 @@ impl Failure {
             snippet: None,
             no_cluster: None,
             needs_new_plan: false,
+            is_paused: false,
             unfit_hosts: Box::default(),
         }
     }
@@ -151,13 +155,13 @@ impl Failure {
     }
 
     #[must_use]
-    pub fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.hint = Some(hint.into());
+    pub fn hint(mut self, hint: impl Into<Hint>) -> Self {
+        self.hint = Some(hint.into().with_parsed_prose());
         self
     }
 
     #[must_use]
-    pub fn maybe_hint(self, hint: Option<impl Into<String>>) -> Self {
+    pub fn maybe_hint(self, hint: Option<impl Into<Hint>>) -> Self {
         match hint {
             Some(hint) => self.hint(hint),
             None => self,
@@ -175,12 +179,19 @@ impl Failure {
             ui.bug(&self.message);
             return;
         }
-        ui.error(ErrorView {
+
+        let hint = self.hint_text();
+        let view = ErrorView {
             what: &self.message,
             causes: &self.causes,
-            hint: self.hint.as_deref(),
+            hint: hint.as_deref(),
             exhibit: self.snippet.as_deref(),
-        });
+        };
+        if self.is_paused { ui.paused(view) } else { ui.error(view) }
+    }
+
+    pub fn hint_text(&self) -> Option<String> {
+        self.hint.as_ref().map(Hint::to_string)
     }
 
     /// The message and its causes on one line.
@@ -260,7 +271,7 @@ mod tests {
     #[test]
     fn ssh_denial_gets_no_etcd_password_hint() {
         let denied = CallError::new(Fault::Auth, "look", "etcd-1", "denied");
-        assert!(Failure::from(denied.clone()).hint.unwrap().contains("--password-file"));
+        assert!(Failure::from(denied.clone()).hint_text().unwrap().contains("--password-file"));
         assert_eq!(Failure::from(denied.with_symptom(Symptom::SshDenied)).hint, None);
     }
 }

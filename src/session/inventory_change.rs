@@ -20,6 +20,7 @@ use crate::engine::run::left_behind;
 use crate::observe::{Depth, execute_query, observe};
 use crate::op::{Observation, Query};
 use crate::procedures::health::unfenced;
+use crate::step::Effects;
 use crate::transport::Transport;
 use crate::ui::can_prompt;
 use crate::ui::prompt::Prompt;
@@ -74,9 +75,7 @@ impl UpdateMode {
 fn changes_members(plan: &Plan) -> bool {
     const COMMANDS: [&str; 5] = ["add-member", "remove-member", "replace-member", "promote-member", "update-member"];
     let leaves_hosts_out = left_behind::replaces_cluster(plan) && !plan.dead.is_empty();
-    COMMANDS.contains(&plan.runbook.as_str())
-        || leaves_hosts_out
-        || plan.calls().any(|(_, call)| call.action.name == "members.tell")
+    COMMANDS.contains(&plan.runbook.as_str()) || leaves_hosts_out || plan.has_effect(Effects::reports_members)
 }
 
 /// Brings the inventory in line with the member list after a successful run. Returns the next step if it stays outdated.

@@ -11,6 +11,7 @@ use crate::op::etcd::EtcdOp;
 use crate::op::{Call, CallTarget};
 use crate::procedures::health::next_start::ask as ask_for_units;
 use crate::step::Risk;
+use crate::step::effects::SettingsEffect;
 use crate::transport::Transport;
 
 /// The service state by host name.
@@ -20,7 +21,7 @@ pub(crate) type ServiceStates = BTreeMap<String, ServiceState>;
 /// defined.
 pub(super) async fn inspect_overridden_services(plan: &Plan, transport: &dyn Transport) -> ServiceStates {
     let calls = plan.steps.iter().flat_map(|step| &step.calls);
-    let calls = calls.filter(|call| call.action.name == "service.override");
+    let calls = calls.filter(|call| matches!(call.effects().settings, Some(SettingsEffect::Overrides(_))));
     let hosts: Vec<&Host> = calls.filter_map(|call| plan.cluster.host(call.host.as_deref()?)).collect();
     ask_for_units(&hosts, transport, CALL_TIMEOUT.0).await.into_iter().collect()
 }
@@ -54,9 +55,9 @@ pub(crate) fn manual_commands(
 
 /// The command that transfers leadership away from a member. etcd rejects it if that member is no longer the leader.
 fn move_leader_command(plan: &Plan, call: &PlannedCall) -> Option<String> {
-    let away = call.action.with.get("away_from").filter(|_| call.action.name == "leader.move")?;
+    let away = call.effects().former_leader()?;
     let model = &plan.baseline.model;
-    let leaving = model.find(away.as_str()?).ok()??;
+    let leaving = model.find(away).ok()??;
     let stays = |host: &Option<String>| !host.as_deref().is_some_and(|host| plan.hosts().contains(&host));
     let candidates = model.voters().filter(|member| member.up && member.id != leaving.id);
     let successor = candidates.min_by_key(|member| !stays(&member.host))?;

@@ -4,8 +4,6 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
-
 use super::Context;
 use crate::base::id::RunId;
 use crate::cluster::host::ClusterConfig;
@@ -16,8 +14,7 @@ use crate::procedures::backup::store::{BackupStore, Pin, STORE_TIMEOUT};
 
 /// The store, if the plan takes or reads a backup. A simulated cluster has no store on disk.
 fn store_for_plan(context: &Context, plan: &Plan) -> Option<BackupStore> {
-    let mut actions = plan.calls().map(|(_, call)| &call.action);
-    let uses_store = actions.any(|action| action.name.starts_with("backup.") || !action.with["backup"].is_null());
+    let uses_store = plan.has_effect(|effects| effects.backups.is_some());
     BackupStore::for_cluster(&plan.cluster).filter(|_| uses_store && context.simulation.is_none())
 }
 
@@ -31,8 +28,8 @@ fn with_store_timeout<T: Send + 'static>(
 /// Pins the backups of a run that begins or resumes.
 pub(crate) async fn add(context: &Context, plan: &Plan) {
     let Some(store) = store_for_plan(context, plan) else { return };
-    let values = plan.calls().map(|(_, call)| &call.action.with["backup"]);
-    let references: BTreeSet<String> = values.filter_map(Value::as_str).map(str::to_owned).collect();
+    let values = plan.calls().filter_map(|(_, call)| call.effects().required_backup());
+    let references: BTreeSet<String> = values.map(str::to_owned).collect();
     // A plain backup gets no pin. Otherwise, a timer whose uploads fail would fill the disk.
     let changes_cluster = plan.locks_hosts() || super::restored_keys::find_restore_action(plan).is_some();
     let run = plan.run.clone();

@@ -18,6 +18,7 @@ use crate::engine::run::store::StoredRun;
 use crate::etcd_files::StoredBackup;
 use crate::op::Fault;
 use crate::procedures::backup::store::list;
+use crate::step::effects::BackupEffect;
 use crate::ui::can_prompt;
 use crate::ui::prompt::Prompt;
 
@@ -54,10 +55,11 @@ impl Context {
         stored: &StoredRun,
     ) -> Result<(), Failure> {
         let open = stored.plan.steps.iter().filter(|step| !stored.state.is_done(&step.path));
-        let sent = open
-            .flat_map(|step| &step.calls)
-            .filter(|call| matches!(call.action.name.as_str(), "file.put" | "keys.restore"));
-        let names: BTreeSet<&str> = sent.filter_map(|call| call.action.with.get("backup")?.as_str()).collect();
+        let decrypted = open.flat_map(|step| &step.calls).filter_map(|call| match &call.effects().backups {
+            Some(BackupEffect::Decrypts(name)) => name.as_deref(),
+            _ => None,
+        });
+        let names: BTreeSet<&str> = decrypted.collect();
         let dir = settings.cluster.backup_store_dir().filter(|_| !names.is_empty());
         let found = dir.and_then(|dir| list(&dir).ok()).unwrap_or_default();
         for name in names {

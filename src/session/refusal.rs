@@ -34,7 +34,7 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     let exit = if refusals.iter().all(|refusal| refusal.is_usage_error) { Exit::Usage } else { Exit::Refused };
     let goal = describe_goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
     let refusals = root_causes(refusals);
-    let reasons = deduplicate(refusals.iter().map(|one| describe_refusal(runbook, one)));
+    let reasons = deduplicate(refusals.iter().map(|one| describe_refusal(one)));
     let mut failure = match reasons.as_slice() {
         [(reason, more)] => Failure { causes: more.clone(), ..Failure::new(exit, format!("cannot {goal}: {reason}")) },
         several => {
@@ -46,6 +46,7 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
             failure
         }
     };
+    failure.causes.extend(refusals.first().into_iter().flat_map(|refusal| refusal.detail.failed_queries.clone()));
     if exit == Exit::Refused {
         failure = failure.cause("nothing was changed");
     }
@@ -79,13 +80,13 @@ fn describe_goal(runbook: &str, title: &str) -> String {
 }
 
 /// The reason, and the lines that explain it.
-fn describe_refusal(runbook: &str, refusal: &Refusal) -> (String, Vec<String>) {
+fn describe_refusal(refusal: &Refusal) -> (String, Vec<String>) {
     let text = refusal.detail.check.as_ref().map_or(&refusal.reason, |check| &check.found);
     let mut lines = text.lines().map(str::to_owned);
     let first = lines.next().unwrap_or_default();
     let mut more: Vec<String> = lines.collect();
     more.extend(refusal.detail.check.as_ref().map(|check| format!("required: {}", check.required)));
-    if refusal.detail.in_runbook && !is_built_in(runbook) {
+    if refusal.detail.in_runbook && refusal.detail.is_custom {
         more.push(format!("in step `{}` of the runbook", refusal.location));
     }
     (first, more)
@@ -122,7 +123,10 @@ mod tests {
         let failure = failure_from_refusals("restart", &[one.clone(), two, one.clone()]);
         assert_eq!(failure.message, "cannot restart a: 2 problems found");
         assert_eq!(failure.causes, ["- a is full", "- b is full", "nothing was changed"]);
-        assert_eq!(failure.hint.as_deref(), Some("free a\nfree b\nto override at your own risk, add: --accept disk"));
+        assert_eq!(
+            failure.hint_text().as_deref(),
+            Some("free a\nfree b\nto override at your own risk, add: --accept disk")
+        );
         assert_eq!(failure_from_refusals("mine", &[one.clone(), one]).message, "cannot run mine: a is full");
     }
 
@@ -134,6 +138,6 @@ mod tests {
         assert_eq!(accepting("quorum"), Ok(()));
         let failure = accepting("qourum").unwrap_err();
         assert_eq!(failure.exit, Exit::Usage);
-        assert_eq!(failure.hint.as_deref(), Some("did you mean `--accept quorum`?"));
+        assert_eq!(failure.hint_text().as_deref(), Some("did you mean `--accept quorum`?"));
     }
 }

@@ -7,7 +7,7 @@ use super::{Context, dirs};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{LastKnownState, Observed};
 use crate::cluster::runs::summary::{Effect, RunSummary};
-use crate::engine::plan::types::{Plan, PlannedCall};
+use crate::engine::plan::types::{Plan, StepCall};
 use crate::engine::run::summary;
 use crate::etcd_files::{BackupList, Lineage, Manifest};
 use crate::observe::compare::compare_voters;
@@ -15,6 +15,7 @@ use crate::observe::known_runs::KnownRuns;
 use crate::observe::losses::CurrentState;
 use crate::observe::record::LastKnown;
 use crate::procedures::backup::store;
+use crate::step::Effects;
 use crate::transport::Transport;
 
 /// Saves the observations, for `health`, for recovery and for completion. A failure is not fatal: it is reported with `-v`.
@@ -93,9 +94,9 @@ pub(crate) fn save_if_changed(context: &Context, before: Option<&LastKnown>, rec
 /// Saves the state after a run that changed members or replaced data. From then on the run explains no further loss.
 pub(super) async fn save_after_run(context: &Context, plan: &Plan, observed: &Observed, transport: &dyn Transport) {
     let cluster = &plan.cluster;
-    let calls: Vec<&PlannedCall> = plan.calls().map(|(_, call)| call).collect();
-    let rewrites = summary::collect_effects(calls.iter().copied()).iter().any(Effect::rewrites_history);
-    if !rewrites && !calls.iter().any(|call| call.action.name.starts_with("member.")) {
+    let calls: Vec<StepCall<'_>> = plan.calls().collect();
+    let rewrites = summary::collect_effects(plan, &calls).iter().any(Effect::rewrites_history);
+    if !rewrites && !plan.has_effect(Effects::changes_member_list) {
         return;
     }
     let restored = if rewrites { record_restore(context, plan, observed) } else { None };

@@ -10,11 +10,13 @@ use crate::op::keys::{DeletedAgain, KeysRestored};
 use crate::procedures::backup::store::BackupStore;
 use crate::procedures::keys::command::{for_key, source_flags, with_arguments};
 use crate::procedures::keys::restore::KeyRestorer;
-use crate::step::Invocation;
+use crate::procedures::keys::steps::keys_restore::KeysRestore;
+use crate::step::effects::DataEffect;
 
-pub(crate) fn find_restore_action(plan: &Plan) -> Option<&Invocation> {
-    let mut actions = plan.steps.iter().flat_map(|step| &step.calls).map(|call| &call.action);
-    actions.find(|action| action.name == "keys.restore")
+pub(crate) fn find_restore_action(plan: &Plan) -> Option<KeysRestore> {
+    let mut calls = plan.calls().map(|(_, call)| call);
+    let call = calls.find(|call| matches!(call.effects().data, Some(DataEffect::RestoresKeys { .. })))?;
+    serde_json::from_value(call.action.with.clone()).ok()
 }
 
 /// Deletes a finished run's list of differences. Returns an error if keys were skipped, or deleted again by Kubernetes.
@@ -23,13 +25,10 @@ pub(super) fn finish_key_restore(plan: &Plan) -> Option<Failure> {
     let backup_store = BackupStore::for_cluster(&plan.cluster)?;
     let restored = KeyRestorer(&backup_store).restored(&plan.run);
     KeyRestorer(&backup_store).delete_list(&plan.run);
-    let backup = action.with["backup"].as_str().unwrap_or("BACKUP");
-    let revision = action.with["revision"].as_u64();
+    let backup = action.backup.as_str();
     let change = plan.parameters.get("change").and_then(serde_json::Value::as_u64);
-    let source = match action.with["undo"].as_bool() {
-        Some(true) => vec!["--undo".to_owned(), backup.to_owned()],
-        _ => source_flags(backup, revision),
-    };
+    let source =
+        if action.undo { vec!["--undo".to_owned(), backup.to_owned()] } else { source_flags(backup, action.revision) };
     let again = retry_command(plan, change, &source);
     // The undone change does not include the owners, so restore them from the revision before it.
     let source = change.map_or(source, |change| source_flags(backup, Some(change.saturating_sub(1))));

@@ -57,7 +57,7 @@ pub(crate) async fn load_for_plan(context: &Context, plan: &Plan, is_untrusted: 
     let calls = plan.steps.iter().flat_map(|step| &step.calls);
     let parts = calls.flat_map(|call| {
         let conditions = call.guard.iter().chain(&call.done_when).chain(&call.expect);
-        conditions.chain([&call.action])
+        conditions.chain([&*call.action])
     });
     let named = |part: &Invocation| -> Vec<SecretSource> {
         let secrets = part.with.get("secrets").and_then(Value::as_object);

@@ -97,10 +97,6 @@ pub struct GlobalOptions {
     #[arg(short, long, global = true, action = clap::ArgAction::Count, help_heading = "Output")]
     pub verbose: u8,
 
-    /// The names of all subcommands, which `cli` fills in after parsing.
-    #[arg(skip)]
-    pub subcommands: Vec<String>,
-
     /// The name of this command, such as `certs renew`, which `cli` fills in after parsing.
     #[arg(skip)]
     pub command: String,
@@ -116,7 +112,7 @@ impl GlobalOptions {
     pub fn cluster_flags(&self) -> ClusterFlags {
         let [config, cluster, credentials] = self.argv_groups();
         let access = [&config[..], &credentials].concat();
-        ClusterFlags { all: [config, cluster, credentials].concat(), access, subcommands: self.subcommands.clone() }
+        ClusterFlags { all: [config, cluster, credentials].concat(), access, is_statefulset: false }
     }
 
     /// The given flags as arguments, in three groups: inventory, cluster and credentials.
@@ -299,11 +295,13 @@ impl Context {
         let process_env = self.process_env();
         if let Some(loaded) = &self.fleet {
             let settings = resolve_for(usage, &self.global, &process_env, loaded).await?;
+            self.ui.select_cluster(&settings.cluster);
             self.warn_of_failed_lookup(&settings);
             return Ok(settings);
         }
 
         let settings = resolve_for(usage, &self.global, &process_env, &load(&self.global, &process_env)?).await?;
+        self.ui.select_cluster(&settings.cluster);
         self.show_remarks(&settings);
         super::other_stores::warn_of_hidden_inventory(self, &settings);
         Ok(settings)
@@ -357,6 +355,7 @@ impl Context {
         }
         let mut settings = resolve_with_inventory(&global, &process_env, &loaded).await?;
         self.warn_of_failed_lookup(&settings);
+        self.ui.select_cluster(&settings.cluster);
         let describe = |cluster: &ClusterConfig| cluster.statefulset.as_ref().map(ToString::to_string);
         if describe(cluster) != describe(&settings.cluster) {
             let planned = describe(cluster).map_or_else(|| "hosts".to_owned(), |set| format!("the StatefulSet {set}"));

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::adopt::{self, AdoptedRun};
-use super::failed_starts::{self, START_RUNBOOKS};
+use super::failed_starts;
 use super::runs::{self, LocalRuns};
 use super::{Context, Exit, Failure, abandon, pins};
 use crate::cluster::host::ClusterConfig;
@@ -21,17 +21,16 @@ use crate::engine::run::store::StoredRun;
 use crate::observe::known_runs::{KnownRun, KnownRuns};
 use crate::procedures::health::leftovers;
 use crate::procedures::recovery::planner::FailedAttempt;
-use crate::step::outside_cause;
+use crate::step::Effects;
+use crate::step::effects::{BackupEffect, DependentEffect};
 use crate::transport::Transport;
 
-/// The runbooks with which a recovery of several runs begins.
-const PREPARATION_RUNBOOKS: [&str; 4] = ["fence-members", "backup-database", "backup-offline", "salvage"];
-
-/// The actions that end a hold of a recovery, with the parameter of `recover-full` that lists their hosts.
-const RELEASE_ACTIONS: [(&str, &str); 2] = [("config.thaw", "thaw"), ("control_plane.start", "control_planes")];
+/// The effects that end a hold of a recovery, with the parameter of `recover-full` that lists their hosts.
+const RELEASES: [(DependentEffect, &str); 2] =
+    [(DependentEffect::Thaws, "thaw"), (DependentEffect::StartsControlPlane, "control_planes")];
 
 fn is_part_of_recovery(run: &RunSummary) -> bool {
-    run.is_recovery() || PREPARATION_RUNBOOKS.contains(&run.runbook.as_str())
+    run.is_recovery() || run.kind().prepares_recovery
 }
 
 /// Whether the run belongs to a recovery, and its process is known to have ended.
@@ -63,12 +62,12 @@ async fn load_run(
 
 fn pending_cleanup_calls(stored: &StoredRun) -> impl Iterator<Item = &PlannedCall> {
     let cluster = &stored.plan.cluster;
-    let has_effect = |call: &&PlannedCall| match call.action.name.as_str() {
-        "config.thaw" => {
+    let has_effect = |call: &&PlannedCall| match call.effects().dependents {
+        Some(DependentEffect::Thaws) => {
             call.host.as_ref().and_then(|host| cluster.host(host)).is_some_and(|host| host.freeze.is_some())
         }
-        "clients.start" => cluster.clients.is_some(),
-        name => name != "note",
+        Some(DependentEffect::StartsClients) => cluster.clients.is_some(),
+        _ => call.effects().note().is_none(),
     };
     left_behind::find_release_steps(&stored.plan, &stored.state)
         .into_iter()
@@ -151,7 +150,7 @@ impl FailedRecoveries {
         runs: &KnownRuns,
         transport: &dyn Transport,
     ) -> Self {
-        let starts = |run: &RunSummary| run.is_recovery() || START_RUNBOOKS.contains(&run.runbook.as_str());
+        let starts = |run: &RunSummary| run.is_recovery() || run.kind().only_starts;
         let is_recent = |run: &RunSummary| failed_starts::is_recent(run.last, context.now());
         let counts = |run: &RunSummary| {
             let is_relevant = if is_part_of_recovery(run) {
@@ -173,30 +172,28 @@ impl FailedRecoveries {
         let failed =
             self.0.iter().filter(|stored| matches!(stored.state.ended, Some(RunOutcome::Failed | RunOutcome::InDoubt)));
         let describe = |StoredRun { id, plan, state, .. }: &StoredRun| {
-            // Other steps, such as a change of the membership or a download, depend on more than their own host.
+            // A backup depends on more than its own host.
             let is_local = |call: &PlannedCall| {
-                !["member.", "backup.", "leader."].iter().any(|area| call.action.name.starts_with(area))
+                !matches!(call.effects().backups, Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches))
             };
             // Somebody may have started etcd again. Unlike a fence, a plain stop writes nothing to the host.
-            let is_plain_stop =
-                |call: &PlannedCall| call.action.name == "service.stop" && call.action.with["fence"] != true;
+            let is_plain_stop = |call: &PlannedCall| call.effects().stops_etcd() && !call.effects().fences_member();
             let errors =
                 plan.calls().filter(|(_, call)| is_local(call) && !is_plain_stop(call)).filter_map(|(step, call)| {
                     // A call that a safety check has held back says nothing about its host.
                     match &state.call(&step.path, call.host.as_deref()).filter(|call| call.attempts > 0)?.end {
-                        Some(CallEnd::Failed { why: reason, .. }) if !outside_cause::is_named_in(reason) => {
+                        Some(CallEnd::Failed { why: reason, external: false, .. }) => {
                             Some((call.host.clone()?, plan.replace_member_ids(reason)))
                         }
                         _ => None,
                     }
                 });
-            let mut disarms =
-                plan.steps.iter().filter(|step| step.calls.iter().any(|call| call.action.name == "etcd.alarm_disarm"));
+            let mut disarms = plan.steps.iter().filter(|step| step.has_effect(Effects::disarms_alarm));
             let stayed_full = disarms.any(|step| state.steps.get(&step.path) == Some(&Outcome::Failed));
             FailedAttempt {
                 run: id.clone(),
                 hosts: plan.hosts().into_iter().map(str::to_owned).collect(),
-                restores: plan.calls().any(|(_, call)| call.action.name == "etcd.restore"),
+                restores: plan.has_effect(Effects::stages_data),
                 stayed_full,
                 wrong_data: state
                     .broken_promises
@@ -213,12 +210,17 @@ impl FailedRecoveries {
     pub(crate) fn list_releases(&self, is_reachable: impl Fn(&String) -> bool) -> Vec<(&'static str, Value)> {
         let recoveries = self.0.iter().filter(|stored| is_part_of_recovery(&stored.summary()));
         let owed: Vec<&PlannedCall> = recoveries.flat_map(pending_cleanup_calls).collect();
-        let on_hosts = RELEASE_ACTIONS.map(|(action, parameter)| {
-            let hosts = owed.iter().filter(|call| call.action.name == action).filter_map(|call| call.host.as_ref());
+        let on_hosts = RELEASES.map(|(release, parameter)| {
+            let hosts = owed
+                .iter()
+                .filter(|call| call.effects().dependents == Some(release))
+                .filter_map(|call| call.host.as_ref());
             (parameter, json!(hosts.filter(|host| is_reachable(host)).collect::<BTreeSet<_>>()))
         });
-        let clients =
-            owed.iter().any(|call| call.action.name == "clients.start").then_some(("start_clients", json!(true)));
+        let clients = owed
+            .iter()
+            .any(|call| call.effects().dependents == Some(DependentEffect::StartsClients))
+            .then_some(("start_clients", json!(true)));
         on_hosts.into_iter().chain(clients).collect()
     }
 }

@@ -5,7 +5,6 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{Action, Output};
-use crate::findings::Change;
 
 /// A kind of action, as it appears to authors of runbooks.
 pub struct ActionKind {
@@ -14,13 +13,8 @@ pub struct ActionKind {
     pub on_hosts: bool,
     /// Allowed under `hold:`.
     pub is_holdable: bool,
-    /// Changes only the backup store.
-    pub backup_store_only: bool,
-    /// It starts an existing member: its data and settings are checked before, and the member list afterwards.
-    pub starts_member: bool,
-    /// The kind of change, which health findings can block. Actions that take a member down count as `Change::Stop`
-    /// automatically.
-    pub change: Option<Change>,
+    /// The success of its phase does not imply its result, so the result is printed.
+    pub is_output_shown: bool,
     pub schema: fn() -> Schema,
     /// The fields of its output, for expressions.
     pub output: &'static [Output],
@@ -34,9 +28,7 @@ impl ActionKind {
             name,
             on_hosts: false,
             is_holdable: false,
-            backup_store_only: false,
-            starts_member: false,
-            change: None,
+            is_output_shown: false,
             schema: || schema_for!(T),
             output: &[],
             build: |with| parse_parameters::<T>(with).map(|action| Box::new(action) as Box<dyn Action>),
@@ -60,22 +52,10 @@ impl ActionKind {
         Self { is_holdable: true, ..self }
     }
 
-    /// Marks it as changing neither the cluster nor a host.
+    /// Prints its result below its phase.
     #[must_use]
-    pub const fn backup_store_only(self) -> Self {
-        Self { backup_store_only: true, ..self }
-    }
-
-    /// Marks it as starting an existing member.
-    #[must_use]
-    pub const fn starts_member(self) -> Self {
-        Self { starts_member: true, ..self }
-    }
-
-    /// Declares its kind of change. The parameter `member` names the member that is removed or defragmented.
-    #[must_use]
-    pub const fn with_change(self, change: Change) -> Self {
-        Self { change: Some(change), ..self }
+    pub const fn shows_output(self) -> Self {
+        Self { is_output_shown: true, ..self }
     }
 
     /// The description for the runbook reference.

@@ -9,7 +9,7 @@ use crate::cluster::inventory::address::address;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
-use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations, Rejection};
 
 /// How long a change may still take effect after its response was lost. This exceeds etcd's proposal timeout of 5 s
 /// plus two elections of 1 s.
@@ -135,14 +135,12 @@ pub(crate) fn check_can_add(model: &Model) -> Result<(), String> {
 
 /// Whether an error is temporary: a member was (re)started less than five seconds ago, or an election is under way.
 pub(crate) fn is_temporary(error: &CallError) -> bool {
-    const TEMPORARY: [&str; 6] =
-        ["unhealthy cluster", "no leader", "leader changed", "not leader", "too many requests", "request timed out"];
-    TEMPORARY.iter().any(|text| error.message.contains(text))
+    matches!(error.rejection, Some(Rejection::UnhealthyCluster | Rejection::Election | Rejection::Overloaded))
 }
 
 /// etcd refuses changes until the member that receives them has been connected to enough voters for 5 s.
 pub(crate) fn retry_delay_after_start(error: &CallError) -> Option<Span> {
-    error.message.contains("unhealthy cluster").then_some(Span::seconds(5))
+    error.is(Rejection::UnhealthyCluster).then_some(Span::seconds(5))
 }
 
 /// `name=url` for the peer URLs of these members, in the initial cluster of a new member with the name `own`. etcd compares only the URLs,

@@ -8,6 +8,7 @@ pub mod api_server;
 pub mod checks;
 pub mod condition;
 pub mod deferred;
+pub mod effects;
 pub mod explain;
 pub mod kind;
 pub mod log_level;
@@ -15,7 +16,6 @@ pub mod majority;
 pub mod membership;
 pub mod observation;
 mod output;
-pub mod outside_cause;
 pub mod peer_links;
 pub mod sides;
 pub mod snapshot_restore;
@@ -33,6 +33,7 @@ use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, CallTarget, Observations, Reply};
 
 pub use deferred::Deferred;
+pub use effects::Effects;
 pub use kind::ActionKind;
 use majority::DataRisk;
 pub use output::{Output, OutputType, SUMMARY_KEY};
@@ -97,6 +98,8 @@ pub enum NotDone {
     NotYet(String),
     /// The call must not be made, for this reason.
     Conflict(String),
+    /// Like `Conflict`, but the host is not at fault, so a recovery does not avoid it.
+    Interference(String),
     /// Like `Conflict`, with advice.
     Refused { reason: String, hint: String },
     /// The state is unknown, for this reason.
@@ -135,7 +138,8 @@ pub(crate) fn unknown(reason: impl Into<String>) -> Probe {
     Err(NotDone::Unknown(reason.into()))
 }
 
-/// The hint for a failure that `resume` cannot fix. It replaces the usual advice to resume.
+/// The hint for a failure that `resume` cannot fix. A hint that begins by abandoning the run replaces the usual advice to
+/// resume.
 pub(crate) fn start_over_hint(run: &RunId) -> String {
     format!("this run cannot continue, so abandon it: etcdops runs abandon {run}")
 }
@@ -163,14 +167,38 @@ pub struct NamedDeletions {
     pub notes: Vec<String>,
 }
 
+/// How the short plan names a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Brief {
+    /// By the title of its step, or else by its description.
+    Title,
+    /// By its description, because a title would be about a whole group or would hide names.
+    Description,
+    Text(String),
+    /// It only prepares, checks or reverts another step, and is shown only if there are no other changes.
+    Minor(&'static str),
+}
+
+impl Brief {
+    pub(crate) fn text(text: &str) -> Self {
+        Self::Text(text.to_owned())
+    }
+}
+
 /// What a step does, with all parameters.
 pub trait Action: Send + Sync {
+    /// Everything that the action changes. Guards, promises and summaries are derived from this.
+    fn effects(&self) -> Effects;
     /// Read-only and destructive actions must override this.
     fn risk(&self) -> Risk {
         Risk::Change
     }
     /// The planned change in one line, shown next to the host's name.
     fn describe(&self, context: &StepContext<'_>) -> String;
+    /// The change in a few words, for a plan without phases.
+    fn brief(&self) -> Brief {
+        Brief::Title
+    }
     /// Describes what a `Risk::Destroy` action will lose, for the confirmation prompt.
     fn describe_loss(&self, _context: &StepContext<'_>) -> Option<String> {
         None
@@ -223,7 +251,8 @@ pub trait Action: Send + Sync {
         Value::Null
     }
     /// Returns the next call, or `None` to only probe again. The probe runs after each call. A different call may
-    /// follow (stop, then fence), but the same call is not repeated.
+    /// follow (stop, then fence), but the same call is not repeated. A query that has failed may be ignored here and in
+    /// `capture_before` if the probe makes it too, because the step then never gets this far.
     fn next_call(&self, _context: &StepContext<'_>, _observations: &Observations) -> Option<Call> {
         None
     }
@@ -250,10 +279,6 @@ pub trait Action: Send + Sync {
     }
     /// The call may be repeated without harm if its outcome is unknown.
     fn is_repeatable(&self) -> bool {
-        false
-    }
-    /// The member on the step's host goes down meanwhile: an implicit guard then protects the quorum.
-    fn takes_member_down(&self) -> bool {
         false
     }
     /// Whether its calls to this cluster need etcd's root role if authentication is enabled.

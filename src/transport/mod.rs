@@ -8,6 +8,7 @@ pub mod host_access;
 pub mod http;
 pub mod kubernetes;
 pub mod process;
+pub mod rejection;
 mod resolver;
 pub(crate) mod scrub;
 mod silence;

@@ -50,7 +50,7 @@ impl Ui {
         let (captured, screen) = (Captured::default(), Screen { live: false, ..self.screen });
         let ui =
             Self::with_streams(self.options, screen, Box::new(captured.data.clone()), Box::new(captured.talk.clone()));
-        (Arc::new(Self { flags: self.flags.of_cluster(name), ..ui }), captured)
+        (Arc::new(Self { flags: self.cluster_flags().of_cluster(name).into(), ..ui }), captured)
     }
 
     /// Prints the output of a cluster under its name. With JSON, the caller prints the results.

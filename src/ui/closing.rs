@@ -12,6 +12,7 @@ use crate::cluster::observed::Observed;
 use crate::engine::event::{Event, EventKind};
 use crate::engine::plan::types::Plan;
 use crate::procedures::health::summary;
+use crate::step::Effects;
 
 /// The facts of a successful run.
 #[derive(Clone, Copy)]
@@ -118,7 +119,7 @@ pub(super) fn next_step_texts(plan: &Plan) -> Vec<String> {
 
 /// The line that points to `runs show`.
 pub fn details(plan: &Plan) -> String {
-    let has_records = plan.calls().any(|(_, call)| call.action.name == "members.tell");
+    let has_records = plan.has_effect(Effects::reports_members);
     let peer_urls = |model: &Model| -> BTreeSet<String> {
         model.members.iter().flat_map(|member| member.peer_urls.clone()).collect()
     };

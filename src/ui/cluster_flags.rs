@@ -1,9 +1,10 @@
-//! Adds cluster flags to suggested commands. If this command selected its cluster by flags, the suggestions need the same flags: without
-//! them, they would use another cluster.
-
-mod embedded;
+//! Adapts suggested commands to the selected cluster. They get the flags that selected it, without which they would use
+//! another cluster. A command that this cluster would refuse is replaced.
 
 use crate::base::hint::{Command, Hint};
+use crate::cluster::statefulset;
+use crate::engine::plan::types::Plan;
+use crate::step::effects::{Effects, OpaqueEffect};
 
 /// The flags of this command that suggested commands need as well, as unquoted words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -12,8 +13,8 @@ pub struct ClusterFlags {
     pub all: Vec<String>,
     /// For commands that know their cluster, and find its connections and the backup store by the inventory and the credentials.
     pub access: Vec<String>,
-    /// The subcommands of etcdops, as the argument parser defines them.
-    pub subcommands: Vec<String>,
+    /// The cluster has no hosts, so it refuses the commands that need them.
+    pub is_statefulset: bool,
 }
 
 impl ClusterFlags {
@@ -24,11 +25,34 @@ impl ClusterFlags {
         Self { all: [&self.access[..], &cluster].concat(), ..self.clone() }
     }
 
-    /// The hint with the flags in each of its commands that needs them.
-    pub fn add_to(&self, hint: &Hint) -> Hint {
+    /// The hint as it applies to this cluster.
+    pub fn adapt(&self, hint: &Hint) -> Hint {
+        let hint = self.add_flags(&hint.with_parsed_prose());
+        if !self.is_statefulset {
+            return hint;
+        }
+
+        let (refused, kept): (Vec<Hint>, Vec<Hint>) =
+            hint.lines().partition(|line| line.commands().any(statefulset::refuses));
+        let manual = statefulset::manual_hint();
+        let needs_manual = !refused.is_empty() && !kept.contains(&manual);
+        kept.into_iter().chain(needs_manual.then_some(manual)).collect()
+    }
+
+    /// A message with the flags in each of its commands. No line is dropped, because a message states facts.
+    pub fn add_to_text(&self, text: &str) -> String {
+        self.add_flags(&Hint::parse(text)).to_string()
+    }
+
+    /// A line of a run's log. It is left alone if it may quote an operator's script, or the output of one.
+    pub fn add_to_log(&self, plan: &Plan, text: &str) -> String {
+        let is_script = |effects: &Effects| matches!(effects.opaque, Some(OpaqueEffect::Script { .. }));
+        if !plan.is_built_in() && plan.has_effect(is_script) { text.to_owned() } else { self.add_to_text(text) }
+    }
+
+    fn add_flags(&self, hint: &Hint) -> Hint {
         let with_flags = |command: &Command| command.with_global_flags(self.needed_by(&command.name_and_args()));
-        // The prose may quote an error message, which holds its commands as text.
-        hint.map(|text| self.add_to_text(text), with_flags)
+        hint.map(str::to_owned, with_flags)
     }
 
     /// The flags that the command with these words needs. A command is about a cluster unless it is listed here.
@@ -48,11 +72,9 @@ mod tests {
     use super::*;
     use crate::base::hint::etcdops;
 
-    pub(super) fn flags(access: &[&str]) -> ClusterFlags {
+    fn flags(access: &[&str]) -> ClusterFlags {
         let owned = |argv: &[&str]| argv.iter().map(ToString::to_string).collect::<Vec<_>>();
-        let subcommands =
-            owned(&["apply", "config", "health", "replace-member", "resume", "runbooks", "runs", "start"]);
-        ClusterFlags { all: owned(access), access: owned(access), subcommands }
+        ClusterFlags { all: owned(access), access: owned(access), is_statefulset: false }
     }
 
     /// Without the inventory a resumed run would write its backup into another backup store.
@@ -71,11 +93,42 @@ mod tests {
             (etcdops("runs show").arg("k3f9"), "etcdops runs show k3f9"),
         ] {
             assert_eq!(flags.add_to_text(&command.to_string()), expected);
-            let hint = flags.add_to(&command.into());
+            let hint = flags.adapt(&command.into());
             assert_eq!(hint.to_string(), expected);
             assert_eq!(flags.add_to_text(expected), expected, "flags are added once");
         }
-        let hint = flags.add_to(&etcdops("health").into());
+        let hint = flags.adapt(&etcdops("health").into());
         assert_eq!(hint.suggestions()[0].argv, ["etcdops", "--config", "o p.yaml", "--cluster", "b", "health"]);
+    }
+
+    #[test]
+    fn commands_in_a_message_get_flags_and_its_prose_does_not() {
+        for (text, expected) in [
+            (
+                "`etcdops config check`; if it is gone: etcdops replace-member e1",
+                "`etcdops --cluster b config check`; if it is gone: etcdops --cluster b replace-member e1",
+            ),
+            ("run `etcdops health`.", "run `etcdops --cluster b health`."),
+            ("etcdops resume k3f9, or etcdops runs abandon k3f9", "etcdops resume k3f9, or etcdops runs abandon k3f9"),
+            ("etcdops runbooks list", "etcdops runbooks list"),
+            ("No known etcdops run did that.", "No known etcdops run did that."),
+        ] {
+            assert_eq!(flags(&[]).of_cluster("b").add_to_text(text), expected);
+            assert_eq!(flags(&[]).add_to_text(text), text);
+        }
+    }
+
+    #[test]
+    fn a_statefulset_gets_the_manual_instead_of_commands_for_hosts() {
+        let flags = ClusterFlags { is_statefulset: true, ..flags(&[]) }.of_cluster("b");
+        let text = "check it: etcdops certs list\ncopy it: etcdops backup --offline HOST\nor: etcdops certs renew";
+        let hint = Hint::text(text).line(etcdops("recover")).line(etcdops("backup"));
+
+        let expected = format!(
+            "check it: etcdops --cluster b certs list\netcdops --cluster b backup\n{}",
+            statefulset::manual_hint()
+        );
+        assert_eq!(flags.adapt(&hint).to_string(), expected);
+        assert_eq!(flags.adapt(&flags.adapt(&hint)).to_string(), expected);
     }
 }

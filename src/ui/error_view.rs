@@ -14,15 +14,26 @@ pub struct ErrorView<'a> {
 impl Ui {
     /// Prints an error on stderr.
     pub fn error(&self, view: ErrorView<'_>) {
+        self.print_ending(&self.paint_stderr().red("error:"), view);
+    }
+
+    /// Prints what a paused run waits for, which is not an error.
+    pub fn paused(&self, view: ErrorView<'_>) {
+        self.print_ending(&self.paint_stderr().yellow("paused:"), view);
+    }
+
+    fn print_ending(&self, label: &str, view: ErrorView<'_>) {
         let paint = self.paint_stderr();
         let exhibit = view.exhibit.map(|shown| format!("{}\n", shown.trim_end()));
         let mut parts = Vec::from_iter(exhibit);
-        parts.push(self.wrap_for_stderr(&format!("{} ", paint.red("error:")), &text::escape_controls(view.what)));
+        parts.push(self.wrap_for_stderr(&format!("{label} "), &text::escape_controls(view.what)));
         parts.extend(view.causes.iter().map(|cause| {
             let (head, body) = cause.strip_prefix("- ").map_or(("  ", cause.as_str()), |item| ("  - ", item));
             self.wrap_for_stderr(head, &text::escape_controls(body))
         }));
-        parts.extend(view.hint.map(|hint| self.wrap_for_stderr(&format!("{} ", paint.cyan("hint:")), hint)));
+        parts.extend(
+            view.hint.map(|hint| self.wrap_for_stderr(&format!("{} ", paint.cyan("hint:")), &self.adapt_hint(hint))),
+        );
         self.eprint(&parts.join("\n"));
     }
 

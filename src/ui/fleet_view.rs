@@ -70,7 +70,7 @@ pub fn text(ui: &Ui, rows: &[ClusterRow], now: jiff::Timestamp) -> String {
     lines.push(String::new());
     lines.extend(not_checked_lines(ui, &["hosts and peer connections (--all)".to_owned()]));
     if let Some(worst) = rows.first().filter(|row| row.rank() < 5) {
-        let command = ui.cluster_flags().of_cluster(&worst.cluster).add_to(&etcdops("health").into());
+        let command = ui.cluster_flags().of_cluster(&worst.cluster).adapt(&etcdops("health").into());
         lines.push(text::wrap("", &format!("For details: {command}"), ui.screen.prose_width()));
     }
     lines.join("\n")

@@ -211,7 +211,7 @@ pub fn preview_text(ui: &Ui, cluster: &ClusterConfig, observed: &Observed, healt
 /// The notes that follow `health_text`, each behind an empty line.
 pub fn notes_text(ui: &Ui, notes: &[Note]) -> String {
     let paragraph = |note: &Note| {
-        let hint = ui.cluster_flags().add_to(&note.hint);
+        let hint = ui.cluster_flags().adapt(&note.hint);
         format!("\n\n{}", entry(&ui.paint().cyan("note:"), &note.text, &hint, ui.screen.prose_width()))
     };
     notes.iter().map(paragraph).collect()

@@ -78,7 +78,7 @@ impl HistoryView<'_> {
                 (1, ..) => "\nTo undo the others, in the order of the table:\n",
                 _ => "",
             };
-            let command = ui.cluster_flags().add_to(&self.undo(row).into()).to_string();
+            let command = ui.cluster_flags().adapt(&self.undo(row).into()).to_string();
             ui.data(&format!("{heading}{}", indented(&command, ui.screen.data_columns)));
         }
     }
@@ -132,7 +132,7 @@ impl HistoryView<'_> {
                 Scope::Prefix(prefix) => (None, Some(escape_invalid_utf8(prefix)), None),
                 Scope::Namespace(name) => (None, None, Some(name)),
             };
-            let undo = ui.cluster_flags().add_to(&self.undo(row).into()).commands().next().map(Command::argv);
+            let undo = ui.cluster_flags().adapt(&self.undo(row).into()).commands().next().map(Command::argv);
             json!({
                 "kind": row.kind(),
                 "description": description(row),

@@ -100,7 +100,11 @@ impl Lines {
 
     fn put(&self, head: &str, body: &str) {
         let wide = self.ui.screen.data_columns.unwrap_or(usize::MAX);
-        self.ui.event(&text::wrap(head, &self.ui.with_cluster_flags(&self.in_names(body)), wide));
+        let body = match &self.plan {
+            Some(plan) => self.ui.cluster_flags().add_to_log(plan, &self.in_names(body)),
+            None => self.ui.with_cluster_flags(body),
+        };
+        self.ui.event(&text::wrap(head, &body, wide));
     }
 
     /// The text with members named as in the plan.
@@ -173,10 +177,11 @@ impl Lines {
                     self.put(&format!("{UNDER_TIME}    "), &line);
                 }
             }
-            CallEnd::Failed { why: reason, hint } => {
+            CallEnd::Failed { why: reason, hint, .. } => {
                 self.timed(at, &format!("  {}{on} failed: {why}", paint.red("✗"), why = escape_controls(reason)));
                 if let Some(hint) = hint {
-                    self.put(UNDER_TIME, &format!("  {} {hint}", paint.cyan("hint:"), hint = escape_controls(hint)));
+                    let hint = self.ui.with_cluster_flags(&escape_controls(hint));
+                    self.put(UNDER_TIME, &format!("  {} {hint}", paint.cyan("hint:")));
                 }
             }
             CallEnd::InDoubt { why: reason } => {
@@ -267,6 +272,12 @@ impl Lines {
                 self.timed(event.at, "verified the promises of the plan");
             }
             EventKind::Ended { outcome, text } => self.run_ended(event.at, *outcome, text),
+            EventKind::Paused { instruction, .. } => {
+                self.timed(
+                    event.at,
+                    &format!("{} {}", self.ui.paint().yellow("paused:"), escape_controls(instruction)),
+                );
+            }
             EventKind::Abandoned { operator } => {
                 self.timed(event.at, &format!("{} by {}", self.ui.paint().yellow("abandoned"), operator.who));
             }

@@ -56,7 +56,9 @@ use paint::Paint;
 use screen::{ColorWhen, Screen};
 use serde::Serialize;
 
+use crate::base::hint::Hint;
 use crate::base::printable::{escape_hidden_in_json, sanitize_for_terminal};
+use crate::cluster::host::ClusterConfig;
 
 /// The format of results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -91,7 +93,7 @@ pub struct Ui {
     /// The size and capabilities of the terminal.
     pub screen: Screen,
     /// The flags that selected the cluster. They are added to suggested commands.
-    flags: ClusterFlags,
+    flags: Mutex<ClusterFlags>,
     stderr: Talk,
     bars: Bars,
     stdout: Mutex<StdoutState>,
@@ -119,17 +121,22 @@ impl Ui {
     pub fn for_cluster(options: OutputOptions, flags: ClusterFlags) -> Arc<Self> {
         let screen = Screen::detect(options.color);
         let (data, stderr) = (Box::new(std::io::stdout()), Box::new(std::io::stderr()));
-        Arc::new(Self { flags, ..Self::with_streams(options, screen, data, stderr) })
+        Arc::new(Self { flags: Mutex::new(flags), ..Self::with_streams(options, screen, data, stderr) })
     }
 
     /// Adds the cluster flags to the commands suggested in `text`.
     pub fn with_cluster_flags(&self, text: &str) -> String {
-        self.flags.add_to_text(text)
+        self.cluster_flags().add_to_text(text)
     }
 
     /// The flags that suggested commands need.
-    pub fn cluster_flags(&self) -> &ClusterFlags {
-        &self.flags
+    pub fn cluster_flags(&self) -> ClusterFlags {
+        lock(&self.flags).clone()
+    }
+
+    /// From now on, hints suit the selected cluster.
+    pub fn select_cluster(&self, cluster: &ClusterConfig) {
+        lock(&self.flags).is_statefulset = cluster.statefulset.is_some();
     }
 
     fn with_streams(
@@ -142,7 +149,7 @@ impl Ui {
         Self {
             options,
             screen,
-            flags: ClusterFlags::default(),
+            flags: Mutex::default(),
             bars: Bars::new(screen, &stderr),
             stderr,
             stdout: Mutex::new(StdoutState {
@@ -220,7 +227,7 @@ impl Ui {
 
     /// Replaces the results on the terminal. `text` gets the present size of the terminal.
     pub fn refresh(&self, text: impl Fn(&Self) -> String) {
-        let now = Self::for_cluster(self.options, self.flags.clone());
+        let now = Self::for_cluster(self.options, self.cluster_flags());
         let first = !std::mem::replace(&mut lock(&self.stdout).paged, true);
         let size = (now.screen.data_rows, now.screen.data_width());
         self.write_data(&page::page(&sanitize_for_terminal(&text(&now)), size, first), true);
@@ -256,7 +263,7 @@ impl Ui {
     /// Suggests the next command or action.
     pub fn hint(&self, hint: &(impl std::fmt::Display + ?Sized)) {
         let head = self.paint_stderr().cyan("hint:");
-        self.info(&self.wrap_for_stderr(&format!("{head} "), &hint.to_string()));
+        self.info(&self.wrap_for_stderr(&format!("{head} "), &self.adapt_hint(&hint.to_string())));
     }
 
     /// Prints a message on stderr if `-v` is set.
@@ -294,6 +301,10 @@ impl Ui {
 
     pub fn is_json(&self) -> bool {
         self.options.format == Format::Json
+    }
+
+    fn adapt_hint(&self, hint: &str) -> String {
+        self.cluster_flags().adapt(&Hint::parse(hint)).to_string()
     }
 
     fn wrap_for_stderr(&self, head: &str, body: &str) -> String {

@@ -3,6 +3,7 @@
 mod brief;
 mod impact;
 mod outline;
+mod scripts;
 pub mod short;
 pub(super) mod steps;
 mod warnings;
@@ -12,6 +13,7 @@ pub use steps::Commands;
 use std::fmt::Write as _;
 
 use self::short::strip;
+use super::cluster_flags::ClusterFlags;
 use super::paint::{Paint, Tone};
 use super::table::{Cell, Column, Table};
 use super::text::{self, escape_controls};
@@ -31,11 +33,17 @@ pub struct View<'a> {
     pub done: &'a [String],
     /// The cluster as it is now, if the plan was made earlier.
     pub now: Option<&'a Model>,
+    /// They are added to the commands in warnings and advice, but not to those in steps.
+    pub flags: Option<&'a ClusterFlags>,
 }
 
 impl View<'_> {
     pub fn new(columns: usize, paint: Paint) -> Self {
-        Self { columns, paint, commands: None, done: &[], now: None }
+        Self { columns, paint, commands: None, done: &[], now: None, flags: None }
+    }
+
+    fn with_flags(&self, text: &str) -> String {
+        self.flags.map_or_else(|| text.to_owned(), |flags| flags.add_to_text(text))
     }
 }
 
@@ -46,6 +54,7 @@ pub fn render(plan: &Plan, view: &View<'_>) -> String {
         head(plan, view),
         observed(plan, view),
         requires(plan, view),
+        scripts::render_planning(plan, view),
         short::diff(plan, view),
         steps::render(plan, view),
         notes(plan, view),
@@ -189,7 +198,8 @@ fn next_steps(plan: &Plan, view: &View<'_>) -> String {
 
 /// A section with a bulleted list, or nothing if the list is empty.
 fn list(view: &View<'_>, name: &str, items: impl Iterator<Item = String>) -> String {
-    let lines: Vec<String> = items.map(|item| text::wrap("  - ", &escape_controls(&item), view.columns)).collect();
+    let lines: Vec<String> =
+        items.map(|item| text::wrap("  - ", &escape_controls(&view.with_flags(&item)), view.columns)).collect();
     if lines.is_empty() { String::new() } else { section(view, name, &lines.join("\n")) }
 }
 

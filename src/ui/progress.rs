@@ -5,7 +5,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::step_description::{in_one_line, note};
+use super::step_description::{in_one_line, note, printed};
 use super::step_output::{self, Backup};
 use super::text::{self, escape_controls};
 use super::transfer_rate::TransferRates;
@@ -14,6 +14,7 @@ use crate::engine::event::{CallEnd, Event, EventKind, Outcome, Renderer, RunOutc
 use crate::engine::plan::summary::Phase;
 use crate::engine::plan::types::{Plan, PlannedStep};
 use crate::engine::run::state::State;
+use crate::step::Effects;
 
 /// Durations end in this column, unless the terminal is narrower.
 const RIGHT_MARGIN: usize = 80;
@@ -99,7 +100,7 @@ impl Progress {
     fn wrapped(&self, head: &str, body: &str, reserved: usize) -> String {
         let columns = self.ui.screen.data_columns.map_or(usize::MAX, |columns| columns.saturating_sub(reserved));
         let body = self.plan.as_ref().map_or_else(|| body.to_owned(), |plan| plan.replace_member_ids(body));
-        text::wrap(head, &self.ui.with_cluster_flags(&escape_controls(&body)), columns)
+        text::wrap(head, &escape_controls(&body), columns)
     }
 
     fn print(&self, text: &str) {
@@ -117,7 +118,11 @@ impl Progress {
         if self.ui.options.quiet {
             self.ui.warn(&escape_controls(warning));
         } else {
-            self.print(&self.wrapped(&format!("{} ", self.ui.paint().yellow("!")), warning, 0));
+            self.print(&self.wrapped(
+                &format!("{} ", self.ui.paint().yellow("!")),
+                &self.ui.with_cluster_flags(warning),
+                0,
+            ));
         }
     }
 
@@ -146,7 +151,7 @@ impl Progress {
     fn call_done(&mut self, plan: &Plan, step: &PlannedStep, host: Option<&str>, output: &Value) {
         let Some(call) = step.calls.iter().find(|call| call.host.as_deref() == host) else { return };
         if let Some(note) = note(call) {
-            self.print(&self.wrapped("", &note, 0));
+            self.print(&self.wrapped("", &self.ui.with_cluster_flags(&note), 0));
             return;
         }
         let backup = Backup::made_by(call, output);
@@ -156,12 +161,17 @@ impl Progress {
         let Some(current) = &mut self.current else { return };
         // Next to "Added etcd-2", the size of a backup that is stored meanwhile would mislead.
         let steps = plan.steps.get(current.phase.steps.clone()).unwrap_or_default();
-        if !steps.iter().flat_map(|step| &step.calls).any(|call| call.action.name == "member.add") {
+        if !steps.iter().any(|step| step.has_effect(Effects::adds_member)) {
             current.backup_size = backup.map(|backup| backup.size).or(current.backup_size);
         }
         if plan.summary.phases.is_empty() || step_output::is_for_operator(call, output) {
             let is_ambiguous = step.calls.len() > 1 || !host.is_some_and(|host| current.phase.done.contains(host));
-            current.output.extend(step_output::lines(plan, output, host.filter(|_| is_ambiguous)));
+            let lines = step_output::lines(plan, output, host.filter(|_| is_ambiguous));
+            // What a script has printed is data.
+            let is_data = printed(output).is_some();
+            current
+                .output
+                .extend(lines.into_iter().map(|line| if is_data { line } else { self.ui.with_cluster_flags(&line) }));
         }
     }
 
@@ -191,6 +201,7 @@ impl Progress {
         let (mark, suffix) = match outcome {
             Some(Outcome::InDoubt) => (paint.yellow("?"), " (outcome unknown)"),
             Some(_) => (paint.red("✗"), ""),
+            None if self.state.paused.is_some() && !self.state.stopping => (paint.yellow("!"), " (paused)"),
             None => (paint.yellow("!"), " (interrupted)"),
         };
         self.end_phase(at, &current, &mark, &format!("{}{suffix}", current.phase.running));
@@ -220,7 +231,7 @@ impl Progress {
             Some(current) => format!("{} ({reason})", current.phase.running),
             None => reason.clone(),
         };
-        self.print(&self.wrapped("… ", &line, 0));
+        self.print(&self.wrapped("… ", &self.ui.with_cluster_flags(&line), 0));
         self.last_wait = (at, reason);
     }
 

@@ -158,6 +158,7 @@ fn facts(stored: &StoredRun) -> Vec<(&'static str, String)> {
             EventKind::Ended { outcome, .. } => {
                 ("Ended", format!("{at}, {}", runs_view::of_outcome(*outcome).label().0))
             }
+            EventKind::Paused { instruction, .. } => ("Paused", format!("{at}: {instruction}")),
             EventKind::Abandoned { operator } => ("Abandoned", format!("{at} by {}", operator.who)),
             _ => continue,
         });
@@ -221,7 +222,7 @@ fn remains(stored: &StoredRun) -> Vec<String> {
     for step in changes.filter(|step| state.is_done(&step.path)) {
         for call in &step.calls {
             remains.extend(note(call));
-            if call.action.name == "members.tell" {
+            if call.effects().reports_members() {
                 let output = state.call(&step.path, call.host.as_deref()).and_then(CallState::output);
                 remains.extend(output.and_then(message).map(str::to_owned));
             }

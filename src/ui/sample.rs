@@ -35,7 +35,7 @@ pub(super) fn events() -> Vec<Event> {
         (
             0,
             EventKind::Created {
-                schema: crate::engine::event::SCHEMA.to_owned(),
+                schema: "etcdops/journal/v3".to_owned(),
                 plan: Box::new(plan()),
                 hash: "3f2a".to_owned(),
                 operator: operator(),
@@ -65,11 +65,10 @@ pub(super) fn events() -> Vec<Event> {
             call_ended(
                 start,
                 on,
-                CallEnd::Failed {
-                    why: "the unit ended with status 1: listen tcp 10.0.0.2:2380: bind: address already in use"
-                        .to_owned(),
-                    hint: Some("`ss -ltnp` on etcd-2 shows who listens".to_owned()),
-                },
+                CallEnd::failed(
+                    "the unit ended with status 1: listen tcp 10.0.0.2:2380: bind: address already in use".to_owned(),
+                    Some("`ss -ltnp` on etcd-2 shows who listens".to_owned()),
+                ),
             ),
         ),
         (29, EventKind::StepEnded { step: start.to_owned(), outcome: Outcome::Failed }),

@@ -1,12 +1,11 @@
 //! The descriptions of steps and of their results, for plans, runs and reports.
 
-use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::text::escape_controls;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
 use crate::engine::registry;
-use crate::step::actions::messages::{Confirm, Note};
+use crate::step::effects::Message;
 use crate::step::{Invocation, SUMMARY_KEY};
 
 pub(super) fn in_one_line(plan: &Plan, step: &PlannedStep) -> String {
@@ -57,18 +56,19 @@ pub(super) fn message(output: &Value) -> Option<&str> {
 
 /// The text of a `confirm` action.
 pub(super) fn warning(call: &PlannedCall) -> Option<String> {
-    let action = Some(&call.action).filter(|action| action.name == "confirm")?;
-    Some(Confirm::deserialize(&action.with).ok()?.text())
+    match &call.effects().message {
+        Some(Message::Question { text, .. }) => Some(text.clone()),
+        _ => None,
+    }
 }
 
 /// The text of a `note` action.
 pub(super) fn note(call: &PlannedCall) -> Option<String> {
-    let action = Some(&call.action).filter(|action| action.name == "note")?;
-    Some(Note::deserialize(&action.with).ok()?.text())
+    call.effects().note().map(str::to_owned)
 }
 
 pub(super) fn only_waits(call: &PlannedCall) -> bool {
-    call.action.name == "wait"
+    call.effects().only_waits()
 }
 
 /// The description of the condition, or its name if it has none yet.

@@ -7,13 +7,11 @@ use super::step_description::{message, printed};
 use super::text::{self, escape_controls};
 use crate::engine::event::{CallEnd, Event, EventKind};
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep};
+use crate::engine::registry::action_kind;
+use crate::step::effects::{BackupEffect, Message};
 
 /// Without `-v`, the output of a command is cut after this many lines.
 const PRINTED_LINES: usize = 10;
-
-/// Actions whose result is not implied by the success of their phase.
-const REPORTING: [&str; 7] =
-    ["backup.prune", "backup.send", "etcd.defragment", "keys.restore", "service.inspect", "service.stop", "v2.copy"];
 
 /// A backup that a step added to the backup store.
 #[derive(Clone, Debug, Deserialize)]
@@ -27,7 +25,10 @@ pub struct Backup {
 
 impl Backup {
     pub(super) fn made_by(call: &PlannedCall, output: &Value) -> Option<Self> {
-        let makes_one = matches!(call.action.name.as_str(), "backup.take" | "backup.fetch" | "backup.salvage");
+        let makes_one = matches!(
+            call.effects().backups,
+            Some(BackupEffect::TakesSnapshot | BackupEffect::Fetches | BackupEffect::Salvages { .. })
+        );
         Self::deserialize(output).ok().filter(|_| makes_one)
     }
 
@@ -46,12 +47,12 @@ impl Backup {
 
 /// Whether the output is shown below its phase.
 pub(super) fn is_for_operator(call: &PlannedCall, output: &Value) -> bool {
-    printed(output).is_some() || REPORTING.contains(&call.action.name.as_str())
+    printed(output).is_some() || action_kind(&call.action.name).is_some_and(|kind| kind.is_output_shown)
 }
 
 /// Whether the step only shows a note or asks a question.
 pub(super) fn is_message(step: &PlannedStep) -> bool {
-    step.calls.iter().all(|call| matches!(call.action.name.as_str(), "note" | "confirm"))
+    step.calls.iter().all(|call| matches!(call.effects().message, Some(Message::Note(_) | Message::Question { .. })))
 }
 
 /// All lines of an output, each prefixed with `host` if it is given.

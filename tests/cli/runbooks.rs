@@ -432,3 +432,20 @@ fn every_expression_of_an_embedded_runbook_fits_on_a_line() {
         }
     }
 }
+
+#[test]
+fn a_confirm_that_looks_like_a_pause_gets_a_warning() {
+    let cli = Cli::new();
+    let confirm = "{id: ask, do: {confirm: {question: Has the technician finished?}}}";
+    let held = format!("{{id: held, hosts: etcd-1, hold: {{service.stop: {{}}}}, steps: [{confirm}]}}");
+    let change = "{id: change, hosts: etcd-1, do: {host.run: {script: 'true', affects: none}}}";
+
+    for (steps, is_warned) in
+        [(held, true), (format!("{change}, {confirm}"), true), (format!("{confirm}, {change}"), false)]
+    {
+        cli.write("ours.yaml", &format!("title: Ours\nsteps: [{steps}]\n"));
+        let checked = cli.run(["runbooks", "check", "ours.yaml"]).code(0);
+        let output = format!("{}{}", checked.stdout, checked.stderr);
+        assert_eq!(output.contains("is asked before the run starts"), is_warned, "{output}");
+    }
+}

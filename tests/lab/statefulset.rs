@@ -156,6 +156,11 @@ fn broken_pods_are_explained_and_a_dead_member_is_removed() {
     set.kubectl("delete pod db-1");
     let problem = wait_for_problem(&set, "quorum-lost", "pending").to_string();
     assert!(!problem.contains("etcdops recover"), "{problem}");
+    for command in [DEFRAG, "backup --yes", "move-leader --yes"] {
+        let refused = set.etcdops(command);
+        let names = |hint: &str| refused.stderr.contains(hint);
+        assert!(names("error:") && !names("etcdops recover") && !names("--offline"), "{}", refused.stderr);
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Checks of the repository: layers, docs and generated files.
 
+mod action_names;
 mod docs;
 mod generated;
 mod layering;

@@ -166,7 +166,7 @@ fn at_once_is_suggested_only_if_it_keeps_quorum() {
         ("service.stop: {}", false),
     ] {
         let plan = |limit| planned(3, &[], &on_all_hosts(&format!("{limit}do: {{{action}}}")), json!({}));
-        let hint = failure_from_refusals("mine", &plan("").unwrap_err()).hint.unwrap();
+        let hint = failure_from_refusals("mine", &plan("").unwrap_err()).hint_text().unwrap();
         assert_eq!((hint.contains("`at_once: 1`"), hint.contains("--accept")), (helps, !helps), "{hint}");
         assert_eq!(plan("at_once: 1, ").is_ok(), helps);
     }
@@ -188,7 +188,8 @@ fn refusals() {
         let refusals = planned(3, down, runbook, parameters).unwrap_err();
         let failure = failure_from_refusals(if runbook == unsafe_restart { "mine" } else { runbook }, &refusals);
         let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(80));
-        let hint = failure.hint.as_deref();
+        let hint = failure.hint_text();
+        let hint = hint.as_deref();
         ui.error(ErrorView { what: &failure.message, causes: &failure.causes, hint, exhibit: None });
         format!("# {label}\n{}", captured.talk())
     });

@@ -151,7 +151,8 @@ impl Run {
             ui.event(&Closing { plan, took, health: Some(&health) }.screen(&ui));
         } else {
             let failure = failure_from_ending(ending, Some((name, &observed)));
-            let (what, causes, hint) = (failure.message.as_str(), failure.causes.as_slice(), failure.hint.as_deref());
+            let hint = failure.hint_text();
+            let (what, causes, hint) = (failure.message.as_str(), failure.causes.as_slice(), hint.as_deref());
             ui.error(ErrorView { what, causes, hint, exhibit: None });
         }
         format!("{}{}", captured.data(), captured.talk())

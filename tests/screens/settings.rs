@@ -77,5 +77,10 @@ fn set() {
 #[test]
 fn renamed() {
     let failure = failure_from_refusals("change-settings", &planned(&["corrupt-check-time=1h"]).unwrap_err());
-    insta::assert_snapshot!(format!("{}\n{}\n{}", failure.message, failure.causes.join("\n"), failure.hint.unwrap()));
+    insta::assert_snapshot!(format!(
+        "{}\n{}\n{}",
+        failure.message,
+        failure.causes.join("\n"),
+        failure.hint_text().unwrap()
+    ));
 }

@@ -15,6 +15,8 @@ mod logging;
 mod meanwhile;
 mod moving;
 mod next_start;
+mod origin;
+mod pause;
 mod peer_links;
 mod promises;
 mod raised;
@@ -24,6 +26,7 @@ mod refusals;
 mod revert;
 mod settings;
 mod takeover;
+mod unknown_facts;
 mod upgrade;
 mod waits;
 
@@ -117,10 +120,29 @@ fn through(
     world: &World,
     transport: &dyn Transport,
     cluster: &ClusterConfig,
+    asked: (&str, &BTreeMap<String, Value>),
+    accept: &[String],
+) -> PlanResult {
+    from_catalogue(Catalogue::embedded(), world, transport, cluster, asked, accept)
+}
+
+/// Plans `name` with these files in the operator's runbook directory.
+fn planned_with_files(world: &World, cluster: &ClusterConfig, name: &str, files: &[(&str, &str)]) -> PlanResult {
+    let dir = tempfile::tempdir().unwrap();
+    for (name, text) in files {
+        std::fs::write(dir.path().join(format!("{name}.yaml")), text).unwrap();
+    }
+    from_catalogue(Catalogue::open(dir.path()).unwrap(), world, world, cluster, (name, &BTreeMap::new()), &[])
+}
+
+fn from_catalogue(
+    mut catalogue: Catalogue,
+    world: &World,
+    transport: &dyn Transport,
+    cluster: &ClusterConfig,
     (name, parameters): (&str, &BTreeMap<String, Value>),
     accept: &[String],
 ) -> PlanResult {
-    let mut catalogue = Catalogue::embedded();
     let name = &catalogue.find(name).unwrap().name.clone();
     let document = catalogue.load(name).unwrap();
     let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7);
@@ -141,9 +163,14 @@ fn through(
 }
 
 fn carried_out(world: &World, plan: &Plan, kept: &KeptJournal) -> Option<RunResult> {
+    carried_out_acknowledging(world, plan, kept, None)
+}
+
+fn carried_out_acknowledging(world: &World, plan: &Plan, kept: &KeptJournal, step: Option<&str>) -> Option<RunResult> {
     let interrupt = Interrupt::default();
     let run = async {
         let confirmation = confirm_plan(plan, &State::default(), &Nobody, true).await.unwrap();
+        let confirmation = confirmation.acknowledging(step.map(str::to_owned));
         let means = RunContext {
             transport: world,
             journal: Box::new(kept.clone()),

@@ -8,6 +8,7 @@ mod cold;
 mod consent;
 mod content;
 mod control_plane;
+mod failed_queries;
 pub mod harness;
 mod members;
 mod monitor;

@@ -9,7 +9,7 @@ use super::state::State;
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::member::Id;
 use etcdops::cluster::version::Version;
-use etcdops::op::etcd::{COMPACTED, EndpointStatus, TEST_WRITE_BYTES};
+use etcdops::op::etcd::{EndpointStatus, TEST_WRITE_BYTES};
 use etcdops::op::{CallError, EtcdOp, EtcdResponse, Fault};
 
 /// Bytes of a small database.
@@ -73,7 +73,7 @@ impl State {
             EtcdOp::TestWrite => return Ok(EtcdResponse::Done),
             EtcdOp::HashKv { .. } if self.latent.denies_hashes => return fail("etcdserver: permission denied"),
             EtcdOp::HashKv { revision } if self.hides_hash(*revision, process.version) => {
-                return fail(&format!("etcdserver: mvcc: {COMPACTED}"));
+                return fail("etcdserver: mvcc: required revision has been compacted");
             }
             EtcdOp::HashKv { revision } => return Ok(self.hash_kv(host, *revision)),
             EtcdOp::CountKeys { revision } => return Ok(self.count_keys(host, *revision)),

@@ -150,7 +150,7 @@ impl Transport for World {
             if killed {
                 return std::future::pending().await;
             }
-            reply
+            reply.map_err(etcdops::transport::rejection::classify)
         })
     }
 

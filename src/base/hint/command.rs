@@ -11,14 +11,21 @@ pub struct Command {
     name: &'static str,
     arguments: Vec<String>,
     has_placeholder: bool,
+    /// What follows the name, if the command was found in a text. It is displayed unchanged.
+    written: Option<String>,
 }
 
 /// The command with this name, such as `start` or `certs renew`.
 pub fn etcdops(name: &'static str) -> Command {
-    Command { global_flags: Vec::new(), name, arguments: Vec::new(), has_placeholder: false }
+    Command { global_flags: Vec::new(), name, arguments: Vec::new(), has_placeholder: false, written: None }
 }
 
 impl Command {
+    pub(super) fn from_text(name: &'static str, written: &str) -> Self {
+        let words = written.trim_end_matches(['.', ',', ':']).split_whitespace();
+        Self { written: Some(written.to_owned()), ..etcdops(name).args(words) }
+    }
+
     #[must_use]
     pub fn arg(self, word: impl AsRef<str>) -> Self {
         self.args([word])
@@ -55,10 +62,19 @@ impl Command {
         self.name.split(' ').chain(self.arguments.iter().map(String::as_str)).collect()
     }
 
+    /// Whether the name and the arguments begin with these words.
+    pub fn starts_with(&self, words: &[&str]) -> bool {
+        self.name_and_args().starts_with(words)
+    }
+
     /// The whole command line, starting with the binary.
     pub fn argv(&self) -> Vec<String> {
         let flags = self.global_flags.iter().map(String::as_str);
         std::iter::once("etcdops").chain(flags).chain(self.name_and_args()).map(str::to_owned).collect()
+    }
+
+    pub(super) fn is_exact(&self) -> bool {
+        self.written.is_none()
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -75,6 +91,9 @@ impl Command {
 
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&join(self.argv()))
+        match &self.written {
+            Some(written) => write!(f, "{}{written}", etcdops(self.name).with_global_flags(&self.global_flags)),
+            None => f.write_str(&join(self.argv())),
+        }
     }
 }

@@ -120,6 +120,32 @@ pub struct Changes {
     pub departed: Vec<String>,
 }
 
+/// What a run is for, as its effects show.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunKind {
+    /// If it succeeds, it supersedes earlier runs. If it fails, `recover` takes it over.
+    pub is_recovery: bool,
+    /// It only fences the cluster or saves a data directory, as the first run of a longer recovery does.
+    pub prepares_recovery: bool,
+    /// It does no more than start or restart etcd.
+    pub only_starts: bool,
+    /// Its runbook is an operator's file, which may have the name of a built-in one.
+    pub is_custom: bool,
+}
+
+impl RunKind {
+    /// The kind of a built-in runbook, and of any run that was recorded before 0.6.0.
+    pub fn from_name(runbook: &str) -> Self {
+        Self {
+            is_recovery: runbook.starts_with("recover-"),
+            prepares_recovery: ["fence-members", "backup-database", "backup-offline", "salvage"].contains(&runbook),
+            only_starts: ["start", "restart", "recover-start"].contains(&runbook),
+            is_custom: false,
+        }
+    }
+}
+
 /// One run. A summary that comes from a host is untrusted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunSummary {
@@ -131,6 +157,9 @@ pub struct RunSummary {
     pub cluster: String,
     pub endpoints: Vec<String>,
     pub runbook: String,
+    /// Absent in the records of earlier releases. Read it with [`Self::kind`].
+    #[serde(default, rename = "kind", skip_serializing_if = "Option::is_none")]
+    pub recorded_kind: Option<RunKind>,
     pub title: String,
     pub began: Timestamp,
     /// The time of the last record.
@@ -162,8 +191,18 @@ impl RunSummary {
         self.progress.ended == Some(RunOutcome::Done)
     }
 
+    pub fn kind(&self) -> RunKind {
+        self.recorded_kind.unwrap_or_else(|| RunKind::from_name(&self.runbook))
+    }
+
     pub fn is_recovery(&self) -> bool {
-        self.runbook.starts_with("recover-")
+        self.kind().is_recovery
+    }
+
+    /// Whether both runs are of the same runbook. An override is not the runbook whose name it has.
+    pub fn has_runbook_of(&self, other: &Self) -> bool {
+        let kinds = self.recorded_kind.zip(other.recorded_kind);
+        self.runbook == other.runbook && kinds.is_none_or(|(own, others)| own.is_custom == others.is_custom)
     }
 
     pub fn rewrites_history(&self) -> bool {
@@ -179,6 +218,7 @@ pub(crate) mod tests {
     pub(crate) fn sample(minute: i64, runbook: &str) -> RunSummary {
         let at = Timestamp::from_second(minute * 60).unwrap();
         RunSummary {
+            recorded_kind: None,
             schema: SCHEMA.to_owned(),
             run: RunId::from_parts(at, 0),
             records: 9,

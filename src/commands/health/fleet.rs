@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 
 use super::backups::BackupStoreReading;
 use super::{HealthArgs, Mode, Rounds, examine, exit, nagios, time_limit};
-use crate::base::hint::{Hint, etcdops};
+use crate::base::hint::etcdops;
 use crate::cluster::host::Route;
 use crate::cluster::observed::Observed;
 use crate::findings::problem::{Code, critical};
@@ -19,6 +19,7 @@ use crate::session::fleet::{Fleet, Parallelism};
 use crate::session::runs::LocalRuns;
 use crate::session::{Context, Exit, Failure};
 use crate::ui::Format;
+use crate::ui::cluster_flags::ClusterFlags;
 use crate::ui::fleet_view::{self, ClusterRow};
 
 /// The failed connection may have used up the timeout of the command.
@@ -72,7 +73,8 @@ async fn check_cluster(mut context: Context, mut rounds: Rounds) -> Result<(Clus
     let transport = context.connect(&settings).await?;
     let timeout = time_limit(context.ui.options.format, settings.timeout, settings.query_timeout());
     let (evidence, health) = examine(&context, &settings, &transport, timeout, &mut rounds, Mode::InFleet).await;
-    let health = super::with_flags(&health, &context.ui.cluster_flags().of_cluster(&cluster.name));
+    let flags = ClusterFlags { is_statefulset: cluster.statefulset.is_some(), ..context.ui.cluster_flags() };
+    let health = super::with_flags(&health, &flags.of_cluster(&cluster.name));
     let row = ClusterRow { cluster: cluster.name.clone(), observed: evidence.with_last_known_members(cluster), health };
     Ok((row, Identity::from_evidence(&cluster.name, &evidence)))
 }
@@ -89,8 +91,8 @@ async fn find_newest_backup(context: &Context) -> Option<jiff::Timestamp> {
 
 /// The health of a cluster that could not be asked.
 fn unknown(context: &Context, failure: &Failure, name: &str) -> Health {
-    let hint = failure.hint.as_ref().map_or_else(|| etcdops("health").into(), Hint::text);
-    let hint = context.ui.cluster_flags().of_cluster(name).add_to(&hint);
+    let hint = failure.hint.clone().unwrap_or_else(|| etcdops("health").into());
+    let hint = ClusterFlags { is_statefulset: false, ..context.ui.cluster_flags() }.of_cluster(name).adapt(&hint);
     let mut report: Report = std::iter::once(critical(Code::ClusterUnreachable, failure.one_line(), hint)).collect();
     let gap = Outcome::NotChecked(Gap::Failed("cannot connect to the cluster".to_owned()));
     report.add(Check::ALL.iter().map(|check| CheckResult::of_cluster(*check, gap.clone())));

@@ -9,7 +9,6 @@ use super::preview::Preview;
 use crate::base::duration::Span;
 use crate::cluster::host::Host;
 use crate::cluster::observed::Observed;
-use crate::cluster::statefulset::without_host_commands;
 use crate::findings::problem::Code;
 use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::observe::compare::HashPolicy;
@@ -187,9 +186,6 @@ async fn examine_with_slow_members(
 
 fn apply_settings(health: &mut Health, settings: &Settings, also_ignored: &[Code]) {
     health.ignored = [&settings.ignored, also_ignored].concat();
-    if settings.cluster.statefulset.is_some() {
-        health.problems_mut().for_each(|problem| problem.hint = without_host_commands(&problem.hint));
-    }
 }
 
 /// `is_recent`: an earlier round of `--watch` has just made the routine checks.

@@ -85,7 +85,7 @@ impl Screen<'_> {
         };
         let (at, observed) = (context.now(), evidence.with_last_known_members(&settings.cluster));
         self.events.record(&settings.cluster.name, &observed, &health, at);
-        let health = with_flags(&health, context.ui.cluster_flags());
+        let health = with_flags(&health, &context.ui.cluster_flags());
         let code = exit(Format::Table, &health);
         self.check = Some(Check { at, observed, health, run: self.run_in_progress() });
         self.draw(None);

@@ -189,6 +189,6 @@ mod tests {
         assert_eq!(endpoints_from_setting("a", "", &assumed).unwrap(), ["http://a:2379"]);
         assumed.tls.ca = Some("ca.crt".into());
         let refused = endpoints_from_setting("a", "http://a:2378", &assumed).unwrap_err();
-        assert!(refused.hint.unwrap().ends_with("etcdops init http://a:2378"));
+        assert!(refused.hint_text().unwrap().ends_with("etcdops init http://a:2378"));
     }
 }

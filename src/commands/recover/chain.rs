@@ -200,11 +200,11 @@ mod tests {
         let halfway = ("etcdops backup", Some("etcdops recover"));
         let told = stopped_between_runs(refused().hint("do this"), SURVIVES, halfway);
         assert_eq!(told.exit, Exit::Stopped);
-        assert_eq!(told.hint.as_deref(), Some("do this; then: etcdops backup"));
+        assert_eq!(told.hint_text().as_deref(), Some("do this; then: etcdops backup"));
         assert!(told.causes[1].contains("the survivor is the only member"), "{told:?}");
         let at_the_end = ("etcdops recover", None);
         let told = stopped_between_runs(refused(), "backup b is taken", at_the_end);
-        assert_eq!(told.hint.as_deref(), Some("etcdops recover"));
+        assert_eq!(told.hint_text().as_deref(), Some("etcdops recover"));
         assert_eq!(told.causes[1], "the previous run is done: backup b is taken");
         let failed = || Failure::new(Exit::Failed, "a step failed").hint("etcdops resume R");
         let told = stopped_between_runs(failed(), SURVIVES, halfway);

@@ -10,9 +10,10 @@ use crate::base::humanize::format_count;
 use crate::observe::{Depth, observe_with_evidence};
 use crate::procedures::backup::store::PreviewTransport;
 use crate::procedures::health::verdict::{Circumstances, ClusterVerdict, verdict};
+use crate::procedures::recovery::assess::FULL_RECOVERY;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::method::{Flag, Method};
-use crate::procedures::recovery::planner::{Gap, RUNBOOK, Sequence};
+use crate::procedures::recovery::planner::{Gap, Sequence};
 use crate::procedures::recovery::source::Conversion;
 use crate::session::act::{make_plan, non_empty_parameters};
 use crate::session::act_options::{ActOptions, Parameters};
@@ -77,7 +78,7 @@ fn add_alternative(restorer: &Restorer<'_>, survey: &Survey, refusal: Failure) -
     let full = survey.planner(restorer).list_choices().full.filter(|full| full.without != survey.goal.without);
     let Some(full) = full else { return refusal };
     let line = format!("or abandon {}: {}", list(&full.without), full.command);
-    let lines: Vec<String> = refusal.hint.iter().cloned().chain([line]).collect();
+    let lines: Vec<String> = refusal.hint.iter().map(ToString::to_string).chain([line]).collect();
     refusal.hint(lines.join("\n"))
 }
 
@@ -131,7 +132,7 @@ async fn check(restorer: &Restorer<'_>, survey: &mut Survey) -> Result<(), Failu
         parameters.extend(non_empty_parameters([("backup", json!(backup.as_ref().map(|kept| &kept.manifest.name)))]));
         let preview = backup.map(|kept| PreviewTransport::new(transport, kept));
         let transport = preview.as_ref().map_or(transport as &dyn Transport, |preview| preview);
-        match make_plan(context, options, settings, transport, (RUNBOOK, &parameters)).await {
+        match make_plan(context, options, settings, transport, (FULL_RECOVERY, &parameters)).await {
             Err(refusal) if survey.found.add_refused_hosts(&refusal.unfit_hosts) => {}
             checked => return checked.map(drop),
         }
@@ -221,14 +222,15 @@ async fn carry_out(
         Method::Backup(source) => {
             other_stores::refuse_if_newer(context, settings).await?;
             let chosen = restorer.convert(restorer.locate(&source).await?, [Some(Conversion::Extract)]).await?;
-            restorer.restore(chosen, RUNBOOK, parameters).await
+            restorer.restore(chosen, FULL_RECOVERY, parameters).await
         }
         Method::DataDir(host) => {
             context.ensure_key_for_new_backups(settings).await?;
-            let restore = Restore { restorer, args, runbook: RUNBOOK, parameters, hosts: sequence.voters.clone() };
+            let restore =
+                Restore { restorer, args, runbook: FULL_RECOVERY, parameters, hosts: sequence.voters.clone() };
             ChosenDataDir::of(restorer, &survey.found, host.as_deref(), &[])?.recover(restore).await
         }
-        _ => restorer.act(RUNBOOK, &parameters).await,
+        _ => restorer.act(FULL_RECOVERY, &parameters).await,
     }?;
     if options.is_dry_run() { Ok(Exit::Done) } else { check_writes(restorer, sequence).await }
 }

@@ -95,7 +95,7 @@ async fn offer(
         let lines = [format!("The checks refuse a full recovery: {}", refusal.message)]
             .into_iter()
             .chain(refusal.causes)
-            .chain(refusal.hint);
+            .chain(refusal.hint.map(|hint| hint.to_string()));
         // The methods that a full recovery begins with have the same guards.
         choices.withdraw(&lines.collect::<Vec<_>>().join("\n"), |choice| choice.can_complete);
     }

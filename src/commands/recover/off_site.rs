@@ -107,6 +107,6 @@ mod tests {
             assert_eq!(by_url(&backup_list, &url).unwrap().manifest.name, "nightly", "{url}");
         }
         let unknown = by_url(&backup_list, "s3://bucket/etcd/other/b").unwrap_err();
-        assert!(unknown.hint.unwrap().contains("`backups.copies`"));
+        assert!(unknown.hint_text().unwrap().contains("`backups.copies`"));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::Restorer;
 use super::survey::Survey;
+use crate::base::hint::{Command, Hint};
 use crate::procedures::recovery::method::Method;
 use crate::procedures::recovery::planner::Choices;
 use crate::session::act_options::ActOptions;
@@ -16,9 +17,9 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
     }
     let Ok(survey) = survey_again(restorer).await else { return failure };
     let choices = survey.planner(restorer).list_choices();
-    let own = failure.hint.iter().flat_map(|hint| hint.lines()).map(str::to_owned);
+    let own: Vec<Hint> = failure.hint.iter().flat_map(Hint::lines).collect();
     let lines: Vec<String> = if has_failed {
-        let own = own.filter(|line| !line.contains("etcdops runs abandon") && !line.ends_with("etcdops recover"));
+        let own = own.iter().filter(|line| !line.commands().any(is_superseded)).map(Hint::to_string);
         let next =
             describe_next(&choices).unwrap_or_else(|| "plan again from the present state: etcdops recover".to_owned());
         choices.better.clone().into_iter().chain([next]).chain(own).collect()
@@ -32,9 +33,14 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
         let Some(next) = describe_next(&choices).filter(|_| !survey.found.evidence.observed.quorum_verified) else {
             return failure;
         };
-        own.filter(|line| !refused.contains(&line.as_str())).chain([next]).collect()
+        own.iter().map(Hint::to_string).filter(|line| !refused.contains(&line.as_str())).chain([next]).collect()
     };
     failure.hint(lines.join("\n"))
+}
+
+/// The new advice takes the failed run over, and names a method.
+fn is_superseded(command: &Command) -> bool {
+    command.starts_with(&["runs", "abandon"]) || command.name_and_args() == ["recover"]
 }
 
 /// A host that has come back no longer counts as dead.

@@ -129,6 +129,6 @@ mod tests {
         let new = dir.path().join("not/there/yet");
         assert!(check_free_space(&new, 1, 1).is_ok());
         let refused = check_free_space(&new, 1 << 60, 1).unwrap_err();
-        assert!(refused.hint.unwrap().contains("--folder") && refused.causes[0].contains("are free"));
+        assert!(refused.hint_text().unwrap().contains("--folder") && refused.causes[0].contains("are free"));
     }
 }

@@ -13,6 +13,7 @@ use crate::playground::{self, Options, PlaygroundError, drill, layout};
 use crate::procedures::backup::store::link_or_copy;
 use crate::session::Context;
 use crate::session::settings::{Environment, Settings};
+use crate::step::Effects;
 use crate::transport::process;
 
 /// Empty members are healthy in a second or two.
@@ -150,16 +151,15 @@ fn final_message(stored: &StoredRun) -> Option<String> {
 
 /// From the first stop of etcd until the started members have been waited for: then clients can return.
 fn downtime(stored: &StoredRun) -> Option<Duration> {
-    let does = |step: &str, action: &str| {
+    let does = |step: &str, test: fn(&Effects) -> bool| {
         let step = stored.plan.steps.iter().find(|planned| planned.path == step);
-        step.is_some_and(|step| step.calls.iter().any(|call| call.action.name == action))
+        step.is_some_and(|step| step.has_effect(test))
     };
-    let begun =
-        |event: &&Event, action: &str| matches!(&event.kind, EventKind::StepStarted { step } if does(step, action));
-    let stopped = stored.events.iter().find(|event| begun(event, "service.stop"))?;
-    let mut later = stored.events.iter().skip_while(|event| !begun(event, "service.start"));
+    let begun = |event: &&Event, test: fn(&Effects) -> bool| matches!(&event.kind, EventKind::StepStarted { step } if does(step, test));
+    let stopped = stored.events.iter().find(|event| begun(event, Effects::stops_etcd))?;
+    let mut later = stored.events.iter().skip_while(|event| !begun(event, Effects::is_plain_start));
     let serves = later.find(
-        |event| matches!(&event.kind, EventKind::StepEnded { step, outcome: Outcome::Done } if does(step, "wait")),
+        |event| matches!(&event.kind, EventKind::StepEnded { step, outcome: Outcome::Done } if does(step, Effects::only_waits)),
     )?;
     Some(serves.at.duration_since(stopped.at).unsigned_abs())
 }

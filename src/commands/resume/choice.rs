@@ -61,8 +61,10 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, 
         context.ui.warn(&format!("skipping run {}: {reason}", row.id));
     }
     let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == RunStanding::Running).collect();
-    let has_replaced =
-        |row: &RunRow| load(&row.id).is_ok_and(|run| left_behind::may_have_changed_cluster_id(&run.plan, &run.state));
+    let has_replaced = |row: &RunRow| {
+        load(&row.id)
+            .is_ok_and(|run| run.plan.is_recovery() && left_behind::may_have_changed_cluster_id(&run.plan, &run.state))
+    };
     open.retain(|row| {
         let recovery = recovery_since(&rows, row, has_replaced);
         if let Some(recovery) = recovery {
@@ -81,9 +83,8 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, 
 
 /// The recovery that has replaced the run's cluster since the run began. `rows`: newest first.
 fn recovery_since<'r>(rows: &'r [RunRow], run: &RunRow, has_replaced: impl Fn(&RunRow) -> bool) -> Option<&'r RunRow> {
-    let is_recovery = |row: &RunRow| row.runbook.as_ref().is_some_and(|name| name.starts_with("recover-"));
     let mut later = rows.iter().take_while(|row| row.id != run.id);
-    later.find(|row| row.cluster == run.cluster && is_recovery(row) && has_replaced(row))
+    later.find(|row| row.cluster == run.cluster && has_replaced(row))
 }
 
 fn newest<'r>(open: &[&'r RunRow], chosen: Option<&str>) -> Result<&'r RunRow, Failure> {

@@ -24,6 +24,7 @@ use crate::session::confirm::confirm;
 use crate::session::manual::{ServiceStates, manual_commands};
 use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure, pins, runs};
+use crate::step::Effects;
 use crate::transport::Transport;
 use crate::ui::runs_view::{self, RunStanding};
 
@@ -171,7 +172,7 @@ async fn report_unfinished_members(context: &Context, stored: &StoredRun, transp
 
 fn added_members(stored: &StoredRun) -> Vec<Id> {
     let adds = stored.plan.steps.iter().flat_map(|step| {
-        let calls = step.calls.iter().filter(|call| call.action.name == "member.add");
+        let calls = step.calls.iter().filter(|call| call.effects().adds_member());
         calls.filter_map(|call| stored.state.call(&step.path, call.host.as_deref()))
     });
     adds.filter_map(|call| call.output()?.get("id")?.as_str()?.parse().ok()).collect()
@@ -210,7 +211,7 @@ fn report_fenced_hosts(context: &Context, stored: &StoredRun, left: &[leftovers:
     if !fenced.is_empty() {
         let hosts = fenced.join(", ");
         ui.warn(&format!("etcd is stopped and fenced on {hosts}, and will not start by itself"));
-        let restores = stored.plan.calls().any(|(_, call)| call.action.name.starts_with("etcd.restore"));
+        let restores = stored.plan.has_effect(Effects::stages_data);
         let is_restored = restores && left_behind::has_replaced_cluster(&stored.plan, &stored.state);
         ui.hint(if is_restored {
             "to see all options, including the data from before the run: etcdops recover\nto start with the restored data: etcdops recover --start"
@@ -223,7 +224,7 @@ fn report_fenced_hosts(context: &Context, stored: &StoredRun, left: &[leftovers:
 fn report_manual_steps(context: &Context, stored: &StoredRun) {
     let ui = &context.ui;
     for step in left_behind::find_release_steps(&stored.plan, &stored.state) {
-        for call in step.calls.iter().filter(|call| call.action.name != "note" && !control_plane::is_start(call)) {
+        for call in step.calls.iter().filter(|call| call.effects().note().is_none() && !control_plane::is_start(call)) {
             let place = call.host.as_ref().map_or_else(String::new, |host| format!("{host}: "));
             ui.warn(&format!("manual cleanup needed: {place}{}", call.describe));
             for command in manual_commands(&stored.plan, step, call, &ServiceStates::new()) {

@@ -99,10 +99,12 @@ impl<'a> Scope<'a> {
         let to_error = |reason: String| format!("`{text}`: {reason}");
         let expression = Expr::parse(strip_delimiters(text).0).map_err(|error| to_error(error.to_string()))?;
         let variables = self.collect_variables(&expression, 0).map_err(to_error)?;
-        match expression.lookup(&variables) {
-            Some(value) if !value.is_object() && !value.is_array() => Ok(value.clone()),
-            _ => expression.eval_with(&variables).map_err(|error| to_error(error.to_string())),
-        }
+        let value = match expression.lookup(&variables) {
+            Some(value) if !value.is_object() && !value.is_array() => value.clone(),
+            _ => expression.eval_with(&variables).map_err(|error| to_error(error.to_string()))?,
+        };
+        self.cache.note_evaluation(&expression, &value);
+        Ok(value)
     }
 
     /// Returns a scope in which `host` and `facts` refer to the given host.
@@ -186,12 +188,14 @@ impl<'a> Scope<'a> {
             return Ok(late[DEFERRED_KEY].clone());
         }
         let variables = self.collect_variables(expression, depth)?;
-        match expression.lookup(&variables).and_then(try_collapse_entities) {
-            Some(value) => Ok(value),
+        let value = match expression.lookup(&variables).and_then(try_collapse_entities) {
+            Some(value) => value,
             None => {
-                expression.eval_with(&variables).map(collapse_entities).map_err(|error| format!("`{written}`: {error}"))
+                collapse_entities(expression.eval_with(&variables).map_err(|error| format!("`{written}`: {error}"))?)
             }
-        }
+        };
+        self.cache.note_evaluation(expression, &value);
+        Ok(value)
     }
 
     /// Resolves the variables that an expression reads.

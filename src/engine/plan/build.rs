@@ -2,13 +2,13 @@
 //! it returns the queries for them.
 
 mod api_servers;
-mod backup_names;
 mod calls;
 mod changeable;
 mod checks;
 mod conditions;
 mod deletions;
 mod facts;
+mod failed_queries;
 mod findings;
 mod peer_links;
 mod reach;
@@ -26,6 +26,7 @@ use std::rc::Rc;
 
 use serde_json::Value;
 
+use super::origin::Origin;
 use super::phases::{PhaseStart, build_phases};
 use super::request::{Refusal, Request};
 use super::summary::Summary;
@@ -35,13 +36,14 @@ use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
-use crate::engine::runbook::types::Runbook;
+use crate::engine::runbook::types::{Runbook, SourceKind};
 use crate::etcd_files::BackupList;
 use crate::op::{CallError, Query};
 use crate::procedures::maintenance::steps::etcd_log_level;
 use crate::procedures::recovery::assess::LossLimit;
 use crate::step::actions::service_inspect::describe_failed_revert;
-use crate::step::{Invocation, Risk, StepContext};
+use crate::step::effects::SettingsEffect;
+use crate::step::{Effects, Invocation, Risk, StepContext};
 
 use super::bind::{Roots, Scope};
 use super::scope::{ExpressionCache, NO_BACKUPS, ValueSources};
@@ -70,16 +72,24 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
     cluster.hosts.retain(|host| !foreign_hosts.contains(&host.name));
     let inventory = request.cluster;
     let request = &Request { cluster: &cluster, ..*request };
-    let mut builder = Builder { backups, ..Builder::new(request, observations, observed) };
+    let mut notes = Vec::new();
     for host in gone {
-        builder.note_once(&format!(
+        notes.push(format!(
             "{host} is unreachable and has no member, so it is skipped. If it is gone for good, remove it from the inventory."
         ));
     }
     for host in foreign_hosts {
-        builder.note_once(&format!("{host} has the data of another cluster, so it is skipped."));
+        notes.push(format!("{host} has the data of another cluster, so it is skipped."));
     }
+
+    let mut builder = Builder { backups, notes: notes.clone(), ..Builder::new(request, observations, observed) };
     builder.build();
+    // The requirements of a recovery differ, and only the steps show that a custom runbook is one.
+    if !builder.is_recovery && builder.steps.iter().any(|step| step.has_effect(Effects::rebuilds_cluster)) {
+        builder = Builder { backups, notes, is_recovery: true, ..Builder::new(request, observations, observed) };
+        builder.build();
+    }
+
     builder.blame_blocked_links();
     builder.check_restored_addresses();
     builder.request_service_states();
@@ -97,6 +107,7 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
     if unusable_hosts.is_empty() {
         builder.check_root_role();
         builder.check_findings();
+        builder.check_facts_have_sources();
     }
     let missing = observations.take_missing();
     if !missing.is_empty() {
@@ -110,8 +121,11 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
         None => std::mem::take(&mut builder.refusals),
     };
     if !refusals.is_empty() {
+        let failed_queries = builder.list_unmentioned_failures(&refusals);
         for refusal in &mut refusals {
+            refusal.detail.failed_queries.clone_from(&failed_queries);
             refusal.detail.title.clone_from(&builder.title);
+            refusal.detail.is_custom = !builder.origin.is_built_in();
         }
         return BuildResult::Refused(refusals);
     }
@@ -130,8 +144,11 @@ struct Builder<'a> {
     observations: &'a Observations,
     observed: &'a Observed,
     backups: Result<&'a BackupList, &'a CallError>,
+    origin: Origin,
+    is_recovery: bool,
     model: Model,
-    expression_cache: Option<Rc<ExpressionCache<'a>>>,
+    /// One for each model that expressions have seen, the current one last.
+    expression_caches: Vec<Rc<ExpressionCache<'a>>>,
     title: String,
     parameters: BTreeMap<String, Value>,
     requires: Vec<CheckedCondition>,
@@ -172,7 +189,8 @@ struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    /// The state of etcd's service on a host, or `None` if it has not been queried yet.
+    /// The state of etcd's service on a host, or `None` if it has not been queried yet. A check of a step may
+    /// ignore the error, because `check_host_available` refuses every step on such a host.
     fn service(&self, host: &str) -> Option<QueryResult<'a, ServiceState>> {
         self.observations.try_read(&Query::service(host))
     }
@@ -183,13 +201,16 @@ impl<'a> Builder<'a> {
     }
 
     fn new(request: &'a Request<'a>, observations: &'a Observations, observed: &'a Observed) -> Self {
+        let origin = Origin { source: request.runbook.source.clone(), includes: Vec::new() };
         Self {
+            is_recovery: origin.is_built_in_recovery(request.name),
+            origin,
             request,
             observations,
             observed,
             backups: Ok(&NO_BACKUPS),
             model: observed.model(),
-            expression_cache: None,
+            expression_caches: Vec::new(),
             title: String::new(),
             parameters: BTreeMap::new(),
             requires: Vec::new(),
@@ -213,7 +234,7 @@ impl<'a> Builder<'a> {
             loss: LossLimit::default(),
             markers: Vec::new(),
             // A user's runbook without markers shows its steps, not the phases of a runbook that it includes.
-            in_marked_step: !crate::engine::runbook::embedded::is_built_in(request.name)
+            in_marked_step: request.runbook.source.kind != SourceKind::BuiltIn
                 && request.runbook.all_steps().iter().all(|step| step.phase.is_none()),
             outer_loop: None,
         }
@@ -262,7 +283,7 @@ impl<'a> Builder<'a> {
 
     /// The values of `cluster`, `inventory` and the other built-in variables for the current model.
     fn expression_cache(&mut self) -> Rc<ExpressionCache<'a>> {
-        if let Some(cache) = self.expression_cache.as_ref().filter(|cache| cache.model == self.model) {
+        if let Some(cache) = self.expression_caches.last().filter(|cache| cache.model == self.model) {
             return Rc::clone(cache);
         }
         let sources = ValueSources {
@@ -274,7 +295,7 @@ impl<'a> Builder<'a> {
             remembered: self.request.remembered,
         };
         let cache = Rc::new(ExpressionCache::new(sources, self.model.clone()));
-        self.expression_cache = Some(Rc::clone(&cache));
+        self.expression_caches.push(Rc::clone(&cache));
         cache
     }
 
@@ -333,12 +354,11 @@ impl<'a> Builder<'a> {
     /// Whether the plan disarms this revert timer, or arms it anew.
     fn replaces_timer(&self, host: &str, name: &str) -> bool {
         let calls = self.steps.iter().flat_map(|step| &step.calls);
-        let mut actions = calls.filter(|call| call.host.as_deref() == Some(host)).map(|call| &call.action);
-        actions.any(|action| match action.name.as_str() {
-            "service.override" => {
-                action.with["name"] == name && (action.with["off"] == true || !action.with["lease"].is_null())
+        calls.filter(|call| call.host.as_deref() == Some(host)).any(|call| match &call.effects().settings {
+            Some(SettingsEffect::Overrides(temporary)) => {
+                temporary.name == name && (temporary.is_removed || temporary.revert_after.is_some())
             }
-            "etcd.log_level" => name == etcd_log_level::REVERT_TIMER,
+            Some(SettingsEffect::SetsLogLevel) => name == etcd_log_level::REVERT_TIMER,
             _ => false,
         })
     }
@@ -348,12 +368,14 @@ impl<'a> Builder<'a> {
         let timer_notes = self.describe_revert_timers();
         self.notes.extend(timer_notes);
         self.warn_about_api_servers();
+        self.warn_of_failed_queries();
         self.summary.phases = build_phases(self.markers, &self.steps);
         Plan {
             schema: SCHEMA.to_owned(),
             made_by: env!("CARGO_PKG_VERSION").to_owned(),
             run: self.request.run.clone(),
             runbook: self.request.name.to_owned(),
+            origin: Some(self.origin),
             title: self.title,
             parameters: self.parameters,
             cluster: self.request.cluster.clone(),

@@ -5,11 +5,10 @@ use super::types::{PlannedCall, PlannedStep};
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::model::{Model, ModelMember, quorum_size};
-use crate::engine::registry::action_kind;
 use crate::engine::runbook::types::Allow;
 use crate::findings::problem::{Code, Problem};
 use crate::findings::{Change, Check, CheckResult, Effect, Gap, Links, Outcome, Override, Report};
-use crate::step::checks::next_start::affects_next_start;
+use crate::step::effects::{ClusterEffect, ServiceEffect};
 
 /// A health finding or an inconclusive check that affects a planned change.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,8 +57,7 @@ impl<'p> GuardedCall<'p> {
         let guarded: &[PlannedStep] = if steps.iter().any(replaces_cluster) { &[] } else { steps };
         guarded.iter().enumerate().flat_map(move |(index, step)| {
             step.calls.iter().filter(move |_| !step.releases_hold()).filter_map(move |call| {
-                let declared = || action_kind(&call.action.name)?.change;
-                let change = call.takes_member_down.then_some(Change::Stop).or_else(declared)?;
+                let change = call.effects().guarded_change()?;
                 Some(Self { change, step, call, earlier: &steps[..index], later: &steps[index + 1..] })
             })
         })
@@ -131,7 +129,11 @@ impl<'p> GuardedCall<'p> {
             Effect::StopLosesData => own.map(|_| Override::DataFiles),
             Effect::RebootLosesData | Effect::DownAfterBoot if own.is_none() || !self.is_reboot() => return None,
             // The plan does not rely on a start at boot.
-            Effect::DownAfterBoot if self.call.action.with["starts_etcd"] == false => None,
+            Effect::DownAfterBoot
+                if self.call.effects().service == Some(ServiceEffect::Reboots { starts_etcd: false }) =>
+            {
+                None
+            }
             Effect::RebootLosesData | Effect::DownAfterBoot => Some(Override::NextBoot),
             Effect::PreventsStart(name) => {
                 self.require_unchanged_start(own?, model)?;
@@ -193,7 +195,6 @@ impl<'p> GuardedCall<'p> {
 
     /// The members that do not serve during or after the change.
     fn leaving_members<'m>(&self, model: &'m Model) -> Vec<&'m ModelMember> {
-        let named = || model.find(self.call.action.with["member"].as_str()?).ok()?;
         match self.change {
             Change::Stop => {
                 let all_at_once = self.step.at_once.is_none_or(|limit| limit as usize >= self.step.calls.len());
@@ -203,9 +204,12 @@ impl<'p> GuardedCall<'p> {
                 });
                 together.filter_map(|call| model.on_host(call.host.as_deref()?)).collect()
             }
-            Change::Remove => named().into_iter().collect(),
-            // Without a host, the runbook has found that SSH is not available.
-            Change::Defragment => named().filter(|_| self.call.action.with["host"].is_string()).into_iter().collect(),
+            Change::Remove | Change::Defragment => match &self.call.effects().cluster {
+                Some(
+                    ClusterEffect::RemovesMember { member } | ClusterEffect::Defragments { member, has_host: true },
+                ) => model.find(member).ok().flatten().into_iter().collect(),
+                _ => Vec::new(),
+            },
             Change::Join | Change::Promote | Change::Backup | Change::Compact => Vec::new(),
         }
     }
@@ -225,7 +229,7 @@ impl<'p> GuardedCall<'p> {
 
     /// Whether the change reboots the host, which can also harm a member that is stopped.
     pub fn is_reboot(&self) -> bool {
-        self.call.action.name == "host.reboot"
+        self.call.effects().reboots()
     }
 
     /// The plan announces an outage for this step, or the operator has accepted one that follows it.
@@ -255,23 +259,13 @@ fn calls_on<'s>(steps: &'s [PlannedStep], host: &'s str) -> impl Iterator<Item =
     steps.iter().flat_map(|step| &step.calls).filter(move |call| call.host.as_deref() == Some(host))
 }
 
-/// Whether the call may repair what keeps etcd from starting. A new override only adds a setting.
 fn may_fix_startup(call: &PlannedCall) -> bool {
-    match call.action.name.as_str() {
-        "service.override" => call.action.with["off"] == true,
-        "certificates.renew" | "certificates.make" | "authorities.trust" => true,
-        _ => affects_next_start(&call.action),
-    }
+    call.effects().may_fix_startup()
 }
 
 /// Whether the step replaces the cluster, or fences all members in preparation.
 fn replaces_cluster(step: &PlannedStep) -> bool {
-    step.calls.iter().any(|call| match call.action.name.as_str() {
-        "etcd.swap" | "etcd.force_new_cluster" => true,
-        "etcd.configure" => call.action.with["state"] == "new",
-        "service.stop" => call.action.with["fence"] == true && step.allow.contains(&Allow::QuorumLoss),
-        _ => false,
-    })
+    step.fences_cluster() || step.has_effect(|effects| effects.replacement().is_some())
 }
 
 /// The member's name in `links`. Without a host, that is the client URL at which the member was contacted.
@@ -290,7 +284,14 @@ mod tests {
     /// For each concern of a plan with these actions on etcd-1, the override that it needs.
     fn required_overrides(code: Code, actions: &[&str]) -> Vec<Option<Override>> {
         let step = |action: &&str| {
-            let call = sample::call(Some("etcd-1"), action, action);
+            let with = match *action {
+                "etcd.swap" => {
+                    serde_json::json!({ "data_dir": "/var/lib/etcd", "new": "/var/lib/new", "initial_cluster": "" })
+                }
+                "backup.fetch" => serde_json::json!({ "path": "/var/tmp/copy.tar" }),
+                _ => serde_json::json!({}),
+            };
+            let call = sample::call_with(Some("etcd-1"), action, with, action);
             let call = PlannedCall { takes_member_down: *action == "service.stop", ..call };
             sample::step(action, Risk::Change, vec![call])
         };

@@ -2,8 +2,8 @@
 
 use super::types::{Plan, PlannedCall, PlannedStep};
 use crate::cluster::model::Model;
-use crate::engine::runbook::embedded::is_built_in;
-use crate::step::Risk;
+use crate::step::effects::{BackupEffect, DataEffect, Pruning};
+use crate::step::{Effects, Risk};
 
 /// A step that has not been run yet, with its index in the plan.
 pub type PendingStep<'p> = (usize, &'p PlannedStep);
@@ -31,30 +31,25 @@ pub enum Downtime {
     Throughout,
 }
 
-impl PlannedCall {
-    /// Whether the call names backups to delete.
-    pub fn deletes_backups(&self) -> bool {
-        let names = &self.action.with["only"];
-        let deletes = names.get(0).is_some() || names.as_object().is_some_and(|places| !places.is_empty());
-        matches!(self.action.name.as_str(), "backup.prune" | "backup.send") && deletes
-    }
-}
-
 impl Plan {
     /// Whether this is a plan of `backup` that changes no host and deletes nothing.
     pub fn only_adds_backup(&self) -> bool {
         self.runbook == "backup"
-            && self.calls().all(|(_, call)| match call.action.name.as_str() {
-                "backup.take" | "backup.verify" => true,
-                // Without `only`, the deletions are chosen during the run.
-                "backup.prune" | "backup.send" => !call.action.with["only"].is_null() && !call.deletes_backups(),
-                _ => false,
+            && self.calls().all(|(_, call)| {
+                matches!(
+                    call.effects().backups,
+                    Some(
+                        BackupEffect::TakesSnapshot
+                            | BackupEffect::Verifies(_)
+                            | BackupEffect::Prunes(Pruning::Nothing)
+                    )
+                )
             })
     }
 
     /// Whether a built-in runbook wrote the summary, which then covers everything that the steps put at risk.
     pub fn has_complete_summary(&self) -> bool {
-        !self.summary.phases.is_empty() && is_built_in(&self.runbook)
+        !self.summary.phases.is_empty() && self.is_built_in()
     }
 
     /// The steps for whose path `is_done` is false.
@@ -71,34 +66,34 @@ impl Plan {
         }
         // Changes to the files of some members lose no writes while a majority keeps serving.
         let serves = |step: &PlannedStep| step.model_before.as_ref().is_some_and(Model::has_quorum);
-        let moves_data = |step: &PlannedStep| !self.has_complete_summary() && !serves(step) && moves_files(step);
+        let moves_data = |step: &PlannedStep| {
+            !self.has_complete_summary() && !serves(step) && step.has_effect(Effects::displaces_files)
+        };
         let unknown = open.iter().filter(|(_, step)| self.is_opaque(step) || moves_data(step));
         let unknown: Vec<usize> = unknown.map(|(index, _)| *index).collect();
         if unknown.is_empty() { DataLoss::None } else { DataLoss::Unknown(unknown) }
     }
 
-    /// Whether the step makes a change with a custom command or request, whose effect is not known.
+    /// Whether the step makes a change with a script, a request or a manual step, whose effect is not known.
     pub fn is_opaque(&self, step: &PlannedStep) -> bool {
         !self.has_complete_summary()
             && step.risk > Risk::ReadOnly
-            && uses_any_action(step, &["host.run", "http.request"])
+            && step.has_effect(|effects| effects.opaque.is_some())
     }
 }
 
-fn uses_any_action(step: &PlannedStep, actions: &[&str]) -> bool {
-    step.calls.iter().any(|call| actions.contains(&call.action.name.as_str()))
-}
-
-fn moves_files(step: &PlannedStep) -> bool {
-    uses_any_action(step, &["file.move", "file.move_aside", "file.swap", "etcd.delete_data"])
-}
-
 fn describe_lost_writes(call: &PlannedCall) -> Option<String> {
-    match call.action.name.as_str() {
-        "etcd.swap" => Some("any writes that are not in the restored data".to_owned()),
-        "etcd.force_new_cluster" => Some(format!("any writes that {} did not receive", call.host.as_deref()?)),
-        "keys.restore" | "v2.drop" => call.loses.clone(),
-        _ => None,
+    match call.effects().data.as_ref()? {
+        DataEffect::Restores { .. } => Some("any writes that are not in the restored data".to_owned()),
+        DataEffect::KeepsSurvivor { .. } => Some(format!("any writes that {} did not receive", call.host.as_deref()?)),
+        DataEffect::RestoresKeys { .. } | DataEffect::DropsV2Keys => call.loses.clone(),
+        DataEffect::Stages { .. }
+        | DataEffect::Bootstraps
+        | DataEffect::SendsDataDir
+        | DataEffect::DeletesDataDir
+        | DataEffect::RaisesRevision { .. }
+        | DataEffect::RevokesLeases
+        | DataEffect::CopiesV2Keys => None,
     }
 }
 

@@ -1,11 +1,13 @@
 //! A plan: a runbook resolved against one cluster as observed now. Immutable, self-contained, hashed.
 
+pub mod action;
 pub mod bind;
 pub mod build;
 pub mod drift;
 pub mod guarded;
 mod hosts;
 pub mod impact;
+pub mod origin;
 pub mod parameters;
 mod phases;
 pub mod promises;

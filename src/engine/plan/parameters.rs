@@ -6,18 +6,21 @@ use serde_json::Value;
 
 use crate::base::duration::Span;
 use crate::base::expr::{EngineValue, Expr};
+use crate::base::id::RunId;
 use crate::base::secret::SecretSource;
 use crate::base::suggest::{closest_host, closest_match};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
+use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
+use crate::cluster::observed::{LastKnownState, Observed};
 use crate::engine::runbook::types::{DefaultValue, Parameter, ParameterType};
 
 use crate::engine::runbook::scope::collapse_entities;
 
 use super::bind::Roots;
 use super::request::Refusal;
-use super::scope::{self, ExpressionCache};
+use super::scope::{self, ExpressionCache, NO_BACKUPS, ValueSources};
 
 /// Binds every declared parameter. A `default:` can read the built-in variables and the other parameters.
 ///
@@ -76,6 +79,31 @@ pub fn bind_parameters(
     if problems.is_empty() { Ok(bound) } else { Err(problems) }
 }
 
+/// The value of a parameter's `suggest` expression, as an operator would type it.
+pub fn suggest_value(
+    parameter: &Parameter,
+    config: &ClusterConfig,
+    observed: &Observed,
+    run: &RunId,
+) -> Option<String> {
+    let expression = Expr::parse(parameter.suggest.as_ref()?).ok()?;
+    let remembered = &LastKnownState::default();
+    let sources = ValueSources { config, observed, backups: Ok(&NO_BACKUPS), run, dead: &[], remembered };
+    let cache = ExpressionCache::new(sources, observed.model());
+
+    let variables: Vec<(&str, EngineValue)> =
+        expression.roots().filter_map(|root| Some((root, cache.root(root)?))).collect();
+    let value = collapse_entities(expression.eval_with(&variables).ok()?);
+    let items = value.as_array().map_or(std::slice::from_ref(&value), Vec::as_slice);
+
+    let mut words = Vec::new();
+    for item in items.iter().filter(|item| !item.is_null()) {
+        let word = item.as_str().map_or_else(|| item.to_string(), str::to_owned);
+        words.push(member_lookup::in_names(&observed.members, &word));
+    }
+    Some(words.join(",")).filter(|text| !text.is_empty())
+}
+
 /// Appends "did you mean" to an error, or `fallback` if there is no suggestion.
 fn add_suggestion(what: String, suggestion: Option<&str>, fallback: &str) -> String {
     match suggestion {
@@ -108,6 +136,7 @@ fn bind_parameter(
             let variables: Vec<(&str, EngineValue)> =
                 expression.roots().filter_map(|root| Some((root, known(root)?))).collect();
             let value = expression.eval_with(&variables).map_err(wrong)?;
+            cache.note_evaluation(&expression, &value);
             if value.is_null() && parameter.kind == ParameterType::Backup && text.trim() != "none" {
                 return Err(explain_missing_backup(cache));
             }

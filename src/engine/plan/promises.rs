@@ -8,12 +8,10 @@ use super::impact::DataLoss;
 use super::types::{HoldRole, Plan, PlannedCall, PlannedStep};
 use crate::cluster::member::Id;
 use crate::cluster::model::Model;
-use crate::engine::registry::action_kind;
-use crate::engine::runbook::embedded::is_built_in;
-use crate::findings::Change;
 use crate::procedures::recovery::steps::etcd_restore;
-use crate::step::Risk;
 use crate::step::api_server::ApiServer;
+use crate::step::effects::{DataEffect, Replacement};
+use crate::step::{Effects, Risk};
 
 /// A kind of promise.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -163,10 +161,10 @@ impl Promises {
         };
         let starts = |at: &usize| plan.steps[*at].calls.iter().any(PlannedCall::starts_member);
         // If the plan fences one side of a split cluster, the baseline may describe that side and cannot be compared.
-        let is_comparable = plan.locks_hosts() && !plan.calls().any(|(_, call)| call.fences_side());
+        let is_comparable = plan.locks_hosts() && !plan.has_effect(Effects::fences_side);
         Self {
             data,
-            are_enforced: is_built_in(&plan.runbook) || plan.summary.enforce,
+            are_enforced: plan.serves_command() || plan.summary.enforce,
             checkpoints: if is_comparable { place_checkpoints(plan, replacement.unwrap_or(0)) } else { Vec::new() },
             replacement,
             cold_start: (replacement.unwrap_or(0)..plan.steps.len()).find(starts).filter(|_| !is_described),
@@ -202,30 +200,37 @@ fn place_checkpoints(plan: &Plan, first: usize) -> Vec<Checkpoint> {
 /// The data after this step, if the step replaces it.
 fn predict_replaced_data(plan: &Plan, step: &PlannedStep) -> Option<ExpectedData> {
     let call = step.calls.first()?;
-    let named = |name: &str| plan.calls().map(|(_, call)| call).find(|call| call.action.name == name);
-    match call.action.name.as_str() {
-        "etcd.swap" => Some(predict_restored_data(plan, step, call)),
-        "etcd.force_new_cluster" => Some(ExpectedData::Recovered {
+    match plan.replacement(step, call)? {
+        Replacement::Restore => Some(predict_restored_data(plan, step, call)),
+        Replacement::Survivor => Some(ExpectedData::Recovered {
             cluster_id: step.model_after.as_ref().and_then(|model| model.cluster_id),
-            revision: named("etcd.raise_revision").and_then(|raise| raise.action.with["to"].as_u64()),
+            revision: find_raised_revision(plan),
             keys: None,
         }),
-        // A restore configures its new hosts in the same way.
-        "etcd.configure" if call.action.with["state"] == "new" && named("etcd.swap").is_none() => {
-            Some(ExpectedData::Bootstrapped)
+        Replacement::Bootstrap if plan.has_effect(|effects| effects.replacement() == Some(Replacement::Restore)) => {
+            None
         }
-        "file.swap" if !step.model_before.as_ref().is_some_and(Model::has_quorum) => Some(ExpectedData::Swapped),
-        _ => None,
+        Replacement::Bootstrap => Some(ExpectedData::Bootstrapped),
+        Replacement::Swap => Some(ExpectedData::Swapped),
     }
+}
+
+fn find_raised_revision(plan: &Plan) -> Option<u64> {
+    plan.calls().find_map(|(_, call)| match call.effects().data {
+        Some(DataEffect::RaisesRevision { to }) => Some(to),
+        _ => None,
+    })
 }
 
 fn predict_restored_data(plan: &Plan, step: &PlannedStep, swap: &PlannedCall) -> ExpectedData {
     // An archive of a data directory keeps its IDs.
-    let is_from_snapshot = plan.calls().any(|(_, call)| match call.action.name.as_str() {
-        "etcd.restore" => call.action.with["packed"] != true && call.action.with["v2_backup"] != true,
-        name => name == "etcd.restore_for",
-    });
-    let members = swap.action.with["initial_cluster"].as_str().filter(|_| is_from_snapshot);
+    let is_from_snapshot =
+        plan.has_effect(|effects| matches!(effects.data, Some(DataEffect::Stages { is_snapshot: true, .. })));
+    let members = match &swap.effects().data {
+        Some(DataEffect::Restores { initial_cluster, .. }) if is_from_snapshot => Some(initial_cluster.as_str()),
+        _ => None,
+    };
+
     let mut expected = plan.calls().flat_map(|(_, call)| &call.expect);
     let backup = expected.find(|condition| condition.name == "content" && condition.with["backup"].is_string());
     ExpectedData::Recovered {
@@ -240,13 +245,10 @@ impl Plan {
     pub fn changes_member(&self, step: &PlannedStep) -> bool {
         let models = || step.model_before.iter().chain(&step.model_after);
         let has_member = |host: &str| models().any(|model| model.members.is_empty() || model.on_host(host).is_some());
-        let alters = |call: &PlannedCall| {
-            let change = action_kind(&call.action.name).and_then(|kind| kind.change);
-            matches!(change, Some(Change::Remove | Change::Promote | Change::Defragment))
-                || matches!(call.action.name.as_str(), "member.update" | "certificates.renew")
-        };
         step.risk > Risk::ReadOnly
-            && (step.service_hosts().any(has_member) || step.calls.iter().any(alters) || self.is_opaque(step))
+            && (step.service_hosts().any(has_member)
+                || step.has_effect(Effects::alters_running_member)
+                || self.is_opaque(step))
     }
 
     /// The cluster as it is expected after the step with this index.

@@ -66,7 +66,7 @@ fn predict_worst_case(
     let mut moment = if after.healthy_voters() < before.healthy_voters() { after.clone() } else { before.clone() };
     // The order of the hosts is unspecified, so assume that healthy voters go down first.
     let votes = |host: &&str| before.on_host(host).is_some_and(|member| member.up && !member.learner);
-    let stopping = calls.iter().filter(|(action, _)| action.takes_member_down());
+    let stopping = calls.iter().filter(|(action, _)| action.effects().takes_member_down());
     let limit = at_once.map_or(usize::MAX, |limit| limit as usize);
     for host in stopping.map(|(_, context)| context.host_name()).filter(votes).take(limit) {
         if let Some(member) = moment.on_host_mut(host) {

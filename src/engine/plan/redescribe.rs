@@ -30,7 +30,7 @@ impl Plan {
                 new.risk = new.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
                 new_call.describe = self.replace_member_ids(&action.describe(&context));
                 new_call.loses = action.describe_loss(&context).map(|loses| self.replace_member_ids(&loses));
-                new_call.takes_member_down = action.takes_member_down();
+                new_call.takes_member_down = call.effects().takes_member_down();
                 actions.push((action, context));
             }
             new.title = None;

@@ -61,6 +61,8 @@ pub struct Refusal {
 pub struct RefusalDetail {
     /// The error is in the runbook, so its author needs to see the location.
     pub in_runbook: bool,
+    /// Some steps of the plan come from the operator's own files.
+    pub is_custom: bool,
     /// The required and the actual state, if a condition failed.
     pub check: Option<FailedCheck>,
     /// The step would cost the quorum. The planner skips it, so later refusals may only be its consequences.
@@ -75,6 +77,8 @@ pub struct RefusalDetail {
     pub unresponsive_hosts: Vec<String>,
     /// The hosts that individually fail a condition about their ability to run etcd.
     pub unfit_hosts: Vec<HostFault>,
+    /// The failed queries of the plan that no refusal mentions.
+    pub failed_queries: Vec<String>,
     /// The title that the plan would have had. It is empty if the parameters are invalid.
     pub title: String,
 }

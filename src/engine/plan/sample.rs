@@ -43,9 +43,13 @@ fn named(name: &str, with: Value) -> Invocation {
 }
 
 pub(crate) fn call(host: Option<&str>, action: &str, describe: &str) -> PlannedCall {
+    call_with(host, action, json!({}), describe)
+}
+
+pub(crate) fn call_with(host: Option<&str>, action: &str, with: Value, describe: &str) -> PlannedCall {
     PlannedCall {
         host: host.map(str::to_owned),
-        action: named(action, json!({})),
+        action: named(action, with).into(),
         describe: describe.to_owned(),
         loses: None,
         takes_member_down: false,
@@ -78,7 +82,7 @@ pub(crate) fn plan() -> Plan {
     let leader = step(
         "restart[etcd-2]/leader",
         Risk::Change,
-        vec![call(None, "leader.move", "move leadership away from etcd-2")],
+        vec![call_with(None, "leader.move", json!({ "away_from": "etcd-2" }), "move leadership away from etcd-2")],
     );
     let mut stop = step("restart[etcd-2]/stop", Risk::Destroy, vec![call(Some("etcd-2"), "service.stop", "stop etcd")]);
     stop.model_before = Some(model(&[]));
@@ -103,6 +107,7 @@ pub(crate) fn plan() -> Plan {
         made_by: "0.1.0".to_owned(),
         run: "2026-11-20-1304-k3f9".parse().expect("it is a run's name"),
         runbook: "restart".to_owned(),
+        origin: None,
         title: "Restart etcd-2".to_owned(),
         parameters: BTreeMap::from([("hosts".to_owned(), json!(["etcd-2"]))]),
         cluster: cluster(),

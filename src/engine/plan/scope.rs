@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::base::expr::EngineValue;
+use crate::base::expr::{EngineValue, Expr};
 use crate::base::id::RunId;
 use crate::cluster::host::{ClusterConfig, Host, Keep};
 use crate::cluster::member::Member;
@@ -42,6 +42,41 @@ impl ValueSources<'_> {
     }
 }
 
+/// A value for expressions that is empty or zero if its query has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SourcedFact {
+    Members,
+    Alarms,
+    DatabaseSize,
+    Backups,
+}
+
+impl SourcedFact {
+    pub const ALL: [Self; 4] = [Self::Members, Self::Alarms, Self::DatabaseSize, Self::Backups];
+
+    pub fn subject(self) -> &'static str {
+        match self {
+            Self::Members => "the member list",
+            Self::Alarms => "the state of the alarms",
+            Self::DatabaseSize => "the size of the database",
+            Self::Backups => "the list of backups",
+        }
+    }
+
+    fn from_reference(reference: &str) -> Option<Self> {
+        let mut path = reference.split('.');
+        match (path.next()?, path.next()) {
+            ("cluster", Some("members" | "voters" | "learners" | "hosts" | "client_urls" | "peer_urls")) => {
+                Some(Self::Members)
+            }
+            ("cluster", Some("alarms")) => Some(Self::Alarms),
+            ("cluster", Some("db_size")) => Some(Self::DatabaseSize),
+            ("backups", _) => Some(Self::Backups),
+            _ => None,
+        }
+    }
+}
+
 /// The values that expressions read from one model. Each is computed on first use.
 pub struct ExpressionCache<'a> {
     pub(super) sources: ValueSources<'a>,
@@ -50,12 +85,32 @@ pub struct ExpressionCache<'a> {
     known: LastKnownState,
     roots: RefCell<BTreeMap<String, Option<EngineValue>>>,
     hosts: RefCell<BTreeMap<String, EngineValue>>,
+    read_facts: RefCell<Vec<SourcedFact>>,
 }
 
 impl<'a> ExpressionCache<'a> {
     pub fn new(sources: ValueSources<'a>, model: Model) -> Self {
         let known = sources.observed.or_last_known(sources.remembered);
-        Self { sources, model, known, roots: RefCell::default(), hosts: RefCell::default() }
+        Self {
+            sources,
+            model,
+            known,
+            roots: RefCell::default(),
+            hosts: RefCell::default(),
+            read_facts: RefCell::default(),
+        }
+    }
+
+    /// Records the facts that an expression has read, so that the planner can check their sources.
+    pub fn note_evaluation(&self, expression: &Expr, value: &Value) {
+        // A runbook may test whether there are members, and earlier steps may have created some.
+        let lists_nobody = self.model.members.is_empty() && value.as_array().is_some_and(Vec::is_empty);
+        let facts = expression.references().iter().filter_map(|reference| SourcedFact::from_reference(reference));
+        self.read_facts.borrow_mut().extend(facts.filter(|fact| *fact != SourcedFact::Members || lists_nobody));
+    }
+
+    pub fn has_read(&self, fact: SourcedFact) -> bool {
+        self.read_facts.borrow().contains(&fact)
     }
 
     pub fn root(&self, name: &str) -> Option<EngineValue> {

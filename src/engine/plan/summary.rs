@@ -16,6 +16,9 @@ pub struct Summary {
     /// The lines of `plan.diff`. Omitted if empty, so that plans without it keep their hash.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub diff: Vec<String>,
+    /// The scripts of facts, which were run for the plan. Omitted if empty, like `diff`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fact_scripts: Vec<String>,
     /// Replaces the downtime that is derived from the quorum model.
     pub downtime: Option<String>,
     /// The writes that clients lose.

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::action::PlannedAction;
+use super::origin::Origin;
 use super::summary::Summary;
 use super::targets::Targets;
 use crate::base::duration::Span;
@@ -13,10 +15,9 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
 use crate::cluster::model::Model;
-use crate::engine::registry;
 use crate::engine::runbook::types::Allow;
 use crate::procedures::recovery::assess::LossLimit;
-use crate::step::{Invocation, ReleaseWhen, Risk, StepContext};
+use crate::step::{Effects, Invocation, ReleaseWhen, Risk, StepContext};
 
 /// The format version of plans in files and journals. Version 2 omits the inventory's commands, and refers to secrets
 /// by their source.
@@ -35,6 +36,9 @@ pub struct Plan {
     pub run: RunId,
     /// The runbook's name in the catalogue, or its path.
     pub runbook: String,
+    /// Absent in plans before 0.6.0, so that they keep their hash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
     pub title: String,
     pub parameters: BTreeMap<String, Value>,
     pub cluster: ClusterConfig,
@@ -108,7 +112,7 @@ pub struct PlannedStep {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PlannedCall {
     pub host: Option<String>,
-    pub action: Invocation,
+    pub action: PlannedAction,
     /// A description for the operator.
     pub describe: String,
     /// The member on the host is down during the call.
@@ -157,7 +161,7 @@ impl Plan {
         let last = self.steps.iter().rev().find_map(|step| step.model_after.as_ref());
         let stopped = last.map(|model| model.stopped.clone()).unwrap_or_default();
         let calls = self.steps.iter_mut().flat_map(|step| &mut step.calls);
-        for call in calls.filter(|call| call.action.name == "service.stop") {
+        for call in calls.filter(|call| call.effects().stops_etcd()) {
             call.loses = call.loses.take().filter(|_| call.host.as_ref().is_some_and(|host| stopped.contains(host)));
         }
         self
@@ -190,6 +194,11 @@ impl Plan {
         self.steps.iter().flat_map(PlannedStep::with_calls)
     }
 
+    /// Whether the effects of any call satisfy the test.
+    pub fn has_effect(&self, test: impl Fn(&Effects) -> bool) -> bool {
+        self.calls().any(|(_, call)| test(call.effects()))
+    }
+
     pub fn changes_anything(&self) -> bool {
         self.steps.iter().any(|step| step.risk > Risk::ReadOnly)
     }
@@ -197,10 +206,8 @@ impl Plan {
     /// Whether the plan changes the cluster or a host, and therefore excludes other runs. A plan that only writes to
     /// the backup store takes no lock, so that a failed nightly backup blocks nothing.
     pub fn locks_hosts(&self) -> bool {
-        let in_backup_store =
-            |call: &PlannedCall| registry::action_kind(&call.action.name).is_some_and(|kind| kind.backup_store_only);
-        let mut changes = self.steps.iter().filter(|step| step.risk > Risk::ReadOnly);
-        changes.any(|step| !step.calls.iter().all(in_backup_store))
+        let changes = self.steps.iter().filter(|step| step.risk > Risk::ReadOnly);
+        !changes.flat_map(|step| &step.calls).all(|call| call.effects().is_confined_to_backup_store())
     }
 
     /// The context of a call that has not been made yet.
@@ -233,13 +240,21 @@ impl Plan {
 }
 
 impl PlannedCall {
-    /// Whether it fences one side of a split cluster. The plan's model may describe either side.
-    pub fn fences_side(&self) -> bool {
-        self.action.name == "side.fence"
+    pub fn effects(&self) -> &Effects {
+        self.action.effects()
+    }
+
+    pub fn starts_member(&self) -> bool {
+        self.effects().starts_member()
     }
 }
 
 impl PlannedStep {
+    /// Whether the effects of any call satisfy the test.
+    pub fn has_effect(&self, test: impl Fn(&Effects) -> bool) -> bool {
+        self.calls.iter().any(|call| test(call.effects()))
+    }
+
     fn acquires_hold(&self, group: &str) -> bool {
         matches!(&self.hold, Some(HoldRole::Acquire { hold, .. }) if hold == group)
     }
@@ -251,12 +266,6 @@ impl PlannedStep {
     /// The calls, each together with this step.
     pub fn with_calls(&self) -> impl Iterator<Item = StepCall<'_>> {
         self.calls.iter().map(move |call| (self, call))
-    }
-}
-
-impl PlannedCall {
-    pub fn starts_member(&self) -> bool {
-        registry::action_kind(&self.action.name).is_some_and(|kind| kind.starts_member)
     }
 }
 

@@ -26,7 +26,7 @@ use crate::procedures::v2::steps::{v2_check, v2_compare, v2_copy, v2_drop};
 use crate::step::actions::{
     clients_stop, config_freeze, declarations, etcd_configure, etcd_swap, file_carry, file_discard, file_move,
     file_move_aside, file_own, file_put, file_swap, file_write, host_run, http_request, members_compare, messages,
-    service_inspect, service_override, service_restart, service_start, service_stop,
+    pause, service_inspect, service_override, service_restart, service_start, service_stop,
 };
 use crate::step::kind::ActionKind;
 
@@ -120,6 +120,7 @@ pub static ACTIONS: &[ActionKind] = &[
     steps::control_plane_stop::KIND,
     steps::control_plane_start::KIND,
     messages::WAIT,
+    pause::KIND,
     messages::CONFIRM,
     messages::NOTE,
     declarations::WARN,

@@ -2,6 +2,7 @@
 
 use crate::procedures::backup::checks::backup;
 use crate::procedures::certs::checks::{certificates, served, tls_available};
+use crate::procedures::health::checks::health;
 use crate::procedures::keys::checks::{encryption_key, service_address, terminating};
 use crate::procedures::maintenance::checks::{below_quota, defrag_room, room, way_back};
 use crate::procedures::membership::checks::{
@@ -20,6 +21,7 @@ use crate::step::condition::kind::ConditionKind;
 /// The conditions, in the order of the reference.
 pub static CONDITIONS: &[ConditionKind] = &[
     cluster::KIND,
+    health::KIND,
     cluster_version::KIND,
     below_quota::KIND,
     member_store::KIND,

@@ -14,10 +14,13 @@ use crate::findings::Override;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER, SAME_SERVICE, SERVICE_MOVED};
 use crate::host::service::requirements::{HAS_TOOLS, HOST_TOOLS};
+use crate::step::actions::host_run;
+use crate::step::checks::command;
 use crate::step::condition::Condition;
 use crate::step::condition::kind::{ConditionKind, HostParameter};
+use crate::step::effects::OpaqueEffect;
 use crate::step::kind::ActionKind;
-use crate::step::{Action, Invocation, Risk};
+use crate::step::{Action, Effects, Invocation, Risk};
 
 pub use actions::ACTIONS;
 pub use conditions::CONDITIONS;
@@ -30,6 +33,32 @@ pub fn action_kind(name: &str) -> Option<&'static ActionKind> {
 pub fn build_action(named: &Invocation) -> Result<Box<dyn Action>, String> {
     let kind = action_kind(&named.name).ok_or_else(|| format!("unknown action `{}`", named.name))?;
     (kind.build)(&named.with).map_err(|reason| format!("{}: {reason}", named.name))
+}
+
+/// The effects of an action. They are unknown if it cannot be built, or if it changes something and declares nothing.
+pub fn action_effects(named: &Invocation) -> Effects {
+    let Ok(action) = build_action(named) else { return OpaqueEffect::Undeclared.into() };
+    let effects = action.effects();
+    if effects == Effects::NONE && action.risk() > Risk::ReadOnly {
+        return OpaqueEffect::Undeclared.into();
+    }
+    effects
+}
+
+/// Builds an action as a runbook has written it. Expressions may have the wrong type, and then get their defaults.
+pub fn build_unbound_action(name: &str, with: &Value) -> Option<Box<dyn Action>> {
+    let mut named = Invocation { name: name.to_owned(), with: with.clone() };
+    if let Ok(action) = build_action(&named) {
+        return Some(action);
+    }
+
+    named.with.as_object_mut()?.retain(|_, value| is_literal(value));
+    build_action(&named).ok()
+}
+
+/// The two parameters of which an action or condition requires exactly one.
+pub fn exclusive_parameters(name: &str) -> Option<[&'static str; 2]> {
+    [host_run::KIND.name, command::KIND.name].contains(&name).then_some(["argv", "script"])
 }
 
 /// Returns `None` if the action cannot be built from these parameters.

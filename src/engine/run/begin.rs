@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use futures_util::future::LocalBoxFuture;
 
-use crate::engine::event::{EventKind, Operator, Renderer, RunOutcome, SCHEMA};
+use crate::engine::event::{EventKind, Operator, Renderer, RunOutcome, journal_schema};
 use crate::transport::Transport;
 
 use super::confirmation::Confirmation;
@@ -61,7 +61,7 @@ fn begin_from<'a>(
         let (transport, own) = (context.transport, (&context.operator, context.interrupt));
         let recorder = Recorder::new(plan, transport, State::default(), context.journal, context.renderer);
         let created = EventKind::Created {
-            schema: SCHEMA.to_owned(),
+            schema: journal_schema(plan).to_owned(),
             plan: Box::new(plan.clone()),
             hash: confirmation.hash().to_owned(),
             operator: context.operator.clone(),

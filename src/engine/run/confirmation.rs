@@ -6,7 +6,7 @@ use crate::engine::plan::impact::{DataLoss, PendingStep};
 use crate::engine::plan::types::{Plan, PlannedCall};
 use crate::engine::runbook::types::Allow;
 use crate::step::Risk;
-use crate::step::actions::messages::Confirm;
+use crate::step::effects::Message;
 
 use super::state::State;
 
@@ -17,6 +17,7 @@ pub struct Confirmation<'p> {
     plan: &'p Plan,
     hash: String,
     how: String,
+    acknowledged: Option<String>,
 }
 
 impl<'p> Confirmation<'p> {
@@ -31,6 +32,16 @@ impl<'p> Confirmation<'p> {
     /// How the plan was confirmed: `asked`, `--yes` or `nothing is changed`.
     pub fn how(&self) -> &str {
         &self.how
+    }
+
+    /// Adds the operator's statement that the manual step with this path is done.
+    #[must_use]
+    pub fn acknowledging(self, step: Option<String>) -> Self {
+        Self { acknowledged: step, ..self }
+    }
+
+    pub(super) fn acknowledged(&self) -> Option<&str> {
+        self.acknowledged.as_deref()
     }
 }
 
@@ -110,15 +121,8 @@ fn needs_cluster_name(plan: &Plan, open: &[PendingStep<'_>]) -> bool {
 
 /// The question of a `confirm` action.
 fn parse_confirm_step(call: &PlannedCall) -> Option<Question> {
-    if call.action.name != "confirm" {
-        return None;
-    }
-    let confirm: Confirm = serde_json::from_value(call.action.with.clone()).ok()?;
-    Some(Question {
-        text: confirm.text(),
-        detail: Vec::new(),
-        kind: confirm.typed.map_or(QuestionKind::YesNo, QuestionKind::Typed),
-    })
+    let Some(Message::Question { text, typed }) = call.effects().message.clone() else { return None };
+    Some(Question { text, detail: Vec::new(), kind: typed.map_or(QuestionKind::YesNo, QuestionKind::Typed) })
 }
 
 /// Asks all questions, unless `yes` is set.
@@ -147,5 +151,5 @@ pub async fn confirm_plan<'p>(
             }
         }
     }
-    Ok(Confirmation { plan, hash: plan.hash(), how: how.to_owned() })
+    Ok(Confirmation { plan, hash: plan.hash(), how: how.to_owned(), acknowledged: None })
 }

@@ -38,7 +38,9 @@ pub struct Driver<'a, 'r> {
     pub(super) interrupt: &'a Interrupt,
     /// Identifies this process in the lock markers.
     attempt: RunAttempt,
-    operator: Operator,
+    pub(super) operator: Operator,
+    /// The manual step that the operator has declared done.
+    pub(super) acknowledged: Option<String>,
     pub(super) locked: LockedHosts,
     pub(super) promises: Promises,
     pub(super) outage: OutageTracker,
@@ -63,6 +65,7 @@ impl<'a, 'r> Driver<'a, 'r> {
             interrupt,
             attempt: operator.attempt(),
             operator: operator.clone(),
+            acknowledged: confirmation.acknowledged().map(str::to_owned),
             locked,
             promises: Promises::from_plan(confirmation.plan()),
             outage: OutageTracker::default(),
@@ -147,8 +150,8 @@ impl<'a, 'r> Driver<'a, 'r> {
         if self.locked.hosts.is_empty() {
             return ending;
         }
-        // An in-doubt result already lists its calls and any unrecorded cleanup.
-        let held = unfinished.into_iter().filter(|_| ending.outcome != RunOutcome::InDoubt);
+        // A pause already lists its holds, and an in-doubt result its calls and any unrecorded cleanup.
+        let held = unfinished.into_iter().filter(|_| ending.outcome != RunOutcome::InDoubt && !ending.is_paused);
         let held: Vec<String> = held.collect();
         let ending = ending.causes(held).causes(["The hosts stay locked until this run is resumed or abandoned."]);
         ending.with_abandon_hint(&self.plan.run)
@@ -236,7 +239,7 @@ impl<'a, 'r> Driver<'a, 'r> {
                 let end = match (refusal, CallExecutor::new(self, step, call)) {
                     (Some(refusal), _) => refusal.clone(),
                     (None, Ok(executor)) => Box::pin(executor.execute()).await?,
-                    (None, Err(reason)) => CallEnd::Failed { why: reason, hint: None },
+                    (None, Err(reason)) => CallEnd::failed(reason, None),
                 };
                 self.recorder.record(EventKind::CallEnded { step: step.path.clone(), host, end: end.clone() })?;
                 end

@@ -6,6 +6,7 @@
 mod conditions;
 mod findings;
 mod guards;
+mod manual_step;
 mod release;
 mod reply;
 mod retry;
@@ -106,16 +107,21 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     pub(super) async fn execute(mut self) -> Result<CallEnd, Halt> {
         let mut end = self.run_to_end().await?;
         // Lost quorum may be the root cause, because it makes guards fail and new members exit.
-        if let CallEnd::Failed { why: reason, hint } = &mut end
-            && let Some(lost) = self.watchdog.explain_lost_quorum().await
-        {
-            *reason = format!("{}\n{reason}", lost.reason);
-            *hint = Some(lost.hint);
+        if let CallEnd::Failed { why: reason, hint, external } = &mut end {
+            if let Some(lost) = self.watchdog.explain_lost_quorum().await {
+                *reason = format!("{}\n{reason}", lost.reason);
+                *hint = Some(lost.hint);
+            }
+            *external |= self.watchdog.has_reported_quorum_loss();
         }
         Ok(end)
     }
 
     async fn run_to_end(&mut self) -> Result<CallEnd, Halt> {
+        if let Some(instruction) = self.call.effects().instruction() {
+            return Box::pin(self.run_manual_step(instruction)).await;
+        }
+
         loop {
             if let Some(end) = self.wait_for_detached_call().await? {
                 return Ok(end);
@@ -183,8 +189,9 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
                 let already = call_state.attempts == 0 && self.action.risk() > crate::step::Risk::ReadOnly;
                 Ok(Flow::End(CallEnd::Done { output, already }))
             }
-            Err(NotDone::Conflict(reason)) => Ok(Flow::End(CallEnd::Failed { why: reason, hint: None })),
-            Err(NotDone::Refused { reason, hint }) => Ok(Flow::End(CallEnd::Failed { why: reason, hint: Some(hint) })),
+            Err(NotDone::Conflict(reason)) => Ok(Flow::End(CallEnd::failed(reason, None))),
+            Err(NotDone::Interference(why)) => Ok(Flow::End(CallEnd::Failed { why, hint: None, external: true })),
+            Err(NotDone::Refused { reason, hint }) => Ok(Flow::End(CallEnd::failed(reason, Some(hint)))),
             Err(NotDone::Unknown(reason)) => Ok(self.handle_unknown(reason, &call_state, &observations)),
             Err(NotDone::NotYet(saw)) => self.handle_not_yet(saw, &call_state, &observations, early_guards).await,
         }?;
@@ -203,11 +210,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         let needs = Dependencies { host, quorum, ..Dependencies::default() };
         let DeadEnd { reason, hint } = self.watchdog.check(|_| needs).await?;
         let is_in_doubt = self.with_call_state(CallState::is_in_doubt) && !self.refused;
-        Some(if is_in_doubt {
-            CallEnd::InDoubt { why: reason }
-        } else {
-            CallEnd::Failed { why: reason, hint: Some(hint) }
-        })
+        Some(if is_in_doubt { CallEnd::InDoubt { why: reason } } else { CallEnd::failed(reason, Some(hint)) })
     }
 
     /// Retries an inconclusive probe for up to [`STALL_TIMEOUT`]. After that, the call is in doubt if it was started,
@@ -226,7 +229,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
             return Flow::End(CallEnd::InDoubt { why: reason });
         }
         let hint = self.action.unknown_state_hint(observations).unwrap_or_else(|| CHECK_CONNECTIONS_HINT.to_owned());
-        Flow::End(CallEnd::Failed { why: reason, hint: Some(hint) })
+        Flow::End(CallEnd::failed(reason, Some(hint)))
     }
 
     async fn handle_not_yet(
@@ -265,7 +268,7 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     /// Repeats the probe without a call, until the step's timeout.
     fn wait_for_effect(&self, saw: &str) -> Flow {
         if !self.has_time() {
-            return Flow::End(CallEnd::Failed { why: format!("timed out (last state: {saw})"), hint: None });
+            return Flow::End(CallEnd::failed(format!("timed out (last state: {saw})"), None));
         }
         self.show_waiting(saw);
         Flow::Continue

@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use super::pause;
 use super::state::{CallState, State};
 use super::store::StoredRun;
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
+use crate::step::effects::{DataEffect, FileEffect, ServiceEffect, SettingsEffect};
 
 /// A hold or a fence that may still be in effect.
 pub struct Leftover<'a> {
@@ -61,9 +63,11 @@ fn find_active_fences<'a>(plan: &'a Plan, state: &State) -> Vec<StepCall<'a>> {
     }
     let on_hosts = plan.calls().filter(|(_, call)| call.host.is_some());
     for (step, call) in on_hosts.filter(|(step, call)| state.is_call_started(&step.path, call)) {
-        match call.action.name.as_str() {
-            "service.stop" if call.action.with["fence"] == true => found.push((step, call)),
-            "service.start" | "etcd.force_new_cluster" => found.retain(|(_, fenced)| fenced.host != call.host),
+        match call.effects().service {
+            Some(ServiceEffect::Stops { fence: true, .. }) => found.push((step, call)),
+            Some(ServiceEffect::Starts { .. } | ServiceEffect::StartsAlone) => {
+                found.retain(|(_, fenced)| fenced.host != call.host);
+            }
             _ => {}
         }
     }
@@ -72,8 +76,7 @@ fn find_active_fences<'a>(plan: &'a Plan, state: &State) -> Vec<StepCall<'a>> {
 
 /// The hosts on which a run has fenced etcd, or may have. The fence may have been lifted since.
 pub fn fenced_hosts<'a>(plan: &'a Plan, state: &State) -> BTreeSet<&'a str> {
-    let stops =
-        plan.calls().filter(|(_, call)| call.action.name == "service.stop" && call.action.with["fence"] == true);
+    let stops = plan.calls().filter(|(_, call)| call.effects().fences_member());
     let begun = stops.filter(|(step, call)| state.call(&step.path, call.host.as_deref()).is_some());
     begun.filter_map(|(_, call)| call.host.as_deref()).collect()
 }
@@ -82,17 +85,16 @@ pub fn fenced_hosts<'a>(plan: &'a Plan, state: &State) -> BTreeSet<&'a str> {
 /// other changes depend on it, so that restoring the old file may be unsafe.
 pub fn changed_settings<'a>(plan: &'a Plan, state: &'a State) -> BTreeMap<(&'a str, &'a str), Option<&'a str>> {
     let begun = || plan.calls().filter(|(step, call)| state.is_call_started(&step.path, call));
-    let members_changed = begun().any(|(_, call)| call.action.name.starts_with("member."));
+    let members_changed = begun().any(|(_, call)| call.effects().changes_member_list());
     let mut found = BTreeMap::new();
-    for (step, call) in begun().filter(|(_, call)| call.action.name == "etcd.configure") {
+    for (step, call) in begun() {
+        let Some(SettingsEffect::Configures { is_self_contained }) = call.effects().settings else { continue };
         let (Some(host), Some(made)) = (call.host.as_deref(), state.call(&step.path, call.host.as_deref())) else {
             continue;
         };
         // If the call has not finished, use the files that it was about to write.
         let Some(output) = made.output().or(made.before.as_ref()) else { continue };
-        let with = &call.action.with;
-        let is_plain = ["initial_cluster", "state", "for_version"].iter().all(|key| with[*key].is_null());
-        let change = output["diff"].as_str().filter(|_| is_plain && !members_changed);
+        let change = output["diff"].as_str().filter(|_| is_self_contained && !members_changed);
         for path in output["files"].as_array().into_iter().flatten().filter_map(Value::as_str) {
             found.entry((host, path)).and_modify(|first| *first = None).or_insert(change);
         }
@@ -101,7 +103,7 @@ pub fn changed_settings<'a>(plan: &'a Plan, state: &'a State) -> BTreeMap<(&'a s
 }
 
 /// The reasons why this run blocks others until it is resumed or abandoned: holds, fences, calls that may still take
-/// effect, or a partly recovered cluster.
+/// effect, a manual step, or a partly recovered cluster.
 pub fn list_blockers(plan: &Plan, state: &State) -> Vec<String> {
     if !state.changes_began || state.abandoned || state.ended == Some(RunOutcome::Done) {
         return Vec::new();
@@ -109,6 +111,7 @@ pub fn list_blockers(plan: &Plan, state: &State) -> Vec<String> {
     let mut found: Vec<String> =
         describe_leftovers(plan, state).into_iter().map(|text| format!("not reverted: {text}")).collect();
     found.extend(describe_calls_in_doubt(plan, state).into_iter().map(|call| format!("outcome unknown: {call}")));
+    found.extend(pause::find_instruction(plan, state).map(|text| format!("waiting for a manual step: {text}")));
     if found.is_empty() && has_replaced_cluster(plan, state) {
         found.push("the cluster is only partly recovered".to_owned());
     }
@@ -116,8 +119,7 @@ pub fn list_blockers(plan: &Plan, state: &State) -> Vec<String> {
 }
 
 fn find_replacing_calls(plan: &Plan) -> impl Iterator<Item = StepCall<'_>> {
-    let replaces = |call: &PlannedCall| matches!(call.action.name.as_str(), "etcd.swap" | "etcd.force_new_cluster");
-    plan.calls().filter(move |(_, call)| replaces(call))
+    plan.calls().filter(|(_, call)| call.effects().rebuilds_cluster())
 }
 
 /// Whether the plan replaces the cluster with a restored or rebuilt one.
@@ -132,12 +134,7 @@ pub fn has_replaced_cluster(plan: &Plan, state: &State) -> bool {
 
 /// Whether the run has started to replace the data or to bootstrap a new cluster.
 pub fn may_have_changed_cluster_id(plan: &Plan, state: &State) -> bool {
-    let changes = |call: &PlannedCall| match call.action.name.as_str() {
-        "etcd.swap" | "file.swap" | "etcd.force_new_cluster" => true,
-        "etcd.configure" => call.action.with["state"] == "new",
-        _ => false,
-    };
-    plan.calls().any(|(step, call)| changes(call) && state.is_call_started(&step.path, call))
+    plan.calls().any(|(step, call)| plan.replacement(step, call).is_some() && state.is_call_started(&step.path, call))
 }
 
 /// Whether a recovery has yet to start replacing the cluster.
@@ -148,8 +145,7 @@ pub fn will_replace_cluster(plan: &Plan, state: &State) -> bool {
 /// Whether a recovery has yet to replace the cluster and expects no member to serve, because it started without quorum
 /// or has stopped all members.
 pub fn expects_cluster_down(plan: &Plan, state: &State) -> bool {
-    let stops = |call: &PlannedCall| call.action.name == "service.stop" && call.action.with["fence"] == true;
-    let mut stopped = plan.calls().filter(|(_, call)| stops(call)).peekable();
+    let mut stopped = plan.calls().filter(|(_, call)| call.effects().fences_member()).peekable();
     let all_stopped = stopped.peek().is_some() && stopped.all(|(step, call)| state.is_call_done(&step.path, call));
     will_replace_cluster(plan, state) && (all_stopped || !plan.baseline.model.has_quorum())
 }
@@ -158,7 +154,11 @@ pub fn expects_cluster_down(plan: &Plan, state: &State) -> bool {
 pub fn describe_leftover_data(plan: &Plan, state: &State) -> Vec<String> {
     let files = find_leftover_files(plan, state).into_iter();
     let files = files.map(|(host, path)| format!("{host}: {path}"));
-    let moves_aside = |call: &PlannedCall| matches!(call.action.name.as_str(), "etcd.swap" | "file.move_aside");
+    let moves_aside = |call: &PlannedCall| {
+        let effects = call.effects();
+        matches!(effects.data, Some(DataEffect::Restores { .. }))
+            || matches!(effects.files, Some(FileEffect::MovesAside(_)))
+    };
     let moved = plan.calls().filter(|(step, call)| moves_aside(call) && state.is_call_started(&step.path, call));
     let moved = moved.map(|(_, call)| describe_with_host(call));
     files.chain(moved).collect()
@@ -173,17 +173,16 @@ pub fn find_leftover_files(plan: &Plan, state: &State) -> Vec<(String, String)> 
         let Some(output) = state.call(&step.path, Some(host)).and_then(CallState::output) else {
             continue;
         };
-        let path = match call.action.name.as_str() {
-            "etcd.restore" => call.action.with.get("into"),
+        let own_file = output["path"].as_str().filter(|path| path.contains(&own));
+        let effects = call.effects();
+        let (path, is_gone) = match &effects.data {
             // The new data directory is in use from here on.
-            "etcd.swap" => call.action.with.get("new"),
-            _ => output.get("path").filter(|path| path.as_str().is_some_and(|path| path.contains(&own))),
+            Some(DataEffect::Restores { staged, .. }) => (Some(staged.as_str()), true),
+            _ => (effects.staging_dir().or(own_file), effects.files == Some(FileEffect::Discards)),
         };
-        let Some(path) = path.and_then(Value::as_str) else {
-            continue;
-        };
-        let file = (host.to_owned(), path.to_owned());
-        if matches!(call.action.name.as_str(), "etcd.swap" | "file.discard") {
+
+        let Some(file) = path.map(|path| (host.to_owned(), path.to_owned())) else { continue };
+        if is_gone {
             files.retain(|known| *known != file);
         } else {
             files.push(file);
@@ -241,8 +240,7 @@ mod tests {
         let mut state = State::default();
         let steps = calls.iter().enumerate().map(|(number, (action, with, output))| {
             let path = number.to_string();
-            let mut call = sample::call(Some("etcd-3"), action, action);
-            call.action.with = with.clone();
+            let call = sample::call_with(Some("etcd-3"), action, with.clone(), action);
             let end = is_done.then(|| CallEnd::Done { output: output.clone(), already: false });
             let made = CallState { attempts: 1, before: Some(output.clone()), end, ..CallState::default() };
             state.calls.insert((path.clone(), call.host.clone()), made);
@@ -258,7 +256,7 @@ mod tests {
         let output = json!({ "files": ["/etc/default/etcd"], "diff": "+A=1" });
         let write = |with: &Value| ("etcd.configure", with.clone(), output.clone());
         let restart = ("service.restart", json!({}), Value::Null);
-        let update = ("member.update", json!({}), Value::Null);
+        let update = ("member.update", json!({ "member": "etcd-3", "peer_url": "http://etcd-3:2390" }), Value::Null);
         let join = json!({ "state": "existing", "initial_cluster": "etcd-3=http://etcd-3:2380" });
         for (calls, change) in [
             (vec![write(&listen), restart.clone()], Some("+A=1")),

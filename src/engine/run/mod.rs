@@ -15,6 +15,7 @@ pub mod lock;
 pub mod next;
 pub mod operator;
 pub mod other_run;
+pub mod pause;
 pub mod prepare;
 mod queries;
 mod reboots;

@@ -1,4 +1,4 @@
-//! Dispatches the queries of plans and runs. `Query::Health` goes to the health checks, and all others to `observe`.
+//! Dispatches the queries of plans and runs. Queries about health go to the health checks, and all others to `observe`.
 
 use futures_util::future::{LocalBoxFuture, join_all};
 
@@ -10,6 +10,7 @@ use crate::observe::{self, Depth};
 use crate::op::query::HOST_QUERY_TIMEOUT;
 use crate::op::{Observation, Query};
 use crate::procedures::health::examine::{Request, examine};
+use crate::procedures::health::summary;
 use crate::transport::Transport;
 
 pub(super) async fn dispatch_query(
@@ -20,6 +21,7 @@ pub(super) async fn dispatch_query(
 ) -> Observation {
     match query {
         Query::Health { hosts } => query_health(hosts, cluster, transport, limit).await,
+        Query::HealthSummary { dead } => summarize_health(dead, cluster, transport, limit).await,
         _ => observe::execute_query(query, cluster, transport, limit).await,
     }
 }
@@ -30,7 +32,7 @@ pub(super) async fn dispatch_in_parallel(
     transport: &dyn Transport,
     limit: Span,
 ) -> Vec<Observation> {
-    let is_health = |query: &Query| matches!(query, Query::Health { .. });
+    let is_health = |query: &Query| matches!(query, Query::Health { .. } | Query::HealthSummary { .. });
     if !queries.iter().any(is_health) {
         return observe::parallel::query_in_parallel(queries, cluster, transport, limit).await;
     }
@@ -62,6 +64,26 @@ fn query_health<'a>(
             ..Request::new(limit.max(HOST_QUERY_TIMEOUT), Depth::Brief)
         };
         Observation::Health(examine(cluster, transport, request).await.health.report)
+    })
+}
+
+fn summarize_health<'a>(
+    dead: &'a [String],
+    cluster: &'a ClusterConfig,
+    transport: &'a dyn Transport,
+    limit: Span,
+) -> LocalBoxFuture<'a, Observation> {
+    Box::pin(async move {
+        let before = LastKnown::load(cluster, transport);
+        let request = Request {
+            dead,
+            before: before.as_ref(),
+            is_explained: &may_be_intended,
+            metrics: true,
+            ..Request::new(limit.max(HOST_QUERY_TIMEOUT), Depth::Thorough)
+        };
+        let found = examine(cluster, transport, request).await;
+        Observation::HealthSummary(summary::for_runbook(&cluster.name, &found.health, &found.evidence.observed))
     })
 }
 

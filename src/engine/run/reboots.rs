@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Waits for each rebooting host to respond, up to the timeout of its step.
 pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrupt) {
     let (plan, transport) = (recorder.plan, recorder.transport);
-    for (step, call) in plan.calls().filter(|(_, call)| call.action.name == "host.reboot") {
+    for (step, call) in plan.calls().filter(|(_, call)| call.effects().reboots()) {
         let Some(host) = call.host.as_deref() else { continue };
         let begun = recorder.with_state(|state| {
             let call_state = state.call(&step.path, Some(host)).filter(|call| call.is_in_doubt());

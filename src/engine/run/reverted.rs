@@ -35,7 +35,7 @@ impl State {
 }
 
 fn is_freeze(call: &PlannedCall) -> bool {
-    call.action.name == "config.freeze"
+    call.effects().freezes()
 }
 
 /// Returns the last change on the host before the stop, if it is a freeze that no hold releases.
@@ -50,14 +50,14 @@ pub(super) fn find_lasting_freeze<'p>(plan: &'p Plan, stop: &str, host: Option<&
 pub(super) fn find_calls_to_repeat<'p>(plan: &'p Plan, stop: &str, host: Option<&str>) -> Vec<StepCall<'p>> {
     let earlier: Vec<StepCall<'p>> = plan.calls().take_while(|(step, _)| step.path != stop).collect();
     let mut since_last_stop = earlier.into_iter().rev().take_while(|(_, call)| !call.takes_member_down);
-    let leader_move = since_last_stop.find(|(_, call)| call.action.name == "leader.move");
+    let leader_move = since_last_stop.find(|(_, call)| call.effects().former_leader().is_some());
     leader_move.into_iter().chain(find_lasting_freeze(plan, stop, host)).collect()
 }
 
 /// Whether the hold is a freeze that protects nothing any more, because the first change inside it was reverted.
 pub(super) fn should_release(plan: &Plan, state: &State, hold: &Hold) -> bool {
     let lasts = |step: &&PlannedStep| {
-        step.risk > Risk::ReadOnly && step.calls.iter().any(|call| call.action.name != "leader.move")
+        step.risk > Risk::ReadOnly && step.has_effect(|effects| effects.former_leader().is_none())
     };
     let is_reverted = |step: &PlannedStep| {
         step.calls.iter().all(|call| state.call(&step.path, call.host.as_deref()).is_some_and(CallState::is_reverted))

@@ -8,6 +8,7 @@ use crate::engine::event::{CallEnd, Event, EventKind, Operator, Outcome, RunOutc
 use crate::engine::plan::promises::{InitialState, UnmetPromise};
 use crate::engine::plan::types::{Hold, Plan, PlannedCall, PlannedStep, StepCall};
 use crate::step::deferred::Slot;
+use crate::step::effects::ServiceEffect;
 
 use super::reverted;
 use super::transition::Phase;
@@ -69,7 +70,7 @@ pub(super) fn find_holds_to_recheck(plan: &Plan, state: &State) -> Vec<Hold> {
 }
 
 fn is_reboot(plan: &Plan, step: &str) -> bool {
-    plan.calls().any(|(planned, call)| planned.path == step && call.action.name == "host.reboot")
+    plan.calls().any(|(planned, call)| planned.path == step && call.effects().reboots())
 }
 
 /// The last finished start or stop of etcd on each host, if the remaining steps build on it. Holds are checked separately.
@@ -80,10 +81,12 @@ pub(super) fn find_service_calls_to_recheck<'p>(plan: &'p Plan, state: &State) -
     }
     for (step, call) in plan.calls().filter(|(step, call)| state.is_call_done(&step.path, call)) {
         let Some(host) = call.host.as_deref() else { continue };
-        match call.action.name.as_str() {
-            "service.start" | "service.restart" => drop(last.insert(host, (step, call))),
-            "service.stop" if must_stay_stopped(plan, state, (step, call)) => drop(last.insert(host, (step, call))),
-            "service.stop" => drop(last.remove(host)),
+        match call.effects().service {
+            Some(ServiceEffect::Starts { .. } | ServiceEffect::Restarts) => drop(last.insert(host, (step, call))),
+            Some(ServiceEffect::Stops { .. }) if must_stay_stopped(plan, state, (step, call)) => {
+                last.insert(host, (step, call));
+            }
+            Some(ServiceEffect::Stops { .. }) => drop(last.remove(host)),
             _ if call.starts_member() => last.retain(|on, (_, known)| *on != host || known.starts_member()),
             _ => {}
         }
@@ -97,7 +100,7 @@ fn must_stay_stopped(plan: &Plan, state: &State, (stop, stopped): StepCall<'_>) 
     let later = plan.steps.iter().skip_while(|step| step.path != stop.path).skip(1);
     let mut open = later.filter(|step| !step.releases_hold()).flat_map(PlannedStep::with_calls);
     let next = open.find(|(step, call)| call.host == stopped.host && !state.is_call_done(&step.path, call));
-    let is_fenced = stopped.action.with["fence"] == true;
+    let is_fenced = stopped.effects().fences_member();
     stop.hold.is_none() && !is_fenced && next.is_some_and(|(_, call)| !call.starts_member())
 }
 
@@ -122,6 +125,8 @@ pub struct State {
     pub is_verification_outdated: bool,
     /// The promises that were broken since the run was last started or resumed.
     pub broken_promises: Vec<UnmetPromise>,
+    /// The manual step whose instruction was shown and has not been acknowledged, and when it was shown.
+    pub paused: Option<(String, jiff::Timestamp)>,
     pub stopping: bool,
     pub ended: Option<RunOutcome>,
     pub abandoned: bool,
@@ -176,6 +181,12 @@ impl State {
             }
             EventKind::CallEnded { step, host, end } => {
                 self.calls.entry((step.clone(), host.clone())).or_default().end = Some(end.clone());
+                self.paused.take_if(|(paused, _)| paused == step);
+            }
+            EventKind::Paused { step, .. } => {
+                self.paused = Some((step.clone(), event.at));
+                // The operator may change anything from now on.
+                self.changes_began = true;
             }
             EventKind::StepStarted { step } => self.current_step = Some(step.clone()),
             EventKind::StepEnded { step, outcome } => {
@@ -258,7 +269,7 @@ impl State {
     fn undo_with_waits(&mut self, plan: &Plan, reverted: &str, host: &str) {
         self.undo(reverted, Some(host));
         let later = plan.calls().skip_while(|(step, _)| step.path != reverted);
-        for (step, call) in later.filter(|(_, call)| call.action.name == "wait") {
+        for (step, call) in later.filter(|(_, call)| call.effects().only_waits()) {
             self.undo(&step.path, call.host.as_deref());
         }
     }
@@ -310,6 +321,10 @@ impl State {
     fn calls_of(&self, step: &str) -> impl Iterator<Item = &CallState> {
         let calls = self.calls.iter().filter(move |((path, _), _)| path == step);
         calls.map(|(_, call)| call)
+    }
+
+    pub(super) fn is_paused_at(&self, step: &str) -> bool {
+        self.paused.as_ref().is_some_and(|(paused, _)| paused == step)
     }
 
     pub fn is_done(&self, step: &str) -> bool {

@@ -11,12 +11,15 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::runs::summary::{
     Changes, Effect, Progress, RunBackup, RunOutcome, RunSummary, SCHEMA, UnfencedHost,
 };
-use crate::engine::plan::types::{Plan, PlannedCall};
+use crate::engine::plan::types::{Plan, PlannedCall, StepCall};
+use crate::step::Effects;
+use crate::step::effects::{DataEffect, Replacement, ServiceEffect};
 
 pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
     let (began, last) = state.time_range.unwrap_or_default();
     // A recovery does not depend on the members that were up.
-    let needed = plan.baseline.model.members.iter().filter(|member| member.up && !plan.runbook.starts_with("recover-"));
+    let is_recovery = plan.is_recovery();
+    let needed = plan.baseline.model.members.iter().filter(|member| member.up && !is_recovery);
     RunSummary {
         schema: SCHEMA.to_owned(),
         run: plan.run.clone(),
@@ -24,6 +27,7 @@ pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
         cluster: plan.cluster.name.clone(),
         endpoints: plan.cluster.endpoints.clone(),
         runbook: plan.runbook.clone(),
+        recorded_kind: plan.kind(),
         title: plan.title.clone(),
         began,
         last,
@@ -46,74 +50,83 @@ pub fn summarize_run(plan: &Plan, state: &State) -> RunSummary {
     }
 }
 
-/// A call, whether it was attempted, and its output if it is done.
-type RecordedCall<'a> = (&'a PlannedCall, bool, Option<&'a Value>);
+/// A call that is done, with its output.
+type FinishedCall<'a> = (&'a PlannedCall, &'a Value);
 
 fn collect_changes(plan: &Plan, state: &State) -> Changes {
-    let recorded = plan.calls().filter_map(|(step, call)| {
-        let found = state.call(&step.path, call.host.as_deref())?;
-        Some((call, found.attempts > 0, found.output()))
-    });
-    let recorded: Vec<RecordedCall<'_>> = recorded.collect();
-    let begun = recorded.iter().filter(|(_, is_begun, _)| *is_begun).map(|(call, ..)| *call);
+    let finished: Vec<FinishedCall<'_>> = plan
+        .calls()
+        .filter_map(|(step, call)| Some((call, state.call(&step.path, call.host.as_deref())?.output()?)))
+        .collect();
+    let begun: Vec<StepCall<'_>> =
+        plan.calls().filter(|(step, call)| state.is_call_started(&step.path, call)).collect();
     let done_on = |is_wanted: &dyn Fn(&PlannedCall) -> bool| -> Vec<String> {
-        let done = recorded.iter().filter(|(call, _, output)| output.is_some() && is_wanted(call));
-        let mut hosts: Vec<String> = done.filter_map(|(call, ..)| call.host.clone()).collect();
+        let done = finished.iter().filter(|(call, _)| is_wanted(call));
+        let mut hosts: Vec<String> = done.filter_map(|(call, _)| call.host.clone()).collect();
         hosts.sort_unstable();
         hosts.dedup();
         hosts
     };
-    let mut effects = collect_effects(begun.clone());
+    let mut effects = collect_effects(plan, &begun);
     if is_half_replaced(plan, state) {
         effects.retain(|effect| *effect != Effect::ReplacesData);
     }
-    let adds_members = plan.calls().any(|(_, call)| call.action.name == "member.add");
+    let adds_members = plan.has_effect(Effects::adds_member);
     let makes_members = adds_members || effects.iter().any(Effect::rewrites_history);
     let restored = plan.parameters.get("backup").and_then(Value::as_str);
     Changes {
         restored: restored.filter(|_| effects.contains(&Effect::ReplacesData)).map(str::to_owned),
-        backup: recorded.iter().rev().find_map(extract_backup),
-        unfenced: [list_dead_hosts(plan, state), begun.filter_map(|call| find_unfenced_removal(plan, call)).collect()]
-            .concat(),
+        backup: finished.iter().rev().find_map(extract_backup),
+        unfenced: [
+            list_dead_hosts(plan, state),
+            begun.iter().filter_map(|(_, call)| find_unfenced_removal(plan, call)).collect(),
+        ]
+        .concat(),
         joined: done_on(&|call| makes_members && call.starts_member()),
         settled: [done_on(&is_fence), find_confirmed_removals(plan, state)].concat(),
         departed: done_on(&|call| {
-            call.fences_side() || is_fence(call) && (call.action.with["disable"] == true || is_abandoned(plan, call))
+            let is_disabled = matches!(call.effects().service, Some(ServiceEffect::Stops { disable: true, .. }));
+            call.effects().fences_side() || is_fence(call) && (is_disabled || is_abandoned(plan, call))
         }),
         effects,
     }
 }
 
 /// The effects of these calls of one run.
-pub fn collect_effects<'a>(calls: impl Iterator<Item = &'a PlannedCall> + Clone) -> Vec<Effect> {
-    // A restore into a staging directory changes nothing until etcd is started on it.
-    let starts = calls.clone().any(|call| matches!(call.action.name.as_str(), "service.start" | "service.restart"));
-    let effect = |call: &PlannedCall| {
-        let with = &call.action.with;
-        let text = |key: &str| with.get(key).and_then(Value::as_str).map(str::to_owned);
-        match call.action.name.as_str() {
-            "etcd.swap" => Some(Effect::ReplacesData),
-            "etcd.restore" | "file.swap" if starts => Some(Effect::ReplacesData),
-            "etcd.configure" if with["state"] == "new" => Some(Effect::ReplacesData),
-            "etcd.force_new_cluster" => Some(Effect::KeepsSurvivor { cluster: text("cluster").unwrap_or_default() }),
-            "member.remove" => Some(Effect::RemovesMember(text("member"))),
-            "keys.restore" => Some(Effect::RestoresKeys { deletes: with["removed"] != 0 }),
-            _ => None,
-        }
-    };
-    let mut effects: Vec<Effect> = calls.filter_map(effect).collect();
+pub fn collect_effects(plan: &Plan, calls: &[StepCall<'_>]) -> Vec<Effect> {
+    let starts = calls.iter().any(|(_, call)| call.effects().is_plain_start());
+    let mut effects: Vec<Effect> = calls.iter().filter_map(|call| to_effect(plan, *call, starts)).collect();
     effects.dedup();
     effects
+}
+
+/// `starts`: the run has started etcd. A restored or swapped directory changes nothing before that.
+fn to_effect(plan: &Plan, (step, call): StepCall<'_>, starts: bool) -> Option<Effect> {
+    let effects = call.effects();
+    if let Some(member) = effects.removed_member() {
+        return Some(Effect::RemovesMember(Some(member.to_owned())));
+    }
+
+    match (&effects.data, plan.replacement(step, call)) {
+        (Some(DataEffect::KeepsSurvivor { cluster }), _) => Some(Effect::KeepsSurvivor { cluster: cluster.clone() }),
+        (Some(DataEffect::RestoresKeys { deletes }), _) => Some(Effect::RestoresKeys { deletes: *deletes }),
+        (Some(DataEffect::Stages { into: Some(_), .. }), _) | (_, Some(Replacement::Swap)) => {
+            starts.then_some(Effect::ReplacesData)
+        }
+        (_, replacement) => replacement.map(|_| Effect::ReplacesData),
+    }
 }
 
 /// Whether a step that replaces the data has begun and not ended. The cluster then lacks the data that the operator chose.
 fn is_half_replaced(plan: &Plan, state: &State) -> bool {
     let mut open = plan.steps.iter().filter(|step| state.has_started_call(step) && !state.is_done(&step.path));
-    open.any(|step| collect_effects(step.calls.iter()).contains(&Effect::ReplacesData))
+    open.any(|step| step.with_calls().any(|call| to_effect(plan, call, false) == Some(Effect::ReplacesData)))
 }
 
-fn extract_backup((call, _, output): &RecordedCall<'_>) -> Option<RunBackup> {
-    let output = output.filter(|output| call.action.name == "backup.take" && output["suspect"] != true)?;
+fn extract_backup((call, output): &FinishedCall<'_>) -> Option<RunBackup> {
+    if !call.effects().takes_snapshot() || output["suspect"] == true {
+        return None;
+    }
     Some(RunBackup { name: output["name"].as_str()?.to_owned(), path: output["path"].as_str()?.to_owned() })
 }
 
@@ -127,7 +140,7 @@ fn is_abandoned(plan: &Plan, call: &PlannedCall) -> bool {
 }
 
 fn is_fence(call: &PlannedCall) -> bool {
-    call.fences_side() || call.action.name == "service.stop" && call.action.with["fence"] == true
+    call.effects().fences_side() || call.effects().fences_member()
 }
 
 /// The dead hosts of a recovery. After any other run, etcd itself rejects a removed member that returns.
@@ -157,8 +170,7 @@ fn list_dead_hosts(plan: &Plan, state: &State) -> Vec<UnfencedHost> {
 
 /// The host of the member that the call removes, if that host was unreachable and is not declared dead.
 fn find_unfenced_removal(plan: &Plan, call: &PlannedCall) -> Option<UnfencedHost> {
-    let name = call.action.with["member"].as_str().filter(|_| call.action.name == "member.remove")?;
-    let member = plan.baseline.model.find(name).ok()??;
+    let member = plan.baseline.model.find(call.effects().removed_member()?).ok()??;
     let host = member.host.as_ref()?;
     let is_fenced = plan.calls().any(|(_, call)| is_fence(call) && call.host.as_ref() == Some(host));
     let is_known = is_fenced || plan.dead.contains(host) || was_inspected(plan, host);

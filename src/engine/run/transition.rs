@@ -73,6 +73,7 @@ impl State {
                 Err(format!("attempt {attempt} of step {step} follows attempt {last}"))
             }
             EventKind::CallEnded { step, host, .. } => self.validate_open_call(plan, (step, host.as_deref())).map(drop),
+            EventKind::Paused { step, .. } => self.validate_open_call(plan, (step, None)).map(drop),
             EventKind::StepEnded { step, outcome } => self.validate_step_end(plan, step, *outcome),
             EventKind::HoldLost { step, host, .. } => self.validate_hold_lost(step, host.as_deref()),
             EventKind::Verified { step, .. } | EventKind::Reverting { step, .. } if !self.is_done(step) => {

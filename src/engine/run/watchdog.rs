@@ -16,7 +16,6 @@ use crate::engine::plan::types::PlannedStep;
 use crate::host::service::ServiceState;
 use crate::op::{self, CallError, Observations};
 use crate::step::condition::progress::WaitContext;
-use crate::step::outside_cause::NO_QUORUM;
 
 /// Most waits end before the first check.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -119,6 +118,10 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         Box::pin(self.find_dead_end(&Dependencies { quorum: true, ..Dependencies::default() }, model, true)).await
     }
 
+    pub(super) fn has_reported_quorum_loss(&self) -> bool {
+        self.has_reported_quorum_loss
+    }
+
     fn earlier_steps(&self) -> impl Iterator<Item = &PlannedStep> {
         self.driver.plan.steps.iter().take_while(|step| step.path != self.step.path)
     }
@@ -159,7 +162,10 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
         failed_hosts.extend(causes.iter().map(|failure| failure.host.clone()));
         self.has_reported_quorum_loss = is_quorum_lost;
         let reason = causes.iter().map(|failure| failure.reason.as_str()).collect::<Vec<_>>().join(". ");
-        Some(DeadEnd { reason: if is_quorum_lost { format!("{NO_QUORUM} {reason}") } else { reason }, hint })
+        Some(DeadEnd {
+            reason: if is_quorum_lost { format!("the cluster has no quorum because {reason}") } else { reason },
+            hint,
+        })
     }
 
     fn record_check(&mut self, failures: &[Failure], observations: &Observations, began: Timestamp) {
@@ -231,7 +237,7 @@ impl<'d, 'a, 'r> Watchdog<'d, 'a, 'r> {
 
     /// Whether the step reboots the host, or a custom command may have done so.
     fn may_be_rebooting(&self, host: &str) -> bool {
-        self.step.calls.iter().any(|call| call.action.name == "host.reboot" && call.host.as_deref() == Some(host))
+        self.step.calls.iter().any(|call| call.effects().reboots() && call.host.as_deref() == Some(host))
             || self.earlier_steps().chain([self.step]).any(|step| self.driver.plan.is_opaque(step))
     }
 }

@@ -11,6 +11,7 @@ use super::document::Document;
 use super::embedded::{EMBEDDED, PARTS};
 use super::lint::find_unevaluated_expressions;
 use super::parse::parse_runbook;
+use super::types::{Source, SourceKind};
 use crate::base::suggest::closest_match;
 use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
@@ -200,6 +201,8 @@ impl Catalogue {
             Err(error) => return Err(to_read_error(path, &error)),
         };
         let is_override = EMBEDDED.iter().any(|(embedded, _)| *embedded == name);
+        let kind = if is_override { SourceKind::Override } else { SourceKind::Custom };
+        let document = with_source(document, Source { kind, file: Some(origin.to_string()) });
         let entry =
             CatalogueEntry { name: name.clone(), origin, is_override, source, parsed: Arc::new(document.into()) };
         let replaced = self.entries.insert(name.clone(), entry);
@@ -213,7 +216,8 @@ impl Catalogue {
 impl CatalogueEntry {
     /// The runbook, or its parse errors.
     pub fn document(&self) -> Result<&Document, &Vec<Diagnostic>> {
-        self.parsed.get_or_init(|| parse_runbook(self.source.clone())).as_ref()
+        let built_in = Source { kind: SourceKind::BuiltIn, file: None };
+        self.parsed.get_or_init(|| with_source(parse_runbook(self.source.clone()), built_in)).as_ref()
     }
 
     fn document_mut(&mut self) -> Option<&mut Document> {
@@ -230,6 +234,12 @@ impl CatalogueEntry {
     pub fn override_note(&self) -> Option<String> {
         self.is_override.then(|| format!("{} overrides the built-in runbook `{}`", self.origin, self.name))
     }
+}
+
+fn with_source(parsed: Result<Document, Vec<Diagnostic>>, source: Source) -> Result<Document, Vec<Diagnostic>> {
+    let mut document = parsed?;
+    document.runbook.source = source;
+    Ok(document)
 }
 
 fn is_yaml(path: &Path) -> bool {

@@ -89,6 +89,9 @@
 # confirm
 - {id: ticket, do: {confirm: {question: "Is the change approved?"}}}
 
+# pause
+- {id: cable, do: {pause: {instruction: Move the cable to the new switch.}}}
+
 # plan.warn
 - {id: warn, do: {plan.warn: {text: Watches reconnect during the run.}}}
 
@@ -107,6 +110,13 @@
   do: {wait: {}}
   expect:
     - cluster: {healthy: true}
+  within: 1m
+
+# health
+- id: check
+  do: {wait: {}}
+  expect:
+    - health: {}
   within: 1m
 
 # member

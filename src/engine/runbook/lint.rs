@@ -8,8 +8,9 @@ use super::document::{CheckedFile, Document, child_pointer};
 use super::scope::ROOTS;
 use super::types::{Allow, Runbook, Step};
 use crate::base::yaml::Diagnostic;
-use crate::engine::registry::build_action;
-use crate::step::Invocation;
+use crate::engine::registry::build_unbound_action;
+use crate::step::Risk;
+use crate::step::effects::Message;
 
 /// The advice for Ansible's `hosts: all`.
 pub const ALL_HOSTS_HINT: &str = "for the hosts of all members, write `hosts: ${{ cluster.hosts }}`";
@@ -17,7 +18,7 @@ pub const ALL_HOSTS_HINT: &str = "for the hosts of all members, write `hosts: ${
 /// Returns all warnings in file order.
 pub fn lint_runbook(document: &Document) -> Vec<Diagnostic> {
     let mut linter = Linter::new(document);
-    linter.check_steps(&document.runbook.steps, "/steps", &mut false);
+    linter.check_steps(&document.runbook.steps, "/steps");
     linter.warnings.extend(find_unevaluated_expressions(document));
     linter.warnings.sort_by_key(|warning| warning.span.start);
     linter.warnings
@@ -34,35 +35,59 @@ struct Linter<'a> {
     runbook: &'a Runbook,
     file: CheckedFile<'a>,
     warnings: Vec<Diagnostic>,
+    /// An earlier step moves leadership or allows the loss of quorum.
+    may_stop: bool,
+    /// An earlier step may have changed something.
+    has_changed: bool,
 }
 
 impl<'a> Linter<'a> {
     fn new(document: &'a Document) -> Self {
         let file = CheckedFile { source: &document.source, positions: &document.positions };
-        Self { runbook: &document.runbook, file, warnings: Vec::new() }
+        Self { runbook: &document.runbook, file, warnings: Vec::new(), may_stop: false, has_changed: false }
     }
 
-    /// `may_stop` becomes true at the first step that moves leadership or allows the loss of quorum.
-    fn check_steps(&mut self, steps: &[Step], parent: &str, may_stop: &mut bool) {
+    fn check_steps(&mut self, steps: &[Step], parent: &str) {
         for (index, step) in steps.iter().enumerate() {
             let pointer = child_pointer(parent, &index.to_string());
             if step.hosts == Some(json!("all")) {
                 let warning = self.file.at_value(&child_pointer(&pointer, "hosts"), "`all` is read as a host name");
                 self.warnings.push(warning.hint(ALL_HOSTS_HINT));
             }
-            *may_stop |= step.allow.contains(&Allow::QuorumLoss);
+
+            self.may_stop |= step.allow.contains(&Allow::QuorumLoss);
+            self.has_changed |= step.include.is_some() || step.also.is_some();
             for (key, action) in [("hold", &step.hold), ("do", &step.action)] {
-                let Some((name, with)) = action.iter().flatten().next() else { continue };
-                *may_stop |= name == "leader.move";
-                if !*may_stop && step.at_once.is_none() && takes_member_down(name, with) {
-                    let message = format!("`{name}` stops a member without a `leader.move` before it");
-                    let hint = "for one running voter, first add `do: {leader.move: {away_from: HOST}}`\n\
-                                for several, do that in a `for_each` loop, or set `at_once: 1`";
-                    self.warnings.push(self.file.at_value(&child_pointer(&pointer, key), message).hint(hint));
+                if let Some((name, with)) = action.iter().flatten().next() {
+                    self.check_action(step, name, with, &child_pointer(&pointer, key));
                 }
             }
-            self.check_steps(&step.steps, &child_pointer(&pointer, "steps"), may_stop);
+            self.check_steps(&step.steps, &child_pointer(&pointer, "steps"));
         }
+    }
+
+    fn check_action(&mut self, step: &Step, name: &str, with: &Value, pointer: &str) {
+        let Some(action) = build_unbound_action(name, with) else {
+            self.has_changed = true;
+            return;
+        };
+        let effects = action.effects();
+
+        self.may_stop |= effects.former_leader().is_some();
+        if !self.may_stop && step.at_once.is_none() && effects.takes_member_down() {
+            let message = format!("`{name}` stops a member without a `leader.move` before it");
+            let hint = "for one running voter, first add `do: {leader.move: {away_from: HOST}}`\n\
+                        for several, do that in a `for_each` loop, or set `at_once: 1`";
+            self.warnings.push(self.file.at_value(pointer, message).hint(hint));
+        }
+
+        if self.has_changed && matches!(effects.message, Some(Message::Question { .. })) {
+            let message = format!("`{name}` is asked before the run starts, not at this point");
+            let hint = "to wait here for a person, write `do: {pause: {instruction: TEXT}}`\n\
+                        otherwise, move this step to the top";
+            self.warnings.push(self.file.at_value(pointer, message).hint(hint));
+        }
+        self.has_changed |= action.risk() > Risk::ReadOnly;
     }
 
     fn check_braces(&mut self, value: &Value, pointer: &str) {
@@ -100,12 +125,6 @@ impl<'a> Linter<'a> {
             || self.runbook.names.contains_key(name)
             || self.runbook.all_steps().iter().any(|step| step.item.as_deref() == Some(name))
     }
-}
-
-/// Parameters that are still expressions may have the wrong type. The action's defaults decide then.
-fn takes_member_down(name: &str, with: &Value) -> bool {
-    let build = |with: Value| build_action(&Invocation { name: name.to_owned(), with });
-    build(with.clone()).or_else(|_| build(json!({}))).is_ok_and(|action| action.takes_member_down())
 }
 
 /// The positions of each `{{ … }}` without a `$` before it.

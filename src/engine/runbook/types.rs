@@ -38,6 +38,27 @@ pub struct Runbook {
     pub requires: Vec<SingleKeyMap>,
     /// The steps, in order.
     pub steps: Vec<Step>,
+    /// Set by the catalogue. A file cannot claim to be built in.
+    #[serde(skip)]
+    pub source: Source,
+}
+
+/// Where a runbook comes from.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Source {
+    pub kind: SourceKind,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SourceKind {
+    BuiltIn,
+    /// An operator's file that takes the place of a built-in runbook.
+    Override,
+    #[default]
+    Custom,
 }
 
 /// The maximum number of steps after expanding includes and loops.

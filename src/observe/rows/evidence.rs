@@ -3,7 +3,7 @@
 use super::{RowBuilder, belongs_to_cluster, identity, is_not_ready, is_stalled, most_reported_leader};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::Id;
-use crate::cluster::observed::{Authentication, Observed, PermanentKeys, Symptom};
+use crate::cluster::observed::{Authentication, FailedQuery, Observed, PermanentKeys, Symptom};
 use crate::cluster::proxy::Proxy;
 use crate::etcd_files::wal::V2Kind;
 use crate::observe::member_lists::{MemberListVersion, member_label, rank_member_lists};
@@ -45,14 +45,15 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         those.map(|endpoint| endpoint.url.clone()).collect()
     };
     let counts = endpoints.iter().filter_map(|endpoint| Some((endpoint.url.clone(), endpoint.keys?)));
+    let quorum_verified = endpoints.iter().any(|endpoint| {
+        endpoint.confirms_quorum() && endpoint.status_ok().is_none_or(|status| belongs_to_cluster(status, cluster_id))
+    });
     Evidence {
         observed: Observed {
             cluster_id,
             leader: most_reported_leader(&rows),
-            quorum_verified: endpoints.iter().any(|endpoint| {
-                endpoint.confirms_quorum()
-                    && endpoint.status_ok().is_none_or(|status| belongs_to_cluster(status, cluster_id))
-            }),
+            quorum_verified,
+            failed_queries: list_failed_queries(&endpoints, quorum_verified),
             read_revision: builder.read_revision(),
             downgrade_to: statuses()
                 .find_map(|status| status.downgrade_to.filter(|_| belongs_to_cluster(status, cluster_id))),
@@ -92,6 +93,19 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         other_member_lists,
         ..Evidence::default()
     }
+}
+
+/// The first failed query of each endpoint. An endpoint that is down, is a learner or has no leader has given an answer.
+fn list_failed_queries(endpoints: &[EndpointResponses], quorum_verified: bool) -> Vec<FailedQuery> {
+    let mut failures = Vec::new();
+    for endpoint in endpoints.iter().filter(|endpoint| endpoint.configured || endpoint.expected_member.is_some()) {
+        let members = endpoint.members.as_ref().and_then(|result| result.as_ref().err());
+        let read = endpoint.read.as_ref().and_then(|result| result.as_ref().err()).filter(|_| !quorum_verified);
+        let error = endpoint.status_error().or(members).or(read);
+        failures
+            .extend(error.filter(|error| !error.is_unreachable() && error.rejection.is_none()).map(FailedQuery::from));
+    }
+    failures
 }
 
 fn collect_v2_keys(endpoints: &[EndpointResponses]) -> Box<V2Content> {

@@ -20,7 +20,7 @@ pub(crate) fn name_offline_backup(context: &StepContext<'_>, host: &str) -> Stri
 }
 
 /// The purpose of a backup if the runbook gives none. `None`: the action creates no backup.
-pub fn default_purpose(action: &Invocation, host: Option<&str>) -> Option<String> {
+fn default_purpose(action: &Invocation, host: Option<&str>) -> Option<String> {
     let host = host.unwrap_or_default();
     let is_database = action.with.get("database_of").is_some_and(|id| !id.is_null());
     Some(match action.name.as_str() {
@@ -32,8 +32,24 @@ pub fn default_purpose(action: &Invocation, host: Option<&str>) -> Option<String
     })
 }
 
+/// Gives an action that creates a backup a purpose that none of the `earlier` actions has.
+pub fn assign_purpose<'a>(action: &mut Invocation, host: Option<&str>, earlier: impl Iterator<Item = &'a Invocation>) {
+    let Some(default) = default_purpose(action, host) else { return };
+    let same_namespace = earlier.filter(|other| share_names(&other.name, &action.name));
+    let used: Vec<&str> = same_namespace.filter_map(read_purpose).collect();
+
+    let unique = unique_purpose(read_purpose(action).unwrap_or_default(), &default, &used);
+    if let Some(with) = action.with.as_object_mut() {
+        with.insert("purpose".to_owned(), unique.into());
+    }
+}
+
+fn read_purpose(action: &Invocation) -> Option<&str> {
+    action.with.get("purpose")?.as_str()
+}
+
 /// Whether the names that two actions choose can collide. `backup.copy` writes to its host, the others to the backup store.
-pub fn share_names(action: &str, other: &str) -> bool {
+fn share_names(action: &str, other: &str) -> bool {
     (action == backup_copy::KIND.name) == (other == backup_copy::KIND.name)
 }
 

@@ -259,7 +259,8 @@ fn judge(
     peer_links::overrule_probes(&state.evidence.observed, &mut hosts, streams);
     let gaps = responses.iter().filter_map(|(host, response)| Some((host.as_str(), response.as_ref().err()?)));
     let gaps: Vec<(&str, &Gap)> = gaps.collect();
-    let (links, results) = peer_links::check(cluster, &state.evidence.observed, &hosts);
+    let (mut links, results) = peer_links::check(cluster, &state.evidence.observed, &hosts);
+    peer_links::add_host_errors(&mut links, &gaps);
     let spares = spares(cluster, &state.evidence.observed, &hosts);
     let evidence = Evidence { links: links.clone(), spares, ..with_services(state.evidence.clone(), &hosts) };
     let observed = &evidence.observed;

@@ -1,13 +1,14 @@
 //! Health checks: turns observations of a cluster and its hosts into problems and a verdict.
 //!
 //! - Commands: `health`, `members`, `alarms`
-//!
-//! Health checks change nothing, so they have no runbooks or steps.
+//! - Runbooks: `health`
+//! - Conditions: `health`
 
 pub mod acceptance;
 mod addresses;
 mod alert;
 mod certificates;
+pub mod checks;
 mod compaction;
 pub mod data_disks;
 mod data_files;

@@ -10,7 +10,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::parse_url;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::findings::problem::{Code, warning};
-use crate::findings::{Check, CheckResult, Links, Outcome, Report};
+use crate::findings::{Check, CheckResult, Gap, Links, Outcome, Report};
 use crate::host::service::{LinkFault, PeerReply, ServiceState};
 use crate::observe::streams::{Stream, StreamState};
 use crate::step::peer_links::{
@@ -36,6 +36,16 @@ pub fn overrule_probes(observed: &Observed, hosts: &mut [(String, ServiceState)]
             {
                 link.reply = PeerReply::Failed(LinkFault::OnlyForEtcd);
             }
+        }
+    }
+}
+
+/// Adds the error of each host that could not be inspected to the links that it should have tested.
+pub fn add_host_errors(links: &mut Links, gaps: &[(&str, &Gap)]) {
+    for ((from, _), outcome) in &mut links.tested {
+        let gap = gaps.iter().find(|(host, _)| host == from);
+        if let (Outcome::NotChecked(Gap::Failed(reason)), Some((_, Gap::Failed(error)))) = (outcome, gap) {
+            *reason = format!("{reason}: {error}");
         }
     }
 }

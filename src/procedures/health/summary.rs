@@ -4,6 +4,7 @@ use super::verdict::{ClusterVerdict, Health, Quorum};
 use super::{risk, unchecked};
 use crate::cluster::model::quorum_size;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Observed};
+use crate::findings::HealthSummary;
 use crate::findings::problem::Code;
 
 const DENIED: &str = "etcd denied access";
@@ -58,6 +59,16 @@ fn running(observed: &Observed) -> usize {
         votes && state.standing != MemberHealth::Unreachable
     });
     running.count()
+}
+
+pub fn for_runbook(cluster: &str, health: &Health, observed: &Observed) -> HealthSummary {
+    let (state, counts) = headline(health, observed);
+    HealthSummary {
+        is_healthy: health.verdict == ClusterVerdict::Healthy,
+        headline: format!("{cluster} {state}: {counts}."),
+        problems: health.problems(),
+        failed_checks: unchecked::failure_phrases(health, observed),
+    }
 }
 
 /// The headline of `health`: the status text and the counts.

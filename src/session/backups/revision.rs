@@ -78,6 +78,6 @@ mod tests {
         let chosen = |revision| choose(&backup_list, &backup_list.backups[0], revision).manifest.name.as_str();
         assert_eq!([19, 20, 40, 49, 50, 61].map(chosen), ["new", "old", "old", "new", "new", "new"]);
         let refusal = check(&backup_list, &backup_list.backups[0], 30, "--from").unwrap_err();
-        assert!(refusal.causes[0].ends_with("is 50.") && refusal.hint.unwrap().ends_with("--from old"));
+        assert!(refusal.causes[0].ends_with("is 50.") && refusal.hint_text().unwrap().ends_with("--from old"));
     }
 }

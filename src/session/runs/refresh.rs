@@ -101,7 +101,9 @@ async fn is_still_present(
         join_all(queries.iter().map(|query| observe::execute_query(query, cluster, transport, HOST_TIMEOUT))).await;
     match action.probe(&context, None, &queries.into_iter().zip(observations).collect()) {
         Ok(_) => !left.is_hold,
-        Err(NotDone::NotYet(_) | NotDone::Conflict(_) | NotDone::Refused { .. }) => left.is_hold,
+        Err(NotDone::NotYet(_) | NotDone::Conflict(_) | NotDone::Interference(_) | NotDone::Refused { .. }) => {
+            left.is_hold
+        }
         Err(NotDone::Unknown(_)) => true,
     }
 }

@@ -64,9 +64,9 @@ impl Fixture {
 
     fn fail(&self, argv: &[&str]) -> (Exit, String) {
         let failure = self.resolve(argv).unwrap_err();
+        let hint = failure.hint_text().unwrap_or_default();
         let exhibit = failure.snippet.unwrap_or_default();
         let causes = failure.causes.join(" / ");
-        let hint = failure.hint.unwrap_or_default();
         (failure.exit, format!("{exhibit}{} / {causes} / {hint}", failure.message))
     }
 }
@@ -250,7 +250,7 @@ fn a_readable_password_file_and_a_missing_terminal_are_reported() {
     let settings = fixture.resolve(&["--user", "bob"]).unwrap();
     let failure = block_on(settings.credentials(async |_: &str| None)).unwrap_err();
     assert_eq!(failure.exit, Exit::Refused);
-    assert!(failure.hint.unwrap().contains("--password-file"));
+    assert!(failure.hint_text().unwrap().contains("--password-file"));
 }
 
 #[test]

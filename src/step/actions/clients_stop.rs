@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::host::Clients;
 use crate::op::{Call, CallTarget, Observations, Reply};
-use crate::step::{Action, ActionKind, Invocation, Probe, ReleaseWhen, StepContext, not_yet};
+use crate::step::effects::DependentEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Invocation, Probe, ReleaseWhen, StepContext, not_yet};
 
 /// The note of a plan for a cluster without `clients` commands.
 pub const NOT_CONFIGURED: &str =
@@ -78,6 +79,20 @@ impl ClientsGoal {
 macro_rules! clients {
     ($kind:ty, $wanted:expr, $release_action:expr) => {
         impl Action for $kind {
+            fn effects(&self) -> Effects {
+                match $wanted {
+                    ClientsGoal::Stopped => DependentEffect::StopsClients.into(),
+                    ClientsGoal::Started => DependentEffect::StartsClients.into(),
+                }
+            }
+
+            fn brief(&self) -> Brief {
+                match $wanted {
+                    ClientsGoal::Stopped => Brief::text("stop the clients"),
+                    ClientsGoal::Started => Brief::text("start the clients"),
+                }
+            }
+
             fn describe(&self, context: &StepContext<'_>) -> String {
                 $wanted.describe(context)
             }

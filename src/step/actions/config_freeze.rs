@@ -10,8 +10,10 @@ use crate::base::duration::Span;
 use crate::cluster::host::FreezeCommands;
 use crate::op::host::Command;
 use crate::op::{self, Call, Observations};
+use crate::step::effects::DependentEffect;
 use crate::step::{
-    Action, ActionKind, Invocation, Output, Probe, ReleaseWhen, StepContext, not_yet, observation, unknown,
+    Action, ActionKind, Brief, Effects, Invocation, Output, Probe, ReleaseWhen, StepContext, not_yet, observation,
+    unknown,
 };
 
 /// The note of a plan for hosts without `freeze` commands.
@@ -107,6 +109,14 @@ fn probe(context: &StepContext<'_>, observations: &Observations, want_frozen: bo
 }
 
 impl Action for ConfigFreeze {
+    fn effects(&self) -> Effects {
+        DependentEffect::Freezes { at_most: self.at_most }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("freeze configuration management")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let limit = self.at_most.map(|span| format!(", for at most {span}")).unwrap_or_default();
         let waits = freeze_commands(context).is_some_and(|freeze| freeze.busy_command().is_some());
@@ -148,6 +158,14 @@ impl Action for ConfigFreeze {
 }
 
 impl Action for ConfigThaw {
+    fn effects(&self) -> Effects {
+        DependentEffect::Thaws.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Minor("thaw configuration management")
+    }
+
     fn skip_reason(&self, context: &StepContext<'_>) -> Option<&'static str> {
         ConfigFreeze { at_most: None }.skip_reason(context)
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::op::Observations;
 use crate::step::kind::parse_parameters;
-use crate::step::{Action, ActionKind, Invocation, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Effects, Invocation, Probe, Risk, StepContext};
 
 /// Adds a warning to the plan, before the confirmation prompt.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
@@ -132,6 +132,10 @@ fn nulls_as_empty(value: &Value) -> Value {
 macro_rules! declares {
     ($($kind:ty),*) => {$(
         impl Action for $kind {
+            fn effects(&self) -> Effects {
+                Effects::NONE
+            }
+
             fn risk(&self) -> Risk {
                 Risk::ReadOnly
             }

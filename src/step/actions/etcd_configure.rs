@@ -16,8 +16,10 @@ use crate::host::settings::next_start::SharedPort;
 use crate::host::settings::writer::{self, Edit, Refused};
 use crate::op::host::{Command, FileState};
 use crate::op::{self, Call, Observations, Query};
+use crate::step::effects::{DataEffect, SettingsEffect};
 use crate::step::{
-    Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet,
+    observation,
 };
 
 pub(super) use wanted::is_loopback_only;
@@ -109,6 +111,22 @@ fn format_refusal(host: &str, refused: &Refused) -> String {
 }
 
 impl Action for EtcdConfigure {
+    fn effects(&self) -> Effects {
+        let is_self_contained = self.initial_cluster.is_none() && self.state.is_none() && self.for_version.is_none();
+        Effects {
+            settings: Some(SettingsEffect::Configures { is_self_contained }),
+            data: (self.state == Some(ClusterState::New)).then_some(DataEffect::Bootstraps),
+            ..Effects::NONE
+        }
+    }
+
+    fn brief(&self) -> Brief {
+        match &self.for_version {
+            Some(version) => Brief::Text(format!("rename settings that etcd {version} does not support")),
+            None => Brief::text("write etcd's configuration"),
+        }
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let mut parts = Vec::new();
         if let Some(state) = self.state {

@@ -8,9 +8,12 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::host::service::strip_dir_prefix;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
+use crate::step::effects::DataEffect;
 use crate::step::membership::unstarted_member;
 use crate::step::snapshot_restore::{parse_initial_cluster, restore_marker_path};
-use crate::step::{Action, ActionKind, NotDone, Output, Probe, StepContext, conflict, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Brief, Effects, NotDone, Output, Probe, StepContext, conflict, not_yet, observation,
+};
 
 /// Replaces the data directory with a restored one, which starts a new cluster. The old directory is renamed. For a
 /// mount point, its contents are moved.
@@ -111,6 +114,14 @@ pub(super) fn replace_cluster(
 }
 
 impl Action for EtcdSwap {
+    fn effects(&self) -> Effects {
+        DataEffect::Restores { staged: self.new.clone(), initial_cluster: self.initial_cluster.clone() }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("switch to the restored data")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let descriptions: Vec<String> = self
             .swaps(context)

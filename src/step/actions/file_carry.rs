@@ -5,7 +5,10 @@ use serde_json::{Value, json};
 
 use crate::base::duration::Span;
 use crate::op::{self, Call, CallError, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
+use crate::step::effects::FileEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+};
 
 /// Streams a file from another host through this machine, which keeps no copy. The file is renamed into place after
 /// its digest is verified.
@@ -33,6 +36,14 @@ impl FileCarry {
 }
 
 impl Action for FileCarry {
+    fn effects(&self) -> Effects {
+        FileEffect::Uploads(None).into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Minor("fetch files from another host")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let file = self.file.describe_as("file");
         format!("copy {file} from {} through this machine", self.from)

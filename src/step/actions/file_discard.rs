@@ -4,7 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
+use crate::step::effects::FileEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+};
 
 /// Deletes a file that this run put in its own directory on the host. It deletes nothing else.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -18,6 +21,14 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<FileDiscard>("file.discard")
     .with_outputs(&[Output::text("path", "The path of the removed file.")]);
 
 impl Action for FileDiscard {
+    fn effects(&self) -> Effects {
+        FileEffect::Discards.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Minor("remove files of this run")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("clean up {}", self.path.describe_as("file"))
     }

@@ -4,7 +4,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
+use crate::step::effects::FileEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+};
 
 /// Renames a file or directory. It never overwrites.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,6 +23,14 @@ pub const KIND: ActionKind =
     ActionKind::on_hosts::<FileMove>("file.move").with_outputs(&[Output::text("path", "The new path.")]);
 
 impl Action for FileMove {
+    fn effects(&self) -> Effects {
+        FileEffect::Moves { from: self.from.clone(), to: self.to.clone() }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("rename data")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("rename {} to {}", self.from, self.to)
     }

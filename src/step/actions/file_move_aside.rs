@@ -7,7 +7,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
+use crate::step::effects::FileEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+};
 
 /// Renames a path without deleting anything. The contents of a mount point are moved into a subdirectory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -45,6 +48,14 @@ impl FileMoveAside {
 }
 
 impl Action for FileMoveAside {
+    fn effects(&self) -> Effects {
+        FileEffect::MovesAside(self.path.clone()).into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("move old data aside")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let to = self.destination(context).map(|to| format!(" to {to}")).unwrap_or_default();
         format!("move {} aside{to}", self.path)

@@ -5,7 +5,10 @@ use serde_json::{Value, json};
 
 use super::file_write::{same_mode, same_owner};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
+use crate::step::effects::FileEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+};
 
 /// Sets the owner and mode of a path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -24,6 +27,14 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<FileOwn>("file.own")
     .with_outputs(&[Output::text("path", "The path of the file or directory.")]);
 
 impl Action for FileOwn {
+    fn effects(&self) -> Effects {
+        FileEffect::ChangesOwner.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("set the owner of files")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let mode = self.mode.as_ref().map(|mode| format!(", mode {mode}")).unwrap_or_default();
         format!("give {} to {}{mode}", self.path, self.owner)

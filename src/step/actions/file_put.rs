@@ -9,8 +9,10 @@ use crate::cluster::model::Model;
 use crate::etcd_files::{Manifest, StoredBackup};
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
+use crate::step::effects::{BackupEffect, FileEffect};
 use crate::step::{
-    Action, ActionKind, Deferred, NotDone, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+    Action, ActionKind, Brief, Deferred, Effects, NotDone, Output, Probe, StepContext, conflict, not_yet, observation,
+    unknown,
 };
 
 /// Uploads a file to the host. The file is renamed into place after its digest is verified.
@@ -80,6 +82,18 @@ impl FilePut {
 }
 
 impl Action for FilePut {
+    fn effects(&self) -> Effects {
+        Effects {
+            files: Some(FileEffect::Uploads(self.path.clone())),
+            backups: self.backup.as_ref().map(|backup| BackupEffect::Decrypts(backup.known().cloned())),
+            ..Effects::NONE
+        }
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Minor("upload files")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let what = match (&self.backup, &self.local) {
             (Some(backup), _) => format!("backup {backup}"),

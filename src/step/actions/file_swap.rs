@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use super::etcd_swap::DirectorySwap;
 use crate::base::duration::Span;
 use crate::op::{Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, observation};
+use crate::step::effects::FileEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, not_yet, observation};
 
 /// Replaces a directory with another one. The old directory is renamed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -28,6 +29,14 @@ impl FileSwap {
 }
 
 impl Action for FileSwap {
+    fn effects(&self) -> Effects {
+        FileEffect::Swaps { path: self.path.clone() }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("swap directories")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let old = self.directory_swap(context).old;
         format!("keep {} as {old}, put {} in its place", self.path, self.new)

@@ -6,7 +6,10 @@ use serde_json::{Value, json};
 use crate::base::hash::sha256_hex;
 use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet, observation, unknown};
+use crate::step::effects::FileEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet, observation, unknown,
+};
 
 /// Writes a file. The previous version is kept in the run's directory on the host.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -31,6 +34,14 @@ pub const KIND: ActionKind =
     ActionKind::on_hosts::<FileWrite>("file.write").with_outputs(&[Output::text("path", "The file's path.")]);
 
 impl Action for FileWrite {
+    fn effects(&self) -> Effects {
+        FileEffect::Writes(self.path.clone()).into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("write files")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("write {}", self.path)
     }

@@ -9,7 +9,10 @@ use crate::base::secret::{SecretSource, is_variable_name};
 use crate::cluster::model::Model;
 use crate::op::host::{Command, DetachedState, RunOutput};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, conflict, not_yet, observation, unknown};
+use crate::step::effects::{OpaqueEffect, ServiceEffect};
+use crate::step::{
+    Action, ActionKind, Effects, Output, Probe, Risk, StepContext, conflict, not_yet, observation, unknown,
+};
 
 /// Runs a command on the host. Declare its risk, whether it is repeatable, and its effect on the member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -37,8 +40,8 @@ pub struct HostRun {
     pub repeatable: bool,
     /// Set `member_down` if the command can stop or restart etcd, so that quorum is checked. The plan warns if a
     /// command that makes changes runs on a voter without this parameter.
-    #[serde(default)]
-    pub affects: Affects,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub affects: Option<Affects>,
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<HostRun>("host.run").with_outputs(OUTPUT);
@@ -49,10 +52,9 @@ const OUTPUT: &[Output] = &[
     Output::text("stderr", "Standard error, without trailing whitespace."),
 ];
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Affects {
-    #[default]
     None,
     /// The member goes down while it runs.
     MemberDown,
@@ -96,6 +98,11 @@ pub fn build_command(script: Option<&String>, argv: &[String], secrets: &BTreeMa
     command.with_secrets(secrets)
 }
 
+/// The same command, for display.
+pub fn script_text(script: Option<&String>, argv: &[String]) -> String {
+    script.map_or_else(|| crate::base::quote::join(argv), |script| script.trim().to_owned())
+}
+
 impl HostRun {
     fn command(&self) -> Command {
         build_command(self.script.as_ref(), &self.argv, &self.secrets)
@@ -107,16 +114,23 @@ fn output(ran: &RunOutput) -> Value {
 }
 
 impl Action for HostRun {
+    fn effects(&self) -> Effects {
+        Effects {
+            service: (self.affects == Some(Affects::MemberDown)).then_some(ServiceEffect::MayStop),
+            opaque: Some(OpaqueEffect::Script {
+                text: script_text(self.script.as_ref(), &self.argv),
+                declares_downtime: self.affects.is_some(),
+            }),
+            ..Effects::NONE
+        }
+    }
+
     fn risk(&self) -> Risk {
         self.risk
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        let text = match &self.script {
-            Some(script) => script.trim().to_owned(),
-            None => crate::base::quote::join(&self.argv),
-        };
-        format!("run: {text}{}", describe_secrets(&self.secrets))
+        format!("run: {}{}", script_text(self.script.as_ref(), &self.argv), describe_secrets(&self.secrets))
     }
 
     fn apply_to_model(&self, _context: &StepContext<'_>, _model: &mut Model) -> Result<(), String> {
@@ -146,10 +160,6 @@ impl Action for HostRun {
 
     fn is_repeatable(&self) -> bool {
         self.repeatable
-    }
-
-    fn takes_member_down(&self) -> bool {
-        self.affects == Affects::MemberDown
     }
 }
 

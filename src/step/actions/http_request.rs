@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::op::http::HttpRequest;
 use crate::op::{Call, CallTarget, HttpResponse, Observations, Reply, RequestKind};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, Risk, StepContext, not_yet};
+use crate::step::effects::OpaqueEffect;
+use crate::step::{Action, ActionKind, Deferred, Effects, Output, Probe, Risk, StepContext, not_yet};
 
 /// Sends an HTTP request from this machine. The request may be retried, so it must be idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -63,6 +64,10 @@ pub fn has_expected_status(response: &HttpResponse, wanted: &[u16]) -> bool {
 }
 
 impl Action for HttpRequestAction {
+    fn effects(&self) -> Effects {
+        OpaqueEffect::HttpRequest.into()
+    }
+
     fn risk(&self) -> Risk {
         if self.is_mutating() { Risk::Change } else { Risk::ReadOnly }
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::op::Observations;
 use crate::step::majority::Majority;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, observation};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext, observation};
 
 /// Compares the voters' hashes during a CORRUPT alarm, after hashes have differed, and after a data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -26,6 +26,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for MembersCompare {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Invocation, Probe, Risk, StepContext};
+use crate::step::effects::Message;
+use crate::step::{Action, ActionKind, Effects, Invocation, Probe, Risk, StepContext};
 
 /// Waits for the step's `expect` conditions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -41,7 +42,7 @@ fn join_sentences<'a>(sentences: impl IntoIterator<Item = &'a Sentence>) -> Stri
     texts.join(" ")
 }
 
-/// Asks an additional question before the run starts.
+/// Asks an additional question before the run starts, wherever the step is. To wait at a point of the run, use `pause`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Confirm {
@@ -102,8 +103,13 @@ pub fn flatten_sentences(named: &mut Invocation) {
 }
 
 macro_rules! message_action {
-    ($kind:ty, $describe:expr) => {
+    ($kind:ty, $message:expr, $describe:expr) => {
         impl Action for $kind {
+            fn effects(&self) -> Effects {
+                let message: fn(&$kind) -> Message = $message;
+                message(self).into()
+            }
+
             fn risk(&self) -> Risk {
                 Risk::ReadOnly
             }
@@ -125,9 +131,13 @@ macro_rules! message_action {
     };
 }
 
-message_action!(Wait, |_| "wait".to_owned());
-message_action!(Confirm, |confirm| format!("asked before the start: {}", confirm.text()));
-message_action!(Note, Note::text);
+message_action!(Wait, |_| Message::Waits, |_| "wait".to_owned());
+message_action!(
+    Confirm,
+    |confirm| Message::Question { text: confirm.text(), typed: confirm.typed.clone() },
+    |confirm| format!("asked before the start: {}", confirm.text())
+);
+message_action!(Note, |note| Message::Note(note.text()), Note::text);
 
 #[cfg(test)]
 mod tests {

@@ -17,6 +17,7 @@ pub mod host_run;
 pub mod http_request;
 pub mod members_compare;
 pub mod messages;
+pub mod pause;
 pub mod service_inspect;
 pub mod service_override;
 pub mod service_restart;

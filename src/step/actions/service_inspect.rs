@@ -2,6 +2,8 @@
 
 pub(crate) mod member;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -14,7 +16,7 @@ use crate::host::settings::manifest;
 use crate::op::host::LogState;
 use crate::op::{Observations, QueryResult};
 use crate::step::snapshot_restore::find_restore_tool;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
 
 pub(crate) use member::member_name;
 use member::{initial_cluster_entry, is_configured};
@@ -37,7 +39,8 @@ pub struct ServiceInspect {
     pub required: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceInspect>("service.inspect").with_outputs(OUTPUT);
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<ServiceInspect>("service.inspect").shows_output().with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::bool("exists", "The host has the unit."),
@@ -79,7 +82,16 @@ const OUTPUT: &[Output] = &[
     Output::SUMMARY,
 ];
 
+/// Whether a fact, as written in a runbook, is this action with `required`.
+pub fn requires_service(action: &BTreeMap<String, Value>) -> bool {
+    action.get(KIND.name).is_some_and(|with| with["required"] == true)
+}
+
 impl Action for ServiceInspect {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -8,8 +8,10 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
+use crate::step::effects::{SettingsEffect, TemporarySettings};
 use crate::step::{
-    Action, ActionKind, Invocation, Output, Probe, ReleaseWhen, StepContext, conflict, not_yet, observation,
+    Action, ActionKind, Brief, Effects, Invocation, Output, Probe, ReleaseWhen, StepContext, conflict, not_yet,
+    observation,
 };
 
 /// Writes temporary etcd settings to `/run`. It does not restart etcd.
@@ -50,6 +52,20 @@ pub(crate) fn arm_revert_timer(context: &StepContext<'_>, name: &str, after: Spa
 }
 
 impl Action for ServiceOverride {
+    fn effects(&self) -> Effects {
+        SettingsEffect::Overrides(TemporarySettings {
+            name: self.name.clone(),
+            settings: self.settings.clone(),
+            revert_after: self.revert_after,
+            is_removed: self.off,
+        })
+        .into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("change temporary settings")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         if self.off {
             return format!("remove the override {}", self.name);

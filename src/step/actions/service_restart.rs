@@ -8,7 +8,8 @@ use super::service_start;
 use crate::host::service::ServiceState;
 use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
+use crate::step::effects::ServiceEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// Restarts etcd on the host once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -16,7 +17,6 @@ use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_
 pub struct ServiceRestart {}
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceRestart>("service.restart")
-    .starts_member()
     .with_outputs(&[Output::text("invocation", "The ID of this start of the service.")]);
 
 /// The old process is exiting, or the new one is about to start.
@@ -33,6 +33,14 @@ pub(crate) fn is_being_restarted(context: &StepContext<'_>, observations: &Obser
 }
 
 impl Action for ServiceRestart {
+    fn effects(&self) -> Effects {
+        ServiceEffect::Restarts.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("restart etcd")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         "restart etcd".to_owned()
     }
@@ -75,10 +83,6 @@ impl Action for ServiceRestart {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         vec![observation::host_call(context, op::Restart)]
-    }
-
-    fn takes_member_down(&self) -> bool {
-        true
     }
 }
 

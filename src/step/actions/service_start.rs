@@ -9,9 +9,11 @@ use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::{self, Call, Observations};
 use crate::step::condition::progress::WaitContext;
+use crate::step::effects::ServiceEffect;
 use crate::step::explain::{describe_exit, fill_member_hint, specific_cause};
-use crate::step::outside_cause::STOPPED_AFTER_START;
-use crate::step::{Action, ActionKind, NotDone, Output, Probe, StepContext, conflict, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Invocation, NotDone, Output, Probe, StepContext, conflict, not_yet, observation,
+};
 
 /// The step fails after this many restarts, even if the cause is unknown.
 const MAX_RESTARTS: u32 = 3;
@@ -28,8 +30,12 @@ pub struct ServiceStart {
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStart>("service.start")
-    .starts_member()
     .with_outputs(&[Output::text("invocation", "The ID of this start of the service.")]);
+
+/// The action that reverts a fence.
+pub fn unfence_and_start() -> Invocation {
+    Invocation { name: KIND.name.to_owned(), with: json!({ "unfence": true }) }
+}
 
 impl ServiceStart {
     fn start(&self, context: &StepContext<'_>, unfence: bool) -> Call {
@@ -39,6 +45,14 @@ impl ServiceStart {
 }
 
 impl Action for ServiceStart {
+    fn effects(&self) -> Effects {
+        ServiceEffect::Starts { unfence: self.unfence, enable: self.enable }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("start etcd")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let mut text = "start etcd".to_owned();
         if self.unfence {
@@ -149,7 +163,9 @@ pub(crate) fn check_start_failure(
     }
 
     if service.was_stopped_on_request() {
-        return Err(NotDone::Conflict(format!("{STOPPED_AFTER_START}. Find out who or what stopped it on {host}")));
+        return Err(NotDone::Interference(format!(
+            "etcd was stopped after it started. Find out who or what stopped it on {host}"
+        )));
     }
 
     let (ending, cause) = WaitContext { context, latest, periodic: latest }.explain_exit(host, service);

@@ -8,9 +8,11 @@ use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, Observations};
+use crate::step::effects::ServiceEffect;
 use crate::step::explain::describe_kill;
 use crate::step::{
-    Action, ActionKind, Invocation, Output, Probe, ReleaseWhen, SUMMARY_KEY, StepContext, not_yet, observation,
+    Action, ActionKind, Brief, Effects, Invocation, Output, Probe, ReleaseWhen, SUMMARY_KEY, StepContext, not_yet,
+    observation,
 };
 
 /// Stops etcd and verifies that the unit is inactive, its directories are unused and its ports are closed.
@@ -31,7 +33,8 @@ pub struct ServiceStop {
     pub keep_stopped: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceStop>("service.stop").holdable().with_outputs(OUTPUT);
+pub const KIND: ActionKind =
+    ActionKind::on_hosts::<ServiceStop>("service.stop").shows_output().holdable().with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::text("data_dir", "The data directory."), Output::bool("fenced", "The host is fenced."), Output::SUMMARY];
@@ -82,6 +85,21 @@ impl ServiceStop {
 }
 
 impl Action for ServiceStop {
+    fn effects(&self) -> Effects {
+        let start_again_after = self.restart_delay().filter(|_| !self.fence);
+        ServiceEffect::Stops {
+            fence: self.fence,
+            disable: self.disable,
+            keep_stopped: self.keep_stopped,
+            start_again_after,
+        }
+        .into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text(if self.fence { "stop and fence etcd" } else { "stop etcd" })
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         if let Some(after) = self.restart_delay().filter(|_| !self.fence) {
             return format!("stop etcd (if this machine is lost, the host starts it again after {after})");
@@ -184,10 +202,6 @@ impl Action for ServiceStop {
         Some((when, Invocation { name: name.to_owned(), with }))
     }
 
-    fn takes_member_down(&self) -> bool {
-        true
-    }
-
     fn default_timeout(&self) -> Span {
         // A leader may wait for a transfer of leadership to members that are stopping as well.
         Span::seconds(90)
@@ -261,6 +275,8 @@ mod tests {
             |active: &str| ServiceState { exists: true, active: active.to_owned(), ..ServiceState::default() };
 
         assert!(super::explain_if_not_stopped(&in_state("active")).unwrap().contains("set `freeze`"));
+        let stopping = ServiceState { main_pid: Some(7), ..in_state("deactivating") };
+        assert!(!super::explain_if_not_stopped(&stopping).unwrap().contains("set `freeze`"));
         assert_eq!(super::explain_if_not_stopped(&in_state("inactive")), None);
     }
 

@@ -6,7 +6,7 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::Observations;
 use crate::step::condition::progress::{WaitContext, WaitProgress};
-use crate::step::condition::{Condition, ConditionKind, Verdict, enabled_labels, refuse};
+use crate::step::condition::{Condition, ConditionKind, Unmet, Verdict, enabled_labels, refuse};
 use crate::step::{StepContext, observation};
 
 /// Checks the cluster's health, quorum or leader.
@@ -51,6 +51,9 @@ impl Condition for ClusterIs {
         }
         if (self.quorum || self.healthy) && !observed.quorum_verified {
             return refuse("no linearizable read succeeded", RECOVER);
+        }
+        if self.healthy && !observed.member_list_known {
+            return Err(Unmet::Unknown("no member returned the member list".to_owned()));
         }
         if self.leader && observed.leader.is_none() {
             return refuse("no member knows a leader", RECOVER);

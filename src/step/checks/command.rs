@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::op::{self, Observations};
 use crate::step::StepContext;
-use crate::step::actions::host_run::{SecretValue, build_command, describe_secrets};
+use crate::step::actions::host_run::{SecretValue, build_command, describe_secrets, script_text};
 use crate::step::condition::{Condition, ConditionKind, HostParameter, Verdict, refuse_without_hint};
 
 /// A read-only command on a host exits with the expected status and output.
@@ -47,6 +47,10 @@ impl CommandSucceeds {
 }
 
 impl Condition for CommandSucceeds {
+    fn script(&self) -> Option<String> {
+        Some(script_text(self.script.as_ref(), &self.argv))
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let command = self.script.clone().unwrap_or_else(|| crate::base::quote::join(&self.argv));
         let with = self.contains.as_ref().map(|text| format!(" and says `{text}`")).unwrap_or_default();

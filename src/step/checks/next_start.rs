@@ -10,8 +10,8 @@ use crate::host::settings::FileLocation;
 use crate::host::settings::next_start::needs::PathFault;
 use crate::host::settings::next_start::{KnownCluster, StartFault, StartOutcome};
 use crate::op::{self, Observations};
+use crate::step::StepContext;
 use crate::step::condition::{Condition, ConditionKind, Verdict, refuse};
-use crate::step::{Invocation, StepContext};
 
 /// The name of the condition, and of the refusal that it gives.
 pub const NEXT_START: &str = "next_start";
@@ -57,12 +57,6 @@ pub fn known_cluster(observed: Option<&Observed>, host: &str) -> KnownCluster {
             .unwrap_or_default(),
         endpoint: own.filter(|state| state.raft_term.is_some()).map(|state| state.endpoint.clone()),
     }
-}
-
-/// Whether an action writes settings or data, or removes an override. How etcd will start is known only after such a step.
-pub fn affects_next_start(action: &Invocation) -> bool {
-    let name = action.name.as_str();
-    matches!(name, "etcd.configure" | "etcd.swap" | "host.run" | "service.override") || name.starts_with("file.")
 }
 
 /// Returns the first fault that forbids starting etcd. `prepared` means that earlier steps rewrite the settings or
@@ -132,6 +126,7 @@ impl Condition for NextStartIsSafe {
 
     /// A start that removes the other members by accident is never allowed.
     fn can_override(&self, _context: &StepContext<'_>, observations: &Observations) -> bool {
+        // A step on a host that cannot be inspected is refused in any case.
         let services = self.on.iter().filter_map(|host| observations.service(host).ok());
         let mut faults = services.flat_map(|service| service.next_start(&KnownCluster::default()).faults);
         !faults.any(|fault| fault.outcome == StartOutcome::Forces)

@@ -47,6 +47,7 @@ impl Condition for Reached {
             return Ok("no other member is up".to_owned());
         }
         let query = op::InspectWithLinks { peer_urls: peer_urls(target).to_vec(), ..Default::default() };
+        // `check_link` reports the links of a missing host as not checked.
         let inspect = |host: &String| Some((host.clone(), observations.query_host(host, query.clone()).ok()?.clone()));
         let mut hosts: Vec<_> = sources.iter().filter_map(|source| inspect(source.host.as_ref()?)).collect();
         hosts.extend(observations.service(on).ok().map(|service| (on.clone(), service.clone())));

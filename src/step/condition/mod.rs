@@ -66,6 +66,10 @@ pub trait Condition: Send + Sync {
         observations: &Observations,
         earlier: Option<&Observations>,
     ) -> Verdict;
+    /// The command of the runbook's author that it runs.
+    fn script(&self) -> Option<String> {
+        None
+    }
     /// What the plan warns of although the condition holds.
     fn warning(&self, _context: &StepContext<'_>, _observations: &Observations) -> Option<String> {
         None

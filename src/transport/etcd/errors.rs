@@ -7,11 +7,10 @@ use tonic::{Code, Status};
 
 use super::link::Link;
 use crate::cluster::observed::Symptom;
-use crate::op::etcd::COMPACTED;
-use crate::op::{CallError, EtcdOp, EtcdResponse, Fault};
+use crate::op::{CallError, EtcdOp, EtcdResponse, Fault, Rejection};
 use crate::transport::dial::{Reception, SharedNotes, Stage, tls_required, with_notes};
-use crate::transport::error_chain;
 use crate::transport::target::DialError;
+use crate::transport::{error_chain, rejection};
 
 /// One kind of error: the code (`None`: any), a part of etcd's message, the fault, and an explanation.
 struct KnownError(Option<Code>, &'static str, Fault, &'static str);
@@ -72,7 +71,7 @@ pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> R
         return Ok(EtcdResponse::Done);
     }
     // Another client, such as kube-apiserver, has compacted further since the revision was read.
-    if matches!(op, EtcdOp::Compact { .. }) && failure.message.contains(COMPACTED) {
+    if matches!(op, EtcdOp::Compact { .. }) && failure.is(Rejection::Compacted) {
         return Ok(EtcdResponse::Done);
     }
     if *op == EtcdOp::CheckRootRole && failure.message.contains("required revision is a future revision") {
@@ -82,7 +81,7 @@ pub(super) fn classify(error: &Error, op: &EtcdOp, what: &str, link: &Link) -> R
 }
 
 pub(super) fn failure(error: &Error, what: &str, link: &Link) -> CallError {
-    classify_error(error, &link.notes).in_call(what, &link.endpoint)
+    rejection::classify(classify_error(error, &link.notes).in_call(what, &link.endpoint))
 }
 
 /// etcd takes a linearizable read or a proposal through the quorum before it checks permissions (tested with 3.3 to 3.7).
@@ -103,7 +102,7 @@ pub(super) fn token_expired(error: &CallError) -> bool {
 
 /// The endpoint is a learner, which does not support the call.
 pub(super) fn of_learner(error: &CallError) -> bool {
-    error.message.contains("rpc not supported for learner")
+    error.rejection == Some(Rejection::UnsupportedForLearner)
 }
 
 /// The cluster has authentication off, so no login is needed.

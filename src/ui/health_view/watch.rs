@@ -69,7 +69,7 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         let left = problems.len() - index;
         let for_count = if left > 1 { 2 } else { 0 };
         if index > 0 && problem.lines().count() + 1 + for_count + for_events > free(&parts) {
-            let command = ui.cluster_flags().add_to(&etcdops("health").into());
+            let command = ui.cluster_flags().adapt(&etcdops("health").into());
             parts.push(text::cut(&format!("{}: {command}", text::count(left, "more problem")), columns));
             break;
         }

@@ -10,7 +10,8 @@ use crate::cluster::host::Host;
 use crate::cluster::model::Model;
 use crate::engine::plan::impact::{DataLoss, Downtime, PendingStep, predict_downtime};
 use crate::engine::plan::types::Plan;
-use crate::step::actions::config_freeze::{CONFIG_FREEZE, CONFIG_THAW};
+use crate::step::Effects;
+use crate::step::effects::DependentEffect;
 use crate::ui::paint::{Paint, Tone};
 use crate::ui::text::{self, escape_line};
 
@@ -48,15 +49,15 @@ pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, num
 
 /// The hosts on which the plan pauses configuration management, and what becomes of the pause.
 fn describe_freeze(plan: &Plan, open: &[PendingStep<'_>]) -> Option<String> {
-    let find_hosts = |action: &str| {
-        let calls = open.iter().flat_map(|(_, step)| &step.calls).filter(|call| call.action.name == action);
+    let find_hosts = |test: fn(&Effects) -> bool| {
+        let calls = open.iter().flat_map(|(_, step)| &step.calls).filter(|call| test(call.effects()));
         let names: Vec<&str> = calls.filter_map(|call| call.host.as_deref()).collect();
         let hosts =
             plan.cluster.hosts.iter().filter(|host| host.freeze.is_some() && names.contains(&host.name.as_str()));
         hosts.collect::<Vec<&Host>>()
     };
-    let frozen = find_hosts(CONFIG_FREEZE.name);
-    let thawed = find_hosts(CONFIG_THAW.name);
+    let frozen = find_hosts(Effects::freezes);
+    let thawed = find_hosts(|effects| effects.dependents == Some(DependentEffect::Thaws));
     if frozen.is_empty() {
         return None;
     }

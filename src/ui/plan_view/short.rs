@@ -1,7 +1,7 @@
 //! The plan on one screen: its phases, what it costs, and everything else that could change the operator's mind.
 
 use super::outline::Outline;
-use super::{View, heading, impact, warnings};
+use super::{View, heading, impact, scripts, warnings};
 use crate::cluster::model::Model;
 use crate::engine::plan::types::{NO_HOST_SUFFIX, Plan};
 use crate::step::actions::{clients_stop, config_freeze};
@@ -21,6 +21,7 @@ pub fn render(plan: &Plan, view: &View<'_>, asked: bool) -> String {
         heading(&title(plan), view),
         diff(plan, view),
         outline.render(view),
+        scripts::render(plan, &open, &outline, view),
         impact::render(plan, &open, view, &|index| outline.number_of(index)),
         remarks.join("\n"),
     ];

@@ -27,9 +27,11 @@ pub(super) fn lines(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, aske
     }
     // Without phases, the numbered list names the backups that are deleted.
     if !plan.summary.phases.is_empty() {
-        let deletions = calls().filter(|call| call.deletes_backups());
+        let deletions = calls().filter(|call| call.effects().deletes_backups());
         all.extend(deletions.map(|call| format!("This run will {}", call.describe)));
     }
+    let instructions = calls().filter_map(|call| call.effects().instruction());
+    all.extend(instructions.map(|text| format!("The run waits for a manual step: {text}")));
     all.extend(weaker_at_end(plan));
     all.extend(early_notes(open));
     let notes = plan.notes.iter().filter(|note| is_worth_showing(note) && !note.ends_with(DECLARED_DEAD_SUFFIX));
@@ -38,7 +40,7 @@ pub(super) fn lines(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, aske
     let head = format!("  {} ", view.paint.yellow("!"));
     let mut lines: Vec<String> = Vec::new();
     for text in all {
-        let line = text::wrap(&head, &escape_line(&text.replace('\n', " ")), view.columns);
+        let line = text::wrap(&head, &escape_line(&view.with_flags(&text).replace('\n', " ")), view.columns);
         if !lines.contains(&line) {
             lines.push(line);
         }
@@ -59,7 +61,7 @@ fn destructive(plan: &Plan, open: &[PendingStep<'_>]) -> Vec<String> {
     for (_, step) in open {
         if step.risk == Risk::Destroy && step.calls.iter().all(|call| call.loses.is_none()) {
             // A stop loses nothing if etcd is started again.
-            if !step.calls.iter().all(|call| call.action.name == "service.stop") {
+            if !step.calls.iter().all(|call| call.effects().stops_etcd()) {
                 losses.push((format!("Destructive step: {}", escape_line(&in_one_line(plan, step))), Vec::new()));
             }
             continue;

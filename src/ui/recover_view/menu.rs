@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn the_command_for_another_file_has_the_flags_of_the_cluster() {
-        let flags = ClusterFlags { subcommands: vec!["recover".to_owned()], ..ClusterFlags::default() }.of_cluster("b");
+        let flags = ClusterFlags::default().of_cluster("b");
         let ui = Ui::for_cluster(OutputOptions::default(), flags);
         let shown = render(&ui, &Findings::default(), &Choices::default(), Listing::Commands);
         let words: Vec<&str> = shown.split_whitespace().collect();

@@ -54,7 +54,7 @@ struct Page<'a> {
 
 impl Page<'_> {
     fn add(&mut self, head: &str, body: &str) {
-        let body = self.ui.with_cluster_flags(&escape_controls(&self.plan.replace_member_ids(body)));
+        let body = self.ui.cluster_flags().add_to_log(self.plan, &escape_controls(&self.plan.replace_member_ids(body)));
         self.lines.push(text::wrap(head, &body, self.ui.screen.data_columns.unwrap_or(usize::MAX)));
     }
 
@@ -96,7 +96,7 @@ impl Page<'_> {
             }
         }
         if let Some(advice) = step.if_stuck.as_ref().filter(|_| calls.iter().any(|call| !call.is_good())) {
-            self.add(UNDER_STEP, advice);
+            self.add(UNDER_STEP, &self.ui.with_cluster_flags(advice));
         }
     }
 }

@@ -51,7 +51,7 @@ impl CallRow {
     pub(super) fn output(&self) -> String {
         match &self.end {
             Some(CallEnd::Done { output, .. }) => message(output).unwrap_or_default().to_owned(),
-            Some(CallEnd::Failed { why: reason, hint }) => match hint {
+            Some(CallEnd::Failed { why: reason, hint, .. }) => match hint {
                 Some(hint) => format!("{reason}\nhint: {hint}"),
                 None => reason.clone(),
             },

@@ -76,7 +76,9 @@ pub(super) fn told(world: &World, plan: &Plan, at: At, hand: fn(&World)) -> Told
     };
     let ending = world.drive(run).unwrap();
     let failed = kept.events.lock().unwrap().iter().rev().find_map(|record| match &record.kind {
-        EventKind::CallEnded { end: CallEnd::Failed { why: reason, hint }, .. } => Some((reason.clone(), hint.clone())),
+        EventKind::CallEnded { end: CallEnd::Failed { why: reason, hint, .. }, .. } => {
+            Some((reason.clone(), hint.clone()))
+        }
         _ => None,
     });
     Told { ending, seconds: world.now().duration_since(before).as_secs(), failed }

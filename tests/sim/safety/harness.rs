@@ -27,6 +27,7 @@ use etcdops::engine::run::journal::{self, Journal, JournalError};
 use etcdops::engine::run::prepare::prepare_plan;
 use etcdops::engine::run::state::State;
 use etcdops::engine::runbook::types::Runbook;
+use etcdops::transport::Transport;
 use serde_json::Value;
 
 pub use both::{OPERATORS, both};
@@ -262,15 +263,23 @@ pub struct Job<'a> {
 impl Job<'_> {
     /// The plan for the present world. `attempt` distinguishes runs.
     pub fn plan(&self, world: &World, attempt: u64) -> Result<Plan, Vec<Refusal>> {
+        self.plan_run(world, &self.run_id(world, attempt))
+    }
+
+    pub fn run_id(&self, world: &World, attempt: u64) -> RunId {
         // The plan names the backups that have expired at the time in the run's ID.
         let has_retention = self.cluster.backups.keep != etcdops::cluster::host::Keep::default();
-        let planned =
-            if has_retention { etcdops::transport::Transport::now(world) } else { jiff::Timestamp::UNIX_EPOCH };
-        self.plan_run(world, &RunId::from_parts(planned, attempt))
+        let planned = if has_retention { world.now() } else { jiff::Timestamp::UNIX_EPOCH };
+        RunId::from_parts(planned, attempt)
     }
 
     /// The plan of this run for the present world.
     pub fn plan_run(&self, world: &World, run: &RunId) -> Result<Plan, Vec<Refusal>> {
+        self.plan_through(world, world, run)
+    }
+
+    /// The same, with a transport that wraps the world.
+    pub fn plan_through(&self, world: &World, transport: &dyn Transport, run: &RunId) -> Result<Plan, Vec<Refusal>> {
         let request = Request {
             name: self.name,
             runbook: self.runbook,
@@ -282,7 +291,7 @@ impl Job<'_> {
             remembered: &LastKnownState::default(),
             accept: &[],
         };
-        let prepared = world.drive(prepare_plan(&request, world)).expect("nobody kills the planning");
+        let prepared = world.drive(prepare_plan(&request, transport)).expect("nobody kills the planning");
         prepared.map(|plan| *plan)
     }
 }
@@ -292,9 +301,11 @@ struct RunAttempt<'a> {
     /// It is the life that kept the record, between two steps; otherwise it starts again, as a resumed run if the record shows a start.
     same: bool,
     witness: Option<Witness<'a>>,
+    /// Replaces the world as the transport.
+    transport: Option<&'a dyn Transport>,
 }
 
-const NEW: RunAttempt<'_> = RunAttempt { same: false, witness: None };
+const NEW: RunAttempt<'_> = RunAttempt { same: false, witness: None, transport: None };
 
 /// `--yes`, once for all lives of a plan.
 pub fn agreed(plan: &Plan) -> Confirmation<'_> {
@@ -309,6 +320,11 @@ pub fn agreed(plan: &Plan) -> Confirmation<'_> {
 /// Runs the plan, or resumes it if the record shows a start. `None`: killed on the way.
 pub fn live(world: &World, confirmation: &Confirmation<'_>, record: &Record, fate: Fate<'_>) -> Option<RunResult> {
     drive(world, confirmation, record, fate, NEW)
+}
+
+/// Runs the plan from its beginning, with a transport that wraps the world.
+pub fn live_through(world: &World, transport: &dyn Transport, plan: &Plan, record: &Record) -> Option<RunResult> {
+    drive(world, &agreed(plan), record, Fate::Peace, RunAttempt { transport: Some(transport), ..NEW })
 }
 
 /// The whole plan, undisturbed, with each step's model compared with the world. Returns the ending, the differences between plan and world,
@@ -360,7 +376,7 @@ fn drive(
     let interrupt = Interrupt::default();
     let sink = Sink { record: record.clone(), fate, interrupt: &interrupt, witness: attempt.witness };
     let means = RunContext {
-        transport: world,
+        transport: attempt.transport.unwrap_or(world),
         journal: Box::new(sink),
         renderer: Box::new(Silent),
         interrupt: &interrupt,

@@ -7,14 +7,15 @@ use crate::engine::run::left_behind;
 use crate::engine::run::store::StoredRun;
 use crate::op::host::stop_control_plane::IDLE_MINUTES;
 use crate::op::{self, NoProgress};
-use crate::procedures::recovery::steps::control_plane_start::{CALL_TIMEOUT, KIND};
+use crate::procedures::recovery::steps::control_plane_start::CALL_TIMEOUT;
 use crate::session::Context;
 use crate::session::calls::host_call;
+use crate::step::effects::DependentEffect;
 use crate::transport::Transport;
 
 /// Whether [`start`] makes this call.
 pub(super) fn is_start(call: &PlannedCall) -> bool {
-    call.action.name == KIND.name
+    call.effects().dependents == Some(DependentEffect::StartsControlPlane)
 }
 
 /// Starts the pods on all hosts. A failure is only a warning, because the host also starts them by itself.

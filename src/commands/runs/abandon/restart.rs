@@ -17,6 +17,7 @@ use crate::session::act::{self, non_empty_parameters};
 use crate::session::act_options::ActOptions;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure};
+use crate::step::effects::ServiceEffect;
 
 /// What to do about an etcd that the run has not started again.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,8 +48,8 @@ impl Restarts {
     pub(super) async fn find(stored: &StoredRun, transport: &RealTransport) -> Self {
         let (plan, state) = (&stored.plan, &stored.state);
         let owed = left_behind::find_release_steps(plan, state).into_iter().flat_map(PlannedStep::with_calls);
-        let starts =
-            owed.filter(|(_, call)| call.action.name == "service.start" && call.action.with["unfence"] != true);
+        let starts = owed
+            .filter(|(_, call)| matches!(call.effects().service, Some(ServiceEffect::Starts { unfence: false, .. })));
         let decisions = starts.map(async |(step, call)| {
             let host = call.host.clone()?;
             let failure = match state.call(&step.path, Some(&host)).and_then(|call| call.end.as_ref()) {

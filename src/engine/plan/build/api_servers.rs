@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::Builder;
 use crate::base::humanize::and_list;
 use crate::engine::plan::types::PlannedCall;
-use crate::procedures::recovery::steps::control_plane_stop;
 use crate::step::api_server::ApiServer;
+use crate::step::effects::DependentEffect;
 
 impl Builder<'_> {
     pub(super) fn warn_about_api_servers(&mut self) {
-        let stopped = self.hosts_with(|call| call.action.name == control_plane_stop::KIND.name);
+        let stopped = self.hosts_with(|call| call.effects().dependents == Some(DependentEffect::StopsControlPlane));
         let now = self.observed.model();
         let mut interrupted = self.hosts_with(|call| call.takes_member_down);
         interrupted.retain(|host| {

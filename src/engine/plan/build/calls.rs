@@ -1,14 +1,17 @@
 //! Plans one step: its calls, its risk, and its effect on the model.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::base::hint::Hint;
 use crate::engine::plan::bind::Scope;
 use crate::engine::plan::quorum::{self, Simulation, SimulationError};
 use crate::engine::plan::scope;
 use crate::engine::plan::types::{CheckedCondition, PlannedCall, PlannedStep};
 use crate::engine::registry::{build_action, build_condition, fill_host_parameter, missing_host_parameter};
 use crate::engine::runbook::types::{Allow, SingleKeyMap, Step};
+use crate::procedures::backup::naming;
 use crate::step::checks::quorum::UNREACHABLE_HINT;
+use crate::step::effects::OpaqueEffect;
 use crate::step::{Action, Invocation, Risk};
 
 use super::Builder;
@@ -71,8 +74,9 @@ impl Builder<'_> {
             if !self.check_host_available(host.as_deref(), path) {
                 continue;
             }
-            let named = self.name_deletions(build_action(&named)?.as_ref(), named, path);
-            let named = self.name_backup(named, host.as_deref(), &planned.calls);
+            let mut named = self.name_deletions(build_action(&named)?.as_ref(), named, path);
+            let earlier = self.steps.iter().flat_map(|step| &step.calls).chain(&planned.calls);
+            naming::assign_purpose(&mut named, host.as_deref(), earlier.map(|call| &*call.action));
             let action = build_action(&named)?;
             let is_idle = action.skip_reason(&self.context(host.as_deref(), path)).is_some();
             planned.risk = planned.risk.max(if is_idle { Risk::ReadOnly } else { action.risk() });
@@ -108,8 +112,9 @@ impl Builder<'_> {
 
     /// The quorum model assumes that a script without `affects` leaves the member running.
     fn warn_of_undeclared_effect(&mut self, id: &str, planned: &PlannedStep) {
-        let is_undeclared =
-            |call: &&PlannedCall| call.action.name == "host.run" && call.action.with["affects"].is_null();
+        let is_undeclared = |call: &&PlannedCall| {
+            matches!(call.effects().opaque, Some(OpaqueEffect::Script { declares_downtime: false, .. }))
+        };
         let members =
             planned.calls.iter().filter(is_undeclared).filter_map(|call| self.model.on_host(call.host.as_deref()?));
         let limit = planned.at_once.map_or(usize::MAX, |limit| limit as usize);
@@ -153,12 +158,12 @@ impl Builder<'_> {
         Ok(PlannedCall {
             host: host.map(str::to_owned),
             describe: self.replace_member_ids(&action.describe(&context)),
-            takes_member_down: action.takes_member_down(),
+            takes_member_down: action.effects().takes_member_down(),
             loses: action.describe_loss(&context).map(|loses| self.replace_member_ids(&loses)),
             guard: bind(&step.guard)?,
             done_when: bind(&step.done_when)?,
             expect: bind(&step.expect)?,
-            action: named,
+            action: named.into(),
         })
     }
 
@@ -200,9 +205,8 @@ impl Builder<'_> {
         if planned.risk == Risk::ReadOnly {
             return Ok(());
         }
-        if planned.calls.iter().any(|call| call.action.name == "leader.move") {
-            let from = planned.calls.first().and_then(|call| call.action.with.get("away_from"));
-            self.leader_moved_from = from.and_then(Value::as_str).map(str::to_owned);
+        if let Some(from) = planned.calls.iter().find_map(|call| call.effects().former_leader()) {
+            self.leader_moved_from = Some(from.to_owned());
         }
         self.check_unknown_voters(planned);
         let calls: Vec<_> = actions
@@ -228,7 +232,8 @@ impl Builder<'_> {
         let hint = if is_too_parallel {
             Some(format!("to run on one host at a time, add `at_once: 1` to step `{}`", planned.path))
         } else {
-            (!reason.contains("etcdops ") && (one_is_down || accept.is_none())).then(|| "etcdops health".to_owned())
+            (Hint::parse(&reason).commands().next().is_none() && (one_is_down || accept.is_none()))
+                .then(|| "etcdops health".to_owned())
         };
         let mut refusal = Refusal { hint, accept, ..Refusal::at(&planned.path, reason) };
         refusal.detail.loses_quorum = loses_quorum;

@@ -6,7 +6,7 @@ use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
 use crate::host::service::{ServiceState, override_target};
 use crate::host::settings::overriding::{attempt, draft};
-use crate::step::actions::service_override::ServiceOverride;
+use crate::step::effects::{ServiceEffect, SettingsEffect, TemporarySettings};
 
 const FORCE_NEW_CLUSTER: &str = "force-new-cluster";
 
@@ -14,7 +14,11 @@ impl Builder<'_> {
     pub(super) fn check_overrides_and_fences(&mut self, planned: &PlannedStep) {
         for call in &planned.calls {
             let Some(host) = call.host.as_deref() else { continue };
-            if !matches!(call.action.name.as_str(), "service.override" | "service.stop") {
+            let temporary = match &call.effects().settings {
+                Some(SettingsEffect::Overrides(temporary)) => Some(temporary),
+                _ => None,
+            };
+            if temporary.is_none() && !call.effects().stops_etcd() {
                 continue;
             }
             // `check_support` reports a host on which nothing may be changed.
@@ -22,16 +26,17 @@ impl Builder<'_> {
             let Some(service) = service.filter(|service| service.exists && service.config.blocked.is_none()) else {
                 continue;
             };
-            let Some((reason, hint)) =
-                self.find_override_error(call, host, service).or_else(|| find_fence_error(call, host, service))
-            else {
-                continue;
+            let error = match temporary {
+                Some(temporary) => self.find_override_error(temporary, host, service),
+                None => find_fence_error(call, host, service),
             };
+            let Some((reason, hint)) = error else { continue };
             let reason = format!("{host}: {reason}");
             if self.refusals.iter().all(|refusal| refusal.reason != reason) {
                 let mut refusal = Refusal { hint, ..Refusal::at(&planned.path, reason) };
                 // Another recovery method is needed, so advice for the later steps would mislead.
-                refusal.detail.causes_others = !call.action.with["settings"][FORCE_NEW_CLUSTER].is_null();
+                refusal.detail.causes_others =
+                    temporary.is_some_and(|temporary| temporary.settings.contains_key(FORCE_NEW_CLUSTER));
                 self.refusals.push(refusal);
             }
         }
@@ -39,13 +44,12 @@ impl Builder<'_> {
 
     fn find_override_error(
         &self,
-        call: &PlannedCall,
+        wanted: &TemporarySettings,
         host: &str,
         service: &ServiceState,
     ) -> Option<(String, Option<String>)> {
-        let wanted: ServiceOverride = serde_json::from_value(call.action.with.clone()).ok()?;
         let to = override_target(self.request.cluster.host(host)?, &wanted.name);
-        let refused = draft(&service.config, to, &wanted.settings).err().filter(|_| !wanted.off)?;
+        let refused = draft(&service.config, to, &wanted.settings).err().filter(|_| !wanted.is_removed)?;
         if wanted.settings.contains_key(FORCE_NEW_CLUSTER) {
             let reason = attempt(&service.config, to, &wanted.settings).err()?;
             // Do not suggest setting the flag manually, because every start would then remove the other members.
@@ -59,7 +63,7 @@ impl Builder<'_> {
 
 fn find_fence_error(call: &PlannedCall, host: &str, service: &ServiceState) -> Option<(String, Option<String>)> {
     let container = service.config.container.as_ref()?.standalone().filter(|container| container.has_fixed_policy)?;
-    (call.action.with["fence"] == true || call.action.with["disable"] == true).then(|| {
+    matches!(call.effects().service, Some(ServiceEffect::Stops { fence, disable, .. }) if fence || disable).then(|| {
         let reason = format!(
             "podman starts the container {} at boot, and this version cannot change that policy",
             container.name

@@ -7,6 +7,7 @@ use crate::base::quote::quote;
 use crate::cluster::host::ServiceKind;
 use crate::cluster::member::Id;
 use crate::step::condition::Unmet;
+use crate::step::effects::{BackupEffect, ServiceEffect};
 use crate::step::{Action, Invocation, Risk};
 
 use crate::engine::plan::guarded::not_checked_text;
@@ -16,7 +17,7 @@ use crate::findings::Check;
 use crate::host::service::{self, ServiceState};
 use crate::host::settings::next_start::uses_certificates;
 use crate::op;
-use crate::step::checks::next_start::{NEXT_START, affects_next_start};
+use crate::step::checks::next_start::NEXT_START;
 
 use super::Builder;
 use super::conditions::format_not_checked;
@@ -63,10 +64,12 @@ impl Builder<'_> {
     pub(super) fn check_data_dirs(&mut self, planned: &PlannedStep) {
         for call in planned.calls.iter().filter(|_| planned.risk > Risk::ReadOnly) {
             // A salvage runs on this machine, and reads several hosts.
-            let sources = call.action.with["from"].as_array().into_iter().flatten().filter_map(Value::as_str);
-            for host in call.host.as_deref().into_iter().chain(sources) {
-                let service =
-                    self.service(host).and_then(Result::ok).filter(|service| touches_data(&call.action, service));
+            let sources = match &call.effects().backups {
+                Some(BackupEffect::Salvages { from }) => from.as_slice(),
+                _ => &[],
+            };
+            for host in call.host.iter().chain(sources) {
+                let service = self.service(host).and_then(Result::ok).filter(|service| touches_data(call, service));
                 let Some(doubt) = service.and_then(ServiceState::data_dir_doubt) else { continue };
                 if !self
                     .refusals
@@ -84,12 +87,10 @@ impl Builder<'_> {
     /// Refuses to start or stop etcd on an explicitly named host without an etcd unit, unless an earlier step may
     /// install the unit. Hosts that run etcd as a plain process are exempt.
     pub(super) fn check_units(&mut self, planned: &PlannedStep) {
-        let needs_unit = |call: &&PlannedCall| {
-            matches!(call.action.name.as_str(), "service.start" | "service.stop" | "service.restart")
-        };
+        let needs_unit = |call: &&PlannedCall| call.effects().is_plain_start() || call.effects().stops_etcd();
         for call in planned.calls.iter().filter(needs_unit) {
             let Some(host) = call.host.as_deref() else { continue };
-            if ["keep_stopped", "fence"].iter().any(|key| call.action.with[key] == true)
+            if matches!(call.effects().service, Some(ServiceEffect::Stops { fence, keep_stopped, .. }) if fence || keep_stopped)
                 && self.service(host).and_then(Result::ok).is_some_and(|service| service.masked.is_some())
             {
                 continue;
@@ -144,7 +145,7 @@ impl Builder<'_> {
     /// Whether an earlier step writes settings or data on the host.
     fn is_prepared(&self, host: &str) -> bool {
         let mut earlier = self.steps.iter().flat_map(|step| &step.calls);
-        earlier.any(|call| call.host.as_deref() == Some(host) && affects_next_start(&call.action))
+        earlier.any(|call| call.host.as_deref() == Some(host) && call.effects().affects_next_start())
     }
 
     /// Refuses the plan if this condition does not hold or cannot be evaluated, although no runbook names it.
@@ -174,8 +175,10 @@ impl Builder<'_> {
     /// Refuses to start a removed member. It is either fenced, or would exit as soon as a peer reports the removal.
     pub(super) fn check_removed(&mut self, planned: &PlannedStep) {
         let starts = |call: &&PlannedCall| {
-            matches!(call.action.name.as_str(), "service.start" | "service.restart")
-                && call.action.with["unfence"] != true
+            matches!(
+                call.effects().service,
+                Some(ServiceEffect::Starts { unfence: false, .. } | ServiceEffect::Restarts)
+            )
         };
         let Some(cluster_id) = self.observed.cluster_id.filter(|_| self.observed.quorum_verified) else {
             return;
@@ -188,8 +191,8 @@ impl Builder<'_> {
             let has_data = service.is_some_and(|service| service.data_dir_exists && !service.data_dir_empty);
             let reason = if service.is_some_and(|service| service.fenced) {
                 format!("{host} is not a member of the cluster, and etcd is fenced there")
-            } else if has_data && self.has_data_of_removed_member(host, cluster_id) {
-                format!("the member on {host} was removed from the cluster, so etcd would exit at once")
+            } else if has_data && let Some(reason) = self.explain_removed_member(host, cluster_id) {
+                reason
             } else {
                 continue;
             };
@@ -200,20 +203,25 @@ impl Builder<'_> {
         }
     }
 
-    fn has_data_of_removed_member(&self, host: &str, cluster: Id) -> bool {
-        let data_dir = self.observations.query_host(host, op::ReadDataDir).ok();
-        let is_removed = |member: Id| self.observed.by_id(member).is_none();
-        data_dir.is_some_and(|data_dir| data_dir.cluster == Some(cluster) && data_dir.member.is_some_and(is_removed))
+    /// Returns a reason if a host without a member has the data of a removed one, or may have.
+    fn explain_removed_member(&self, host: &str, cluster: Id) -> Option<String> {
+        let data_dir = match self.observations.query_host(host, op::ReadDataDir) {
+            Ok(data_dir) => data_dir,
+            Err(error) => return Some(format!("{host} has data but is not a member, and etcdops failed to {error}")),
+        };
+        let is_removed = data_dir.member.is_some_and(|member| self.observed.by_id(member).is_none());
+        (data_dir.cluster == Some(cluster) && is_removed)
+            .then(|| format!("the member on {host} was removed from the cluster, so etcd would exit at once"))
     }
 }
 
 /// Whether an action finds the data directory by itself, or has a parameter with a path in the data or WAL directory.
-fn touches_data(action: &Invocation, service: &ServiceState) -> bool {
+fn touches_data(call: &PlannedCall, service: &ServiceState) -> bool {
     let is_data = |path: &str| {
         let mut rests =
             service.data_dir.iter().chain(&service.wal_dir).filter_map(|own| path.strip_prefix(own.as_str()));
         rests.any(|rest| rest.is_empty() || rest.starts_with('/') || rest.starts_with(".etcdops-"))
     };
-    matches!(action.name.as_str(), "backup.copy" | "backup.salvage" | "etcd.force_new_cluster" | "etcd.revoke_leases")
-        || action.with.as_object().is_some_and(|with| with.values().filter_map(Value::as_str).any(is_data))
+    call.effects().finds_data_dir()
+        || call.action.with.as_object().is_some_and(|with| with.values().filter_map(Value::as_str).any(is_data))
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::engine::plan::bind::Scope;
 use crate::engine::plan::types::CheckedCondition;
 use crate::engine::registry::{build_condition, host_fields, is_acceptable};
-use crate::engine::runbook::embedded::{is_built_in, is_part};
+use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::SingleKeyMap;
 use crate::op::{Observations, Query};
 use crate::step::Invocation;
@@ -164,8 +164,7 @@ impl Builder<'_> {
             return Ok(());
         }
         // The clock of this machine must not prolong an outage. This also applies to the runbooks that a recovery includes.
-        if named.name == clock::KIND.name && is_built_in(self.request.name) && self.request.name.starts_with("recover-")
-        {
+        if named.name == clock::KIND.name && self.is_recovery {
             named.with["relative"] = Value::Bool(true);
         }
         let condition = build_condition(&named)?;

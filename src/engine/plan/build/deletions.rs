@@ -4,7 +4,6 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Builder;
 use crate::etcd_files::backup_list::Upcoming;
-use crate::procedures::backup::steps::backup_take;
 use crate::step::{Action, Invocation};
 
 impl Builder<'_> {
@@ -26,7 +25,7 @@ impl Builder<'_> {
         // The end of the minute in which the run was planned, which is later than every existing backup.
         let taken = self.request.run.reference_time().checked_add(SignedDuration::from_nanos(999_999_999));
         Upcoming {
-            count: calls.filter(|call| call.action.name == backup_take::KIND.name).count(),
+            count: calls.filter(|call| call.effects().takes_snapshot()).count(),
             taken: taken.unwrap_or(Timestamp::MAX),
             cluster_id: self.observed.cluster_id,
             revision: self.observed.highest_revision().max(self.observed.read_revision),

@@ -11,6 +11,7 @@ use crate::engine::runbook::embedded::is_part;
 use crate::engine::runbook::types::{Fact, SingleKeyMap, Unreachable};
 use crate::step::NotDone;
 use crate::step::actions::service_inspect;
+use crate::step::effects::OpaqueEffect;
 
 use super::super::bind::{self, Scope};
 use super::Builder;
@@ -25,15 +26,17 @@ impl Builder<'_> {
             match self.eval_fact(fact, scope) {
                 Ok(Some(value)) => {
                     found.insert(name.clone(), value);
+                    self.record_script(fact, scope);
                 }
                 // A query is missing. Continue, so that the queries of all facts are requested in one round.
                 Ok(None) => {}
                 Err(failure) => {
                     let (reason, hint) = match failure {
                         NotDone::Refused { reason, hint } => (reason, Some(hint)),
-                        NotDone::NotYet(reason) | NotDone::Conflict(reason) | NotDone::Unknown(reason) => {
-                            (reason, self.suggest_other_host(fact, scope))
-                        }
+                        NotDone::NotYet(reason)
+                        | NotDone::Conflict(reason)
+                        | NotDone::Interference(reason)
+                        | NotDone::Unknown(reason) => (reason, self.suggest_other_host(fact, scope)),
                     };
                     let mut refusal = Refusal { hint, ..Refusal::at(&place, reason) };
                     refusal.detail.is_on_host = fact.hosts.is_some();
@@ -44,6 +47,15 @@ impl Builder<'_> {
         }
         // The steps need all facts.
         (found.len() == facts.len()).then_some(found)
+    }
+
+    fn record_script(&mut self, fact: &Fact, scope: &Scope) {
+        let Ok(named) = self.eval_entry(&fact.action, scope) else { return };
+        if let Some(OpaqueEffect::Script { text, .. }) = registry::action_effects(&named).opaque
+            && !self.summary.fact_scripts.contains(&text)
+        {
+            self.summary.fact_scripts.push(text);
+        }
     }
 
     /// If a host of the fact is unreachable, explains how to run the command without it or with another host.
@@ -162,7 +174,7 @@ impl Builder<'_> {
 
 /// The hosts of a `service.inspect` with `required`.
 fn required_services(fact: &Fact, scope: &Scope) -> Vec<String> {
-    let is_required = fact.action.get(service_inspect::KIND.name).is_some_and(|with| with["required"] == true);
+    let is_required = service_inspect::requires_service(&fact.action);
     let hosts = fact.hosts.as_ref().filter(|_| is_required);
     hosts.and_then(|hosts| bind::parse_names(scope.eval_value(hosts).ok()?).ok()).unwrap_or_default()
 }

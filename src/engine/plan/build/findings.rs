@@ -11,6 +11,7 @@ use crate::engine::plan::request::Refusal;
 use crate::engine::plan::types::CheckedCondition;
 use crate::findings::{Change, Effect, Override, Report};
 use crate::op::Query;
+use crate::procedures::backup::steps::backup_take;
 use crate::step::Invocation;
 
 impl<'a> Builder<'a> {
@@ -22,8 +23,8 @@ impl<'a> Builder<'a> {
         let Some((report, mut concerns)) = self.collect_concerns() else { return };
         if report.problems().any(|problem| matches!(problem.code.effect(), Effect::DisputesData(_))) {
             let calls = self.steps.iter_mut().flat_map(|step| &mut step.calls);
-            for call in calls.filter(|call| call.action.name == "backup.take") {
-                call.action.with["suspect"] = true.into();
+            for call in calls.filter(|call| call.effects().takes_snapshot()) {
+                call.action = backup_take::mark_suspect(&call.action).into();
             }
         }
         // The checks of a start have reported the same cause already.
@@ -61,6 +62,7 @@ impl<'a> Builder<'a> {
         }
         let hosts: BTreeSet<&String> = guarded.iter().flat_map(|(_, _, hosts)| hosts).collect();
         let hosts = hosts.into_iter().filter(|host| !self.request.is_dead(host)).cloned().collect();
+        // The query does not fail: the report has a gap for each check that could not run.
         let report: &'a Report = self.observations.read(&Query::Health { hosts }).ok()?;
         let now = self.observed.model();
         let concerns = guarded.iter().flat_map(|(guarded, model, _)| {

@@ -47,9 +47,8 @@ impl Builder<'_> {
         let needs_host = |refusal: &Refusal| refusal.detail.is_on_host || !refusal.detail.unresponsive_hosts.is_empty();
         if self.hosts().is_empty() && !self.refusals.iter().any(needs_host) {
             let model = self.observed.model();
-            let actions = self.steps.iter().flat_map(|step| &step.calls).map(|call| &call.action);
-            let removals = actions.filter(|action| action.name == "member.remove");
-            let mut removed = removals.filter_map(|action| model.find(action.with["member"].as_str()?).ok()?);
+            let calls = self.steps.iter().flat_map(|step| &step.calls);
+            let mut removed = calls.filter_map(|call| model.find(call.effects().removed_member()?).ok()?);
             reason = format!(
                 "{} is running, and a pod cannot be fenced",
                 removed.find(|member| !model.is_down(member))?.name

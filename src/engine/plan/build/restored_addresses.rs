@@ -19,7 +19,7 @@ const COVERED: &str = "The certificates are valid for the addresses of the resto
 impl Builder<'_> {
     pub(super) fn check_restored_addresses(&mut self) {
         let calls = self.steps.iter().flat_map(|step| &step.calls);
-        let restores = calls.filter(|call| call.action.name == "etcd.restore");
+        let restores = calls.filter(|call| call.effects().staging_dir().is_some());
         let names: BTreeSet<&str> = restores.filter_map(|call| call.host.as_deref()).collect();
         let hosts = names.iter().filter_map(|name| self.request.cluster.host(name));
         let faults: Vec<HostFault> = hosts.filter_map(|host| self.find_uncovered(host, names.len() > 1)).collect();

@@ -13,7 +13,7 @@ use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE, login_hint};
 use crate::op::{self, CallError, DataDirState, EtcdResponse, Fault, Query};
 use crate::procedures::recovery::checks::content;
 use crate::step::Invocation;
-use crate::step::actions::etcd_swap;
+use crate::step::effects::Replacement;
 
 /// Whether the etcd user has the root role in the running cluster.
 enum Access<'a> {
@@ -28,7 +28,8 @@ impl<'a> Builder<'a> {
         if self.refusals.iter().any(|refusal| refusal.is_usage_error) {
             return;
         }
-        let restores = |step: &PlannedStep| step.calls.iter().any(|call| call.action.name == etcd_swap::KIND.name);
+        let restores =
+            |step: &PlannedStep| step.has_effect(|effects| effects.replacement() == Some(Replacement::Restore));
         let (before, after) = self.steps.split_at(self.steps.iter().position(restores).unwrap_or(self.steps.len()));
         let (purpose, is_restored) = match flatten_calls(before).find_map(|call| self.root_purpose(call)) {
             Some(purpose) => (purpose, false),

@@ -2,6 +2,7 @@
 
 use super::Builder;
 use crate::engine::plan::types::{DECLARED_DEAD_SUFFIX, NO_HOST_SUFFIX};
+use crate::engine::registry::build_unbound_action;
 use crate::engine::runbook::types::{SingleKeyMap, Step};
 
 impl Builder<'_> {
@@ -36,6 +37,7 @@ impl Builder<'_> {
 
 /// Whether the step, or a step inside it, fences etcd.
 fn fences_etcd(step: &Step) -> bool {
-    let mut stops = step.action.iter().chain(&step.hold).filter_map(|keyed| keyed.get("service.stop"));
-    stops.any(|with| with["fence"] == true) || step.steps.iter().any(fences_etcd)
+    let entries = step.action.iter().chain(&step.hold).flatten();
+    let mut actions = entries.filter_map(|(name, with)| build_unbound_action(name, with));
+    actions.any(|action| action.effects().fences_member()) || step.steps.iter().any(fences_etcd)
 }

@@ -4,11 +4,12 @@ use serde_json::Value;
 
 use crate::base::humanize::format_thousands;
 use crate::engine::plan::bind::{self, Scope};
-use crate::engine::plan::types::HoldRole;
+use crate::engine::plan::types::{HoldRole, PlannedCall};
 use crate::engine::registry;
 use crate::engine::runbook::lint::ALL_HOSTS_HINT;
 use crate::engine::runbook::scope::collapse_entities;
-use crate::engine::runbook::types::{Allow, MAX_STEPS, Runbook, SingleKeyMap, Step, Unreachable};
+use crate::engine::runbook::types::{Allow, MAX_STEPS, Runbook, SingleKeyMap, SourceKind, Step, Unreachable};
+use crate::step::effects::SettingsEffect;
 use crate::step::{Action, Invocation};
 
 use super::Builder;
@@ -286,7 +287,7 @@ impl<'a> Builder<'a> {
     /// Returns a note if the host was already in the held state before this plan.
     fn describe_existing_hold(&self, hold: &dyn Action, host: &str) -> Option<String> {
         let mut earlier = self.steps.iter().flat_map(|step| &step.calls);
-        if earlier.any(|call| call.host.as_deref() == Some(host) && call.action.name.starts_with("service.")) {
+        if earlier.any(|call| call.host.as_deref() == Some(host) && changes_service(call)) {
             return None;
         }
         let what = hold.hold_skip_reason(self.service(host)?.ok()?)?;
@@ -321,6 +322,13 @@ impl<'a> Builder<'a> {
             return Err(format!("includes form a cycle: {} → {name}", self.include_stack.join(" → ")));
         }
         let runbook = (self.request.includes)(name)?;
+        if runbook.source.kind != SourceKind::BuiltIn {
+            let file = runbook.source.file.clone().unwrap_or_else(|| name.to_owned());
+            if !self.origin.includes.contains(&file) {
+                self.origin.includes.push(file);
+            }
+        }
+
         let mut given = std::collections::BTreeMap::new();
         for (parameter, value) in with {
             given.insert(parameter.clone(), outer.eval_value(value)?);
@@ -367,6 +375,12 @@ impl<'a> Builder<'a> {
         }
         Ok(hosts)
     }
+}
+
+/// Whether the call can put etcd into a held state, or take it out of one.
+fn changes_service(call: &PlannedCall) -> bool {
+    let effects = call.effects();
+    effects.service.is_some() || matches!(effects.settings, Some(SettingsEffect::Overrides(_)))
 }
 
 /// Whether the action runs once per host rather than once for the cluster.

@@ -5,15 +5,19 @@ use std::collections::BTreeMap;
 
 use super::Builder;
 use crate::cluster::host::{ClusterConfig, Host};
+use crate::cluster::member::Id;
 use crate::engine::plan::request::Refusal;
-use crate::engine::plan::targets::{ChangeLevel, Target};
-use crate::engine::runbook::embedded::is_built_in;
+use crate::engine::plan::targets::Target;
+use crate::engine::runbook::types::SourceKind;
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER};
 use crate::host::service::ServiceState;
 use crate::op::{self, DataDirState, Query};
 use crate::procedures::recovery::assess::text::list;
-use crate::procedures::recovery::assess::{Footprint, LossLimit, UpTo, is_in_serving_cluster, read_data_dir};
+use crate::procedures::recovery::assess::{
+    FULL_RECOVERY, Footprint, LossLimit, UpTo, is_in_serving_cluster, read_data_dir,
+};
 use crate::step::Risk;
+use crate::step::effects::ChangeLevel;
 
 impl Builder<'_> {
     /// Returns the refusals for hosts of other clusters. `inventory` must not include the URLs that planning adds.
@@ -33,7 +37,7 @@ impl Builder<'_> {
             }
             match service.ids {
                 Some(ids) if !footprint.has_id(ids.cluster) && (touch.is_some() || is_read) => {
-                    refusals.extend(self.check_cluster(footprint, host));
+                    refusals.extend(self.check_cluster(footprint, host, ids.cluster));
                 }
                 None if touch >= Some(&ChangeLevel::Data) && service.data_size.is_some_and(|size| size > 0) => {
                     unreadable.push(&host.name);
@@ -55,7 +59,7 @@ impl Builder<'_> {
     /// The gate skips a host only if the plan says that it serves. The built-in restores say so about a whole cluster.
     fn announce_unlimited_loss(&mut self) {
         let hosts = self.loss.list_unlimited_hosts();
-        if hosts.is_empty() || self.observed.is_serving() && is_built_in(self.request.name) {
+        if hosts.is_empty() || self.observed.is_serving() && self.origin.is_built_in() {
             return;
         }
         self.summary.warnings.push(format!("etcd on {} is serving. All its data is replaced.", list(&hosts)));
@@ -75,10 +79,20 @@ impl Builder<'_> {
         touched
     }
 
-    fn check_cluster(&mut self, footprint: Footprint<'_>, host: &Host) -> Option<Refusal> {
-        let data_dir =
-            read_data_dir(self.observations, &host.name).ok().filter(|data_dir| footprint.excludes(host, data_dir))?;
+    /// `cluster_id` is the unknown ID that the host's service has shown.
+    fn check_cluster(&mut self, footprint: Footprint<'_>, host: &Host, cluster_id: Id) -> Option<Refusal> {
         let (name, cluster) = (&host.name, &footprint.cluster.name);
+        let data_dir = match read_data_dir(self.observations, name) {
+            Ok(data_dir) if footprint.excludes(host, data_dir) => data_dir,
+            Ok(_) => return None,
+            Err(error) => {
+                let found = format!(
+                    "the etcd on {name} has the unknown cluster ID {cluster_id}, and etcdops failed to {error}"
+                );
+                return self.refuse_identity(name, found);
+            }
+        };
+
         let found = format!(
             "the etcd on {name} belongs to cluster {} ({}), not to {cluster}",
             data_dir.cluster?,
@@ -89,6 +103,10 @@ impl Builder<'_> {
             self.summary.warnings.push(format!("Check the host: {found}."));
             return None;
         }
+        self.refuse_identity(name, found)
+    }
+
+    fn refuse_identity(&mut self, name: &str, found: String) -> Option<Refusal> {
         if self.accept_guard((IDENTITY, SAME_CLUSTER), &found) {
             return None;
         }
@@ -105,11 +123,12 @@ impl Builder<'_> {
             ends_history || touch == ChangeLevel::Data && has_data && !is_in_serving_cluster(host, self.observed)
         };
         let hosts = touched.iter().filter(|(host, touch)| is_discarded(host, **touch));
+        // A host that cannot be read is marked as empty, so the gate refuses any data that it finds there later.
         let data_dirs: Vec<(&str, Option<&DataDirState>)> =
             hosts.map(|(host, _)| (host.as_str(), read_data_dir(self.observations, host).ok())).collect();
-        // In a full recovery, etcdops has chosen the data, and not the operator.
-        let name = self.request.name;
-        let is_deliberate = !is_built_in(name) || self.summary.data_loss.is_some() && name != "recover-full";
+        // In a full recovery, etcdops has chosen the data, and not the operator. That also holds for an override.
+        let is_deliberate = self.origin.source.kind == SourceKind::Custom
+            || self.summary.data_loss.is_some() && self.request.name != FULL_RECOVERY;
         LossLimit::of(&data_dirs, self.observed, if is_deliberate { UpTo::Stop } else { UpTo::Revision })
     }
 }

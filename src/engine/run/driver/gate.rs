@@ -4,13 +4,11 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use serde_json::json;
 
 use super::{Driver, Halt, RunResult};
 use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::engine::event::{CallEnd, RunOutcome};
-use crate::engine::plan::targets::ChangeLevel;
 use crate::engine::plan::types::{PlannedCall, PlannedStep, StepCall};
 use crate::engine::run::executor::{find_start_hazard, release_hold};
 use crate::engine::run::left_behind;
@@ -18,7 +16,9 @@ use crate::engine::run::lock::LockLost;
 use crate::op::{self, DataDirState, Observations, Query};
 use crate::procedures::recovery::assess::text::{EXCEEDED, PLAN_AGAIN};
 use crate::procedures::recovery::assess::{DataMark, UpTo};
-use crate::step::{Invocation, Risk};
+use crate::step::Risk;
+use crate::step::actions::service_start;
+use crate::step::effects::{ChangeLevel, SettingsEffect};
 
 /// The time for which an unreadable host is retried.
 const READ_TIMEOUT: Span = Span::seconds(60);
@@ -40,7 +40,8 @@ impl Driver<'_, '_> {
     ) -> Option<String> {
         let (host, target) = (call.host.as_deref()?, self.plan.targets.for_call(call)?);
         let is_own_data = self.has_begun(|other| {
-            let creates_data = target.ids.is_none() && (other.starts_member() || other.action.name == "etcd.configure");
+            let configures = matches!(other.effects().settings, Some(SettingsEffect::Configures { .. }));
+            let creates_data = target.ids.is_none() && (other.starts_member() || configures);
             other.host == call.host && (creates_data || target.change_level(other) >= ChangeLevel::Data)
         });
         if step.risk == Risk::ReadOnly
@@ -59,6 +60,7 @@ impl Driver<'_, '_> {
             None => Some(found.cluster) == self.plan.baseline.cluster_id,
         };
         // A host that boots without data may bootstrap an empty cluster.
+        // If the data cannot be read, it does not count as blank.
         if is_expected || observations.query_host(host, op::ReadDataDir).is_ok_and(DataDirState::is_blank) {
             return None;
         }
@@ -100,12 +102,12 @@ impl Driver<'_, '_> {
                     return Err(Halt::LossExceeded(excess));
                 }
                 let hint = format!("keep these writes: etcdops runs abandon {}, then: etcdops recover", plan.run);
-                return Ok(Some(CallEnd::Failed { why: excess.reasons.join(" "), hint: Some(hint) }));
+                return Ok(Some(CallEnd::failed(excess.reasons.join(" "), Some(hint))));
             }
             // A stop can be reverted, and the disks are read again after it.
             let Some(reason) = read_error.filter(|_| is_final) else { return Ok(None) };
             if self.transport.now() >= until {
-                return Ok(Some(CallEnd::Failed { why: reason, hint: Some("etcdops config check".to_owned()) }));
+                return Ok(Some(CallEnd::failed(reason, Some("etcdops config check".to_owned()))));
             }
             self.transport.pause(Duration::from_secs(1)).await;
         }
@@ -161,7 +163,7 @@ impl Driver<'_, '_> {
         let state = self.recorder.state();
         let releases = left_behind::find_release_steps(self.plan, &state).into_iter().flat_map(PlannedStep::with_calls);
         let (overrides, holds): (Vec<_>, Vec<_>) =
-            releases.partition(|(_, call)| call.action.name == "service.override");
+            releases.partition(|(_, call)| matches!(call.effects().settings, Some(SettingsEffect::Overrides(_))));
         let mut failures = self.release_holds(overrides).await;
         let fenced = left_behind::find_leftovers(self.plan, &state).into_iter().filter(|left| !left.is_hold);
         let starts = fenced.map(async |left| {
@@ -200,7 +202,7 @@ impl Driver<'_, '_> {
     }
 
     async fn start_again(&self, (step, fence): StepCall<'_>, host: &str) -> bool {
-        let action = Invocation { name: "service.start".to_owned(), with: json!({ "unfence": true }) };
+        let action = service_start::unfence_and_start().into();
         self.observe(|observations| find_start_hazard(host, observations)).await.0.is_none()
             && release_hold(self, step, &PlannedCall { action, ..fence.clone() }).await
     }

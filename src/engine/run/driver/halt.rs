@@ -2,6 +2,7 @@
 
 use super::Driver;
 use super::gate::ExcessLoss;
+use crate::base::hint::Hint;
 use crate::base::id::RunId;
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
 use crate::engine::plan::promises::{Promise, UnmetPromise};
@@ -10,14 +11,16 @@ use crate::engine::run::executor;
 use crate::engine::run::journal::JournalError;
 use crate::engine::run::lock::LockLost;
 use crate::engine::run::next::list_due_releases;
+use crate::engine::run::pause::Pause;
 use crate::engine::run::state::CallState;
-use crate::step::start_over_hint;
 
 /// Why a run stops in the middle of a step.
 #[derive(Debug)]
 pub enum Halt {
     /// The first Ctrl-C: this call was not started.
     Interrupted,
+    /// The run waits at a manual step, and keeps its holds.
+    Paused,
     /// The second Ctrl-C, in the middle of a call.
     Aborted,
     /// The journal cannot be written: nothing more may be changed.
@@ -34,7 +37,7 @@ impl Halt {
     /// If several calls of a step halt, the reason with the highest priority is reported.
     pub(super) fn priority(&self) -> u8 {
         match self {
-            Self::Interrupted | Self::LossExceeded(_) => 0,
+            Self::Interrupted | Self::Paused | Self::LossExceeded(_) => 0,
             Self::Aborted => 1,
             Self::Journal(_) => 2,
             Self::TakenOver(_) => 3,
@@ -65,6 +68,8 @@ pub struct RunResult {
     pub broke_promise: bool,
     /// The run has abandoned itself, because it would have lost more than was confirmed.
     pub is_auto_abandoned: bool,
+    /// The run waits at a manual step, whose instruction is the headline.
+    pub is_paused: bool,
 }
 
 impl RunResult {
@@ -77,6 +82,7 @@ impl RunResult {
             bug: false,
             broke_promise: false,
             is_auto_abandoned: false,
+            is_paused: false,
         }
     }
 
@@ -141,6 +147,10 @@ impl Driver<'_, '_> {
             Halt::LossExceeded(excess) => Box::pin(self.roll_back_and_abandon(excess)).await,
             Halt::TakenOver(reason) => self.report_takeover(&reason),
             Halt::Interrupted => self.report_outcome(RunOutcome::Stopped),
+            Halt::Paused => match Pause::find(self.plan, &self.recorder.state(), self.transport.now()) {
+                Some(pause) => pause.to_result(self.plan),
+                None => self.report_outcome(RunOutcome::Stopped),
+            },
             Halt::Bug(reason) => {
                 RunResult { bug: true, ..RunResult::new(RunOutcome::Failed, format!("internal error: {reason}")) }
             }
@@ -205,8 +215,8 @@ impl Driver<'_, '_> {
                 .causes(["Only the cleanup failed. All other steps are done."])
                 .hints(self.resume_hints("retry the cleanup")),
             RunOutcome::Failed => {
-                let (failure, start_over) = (self.report_failure(outcome), start_over_hint(&self.plan.run));
-                if failure.hints.iter().any(|hint| hint.contains(&start_over)) {
+                let failure = self.report_failure(outcome);
+                if failure.hints.iter().any(|hint| abandons_run(hint)) {
                     return failure;
                 }
                 failure.hints(self.resume_hints("fix the cause, then run")).hints(self.stuck_hint())
@@ -233,7 +243,7 @@ impl Driver<'_, '_> {
             let failures = self.plan.calls().filter_map(|(step, call)| {
                 let found = state.call(&step.path, call.host.as_deref())?;
                 let (reason, hint) = match &found.end {
-                    Some(CallEnd::Failed { why: reason, hint }) => (Some(reason), hint.as_ref()),
+                    Some(CallEnd::Failed { why: reason, hint, .. }) => (Some(reason), hint.as_ref()),
                     Some(CallEnd::InDoubt { why: reason }) => (Some(reason), None),
                     None if found.is_in_doubt() => (None, None),
                     _ => return None,
@@ -269,7 +279,7 @@ impl Driver<'_, '_> {
         };
         // A step that only waits has no action to name, so its cause is the headline.
         let ending = match &first.reason {
-            Some(reason) if first.call.action.name == "wait" && first.call.host.is_none() => {
+            Some(reason) if first.call.effects().only_waits() && first.call.host.is_none() => {
                 RunResult::new(outcome, reason)
             }
             reason => RunResult::new(outcome, self.plan.replace_member_ids(&first.headline())).causes(reason.clone()),
@@ -309,10 +319,10 @@ struct FailedCall<'p> {
 
 impl FailedCall<'_> {
     fn headline(&self) -> String {
-        match (&self.call.host, self.call.action.name.as_str()) {
+        match (&self.call.host, self.call.effects().only_waits()) {
             _ if self.in_doubt => format!("tried to {}, outcome unknown", describe_call(self.call)),
-            (Some(host), "wait") => format!("a check failed on {host}"),
-            (None, "wait") => "a check failed".to_owned(),
+            (Some(host), true) => format!("a check failed on {host}"),
+            (None, true) => "a check failed".to_owned(),
             _ => format!("failed to {}", describe_call(self.call)),
         }
     }
@@ -330,6 +340,11 @@ fn describe_broken_promises(broken: &[UnmetPromise]) -> Vec<String> {
         lines.extend(same.iter().map(|one| format!("Found: {}", one.found)));
     }
     lines
+}
+
+/// Whether the first thing that a hint says to run is `runs abandon`, so that a resume is pointless.
+fn abandons_run(hint: &str) -> bool {
+    Hint::parse(hint).steps().next().is_some_and(|command| command.starts_with(&["runs", "abandon"]))
 }
 
 /// The hints of these calls, without duplicates.

@@ -10,11 +10,9 @@ use crate::engine::run::state::{State, find_holds_to_recheck, find_service_calls
 use crate::observe::parallel::query_in_parallel;
 use crate::op::host::HostResponse;
 use crate::op::{Observation, Query};
-use crate::step::NotDone;
+use crate::step::effects::{FileEffect, Replacement};
+use crate::step::{Effects, NotDone};
 use crate::transport::Transport;
-
-/// The steps that turn a backup into a data directory.
-const RESTORE_ACTIONS: [&str; 5] = ["file.put", "etcd.restore", "etcd.restore_for", "file.carry", "file.discard"];
 
 /// The starts and stops of etcd that must be repeated, each with the observed state.
 ///
@@ -48,10 +46,15 @@ pub async fn find_undone_service_calls<'p>(
 /// The move of leadership away from this host's member, right before its stop.
 fn find_leader_move<'p>(plan: &'p Plan, state: &State, (stop, stopped): StepCall<'_>) -> Option<StepCall<'p>> {
     let earlier = plan.steps.iter().take_while(|earlier| earlier.path != stop.path);
-    let moves = earlier.flat_map(PlannedStep::with_calls).filter(|(_, call)| call.action.name == "leader.move");
+    let moves = earlier.flat_map(PlannedStep::with_calls).filter(|(_, call)| call.effects().former_leader().is_some());
     let last = moves.last()?;
-    let from = plan.baseline.model.find_preferring_host(last.1.action.with["away_from"].as_str()?).ok()??;
+    let from = plan.baseline.model.find_preferring_host(last.1.effects().former_leader()?).ok()??;
     (from.host == stopped.host && state.is_call_done(&last.0.path, last.1)).then_some(last)
+}
+
+/// Whether the call helps to turn a backup into a data directory.
+fn prepares_restore(effects: &Effects) -> bool {
+    effects.stages_data() || matches!(effects.files, Some(FileEffect::Uploads(_) | FileEffect::Discards))
 }
 
 impl Driver<'_, '_> {
@@ -93,24 +96,27 @@ impl Driver<'_, '_> {
         let last = self.recorder.with_state(|state| {
             let is_open_swap = |step: &PlannedStep| {
                 let begun = |call: &PlannedCall| state.call(&step.path, call.host.as_deref()).is_some();
-                step.calls.iter().any(|call| call.action.name == "etcd.swap") && !step.calls.iter().any(begun)
+                step.has_effect(|effects| effects.replacement() == Some(Replacement::Restore))
+                    && !step.calls.iter().any(begun)
             };
             steps.iter().position(is_open_swap)
         });
         let Some(last) = last else { return Ok(()) };
-        let prepared = |names: &[&str]| -> Vec<StepCall<'_>> {
+        let prepared = |is_wanted: fn(&Effects) -> bool| -> Vec<StepCall<'_>> {
             let calls = steps[..last].iter().flat_map(PlannedStep::with_calls);
-            let named = calls.filter(|(_, call)| names.contains(&call.action.name.as_str()));
+            let named = calls.filter(|(_, call)| is_wanted(call.effects()));
             self.recorder
                 .with_state(|state| named.filter(|(step, call)| state.is_call_done(&step.path, call)).collect())
         };
-        let probes = prepared(&["etcd.restore"]).into_iter().map(|(step, call)| executor::probe_call(self, step, call));
+        let probes = prepared(|effects| effects.staging_dir().is_some())
+            .into_iter()
+            .map(|(step, call)| executor::probe_call(self, step, call));
         let gone = join_all(probes).await.into_iter().find_map(|probe| match probe {
             Some(Err(NotDone::NotYet(saw))) => Some(saw),
             _ => None,
         });
         if let Some(saw) = gone {
-            for (step, call) in prepared(&RESTORE_ACTIONS) {
+            for (step, call) in prepared(prepares_restore) {
                 self.schedule_repeat(step, call, &saw)?;
             }
         }

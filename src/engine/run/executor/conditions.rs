@@ -77,7 +77,7 @@ impl CallExecutor<'_, '_, '_> {
                 let reason =
                     format!("the plan promised {}, but {}", broken.promised, broken.found.trim_end_matches('.'));
                 let hint = "check which data directory etcd uses there: etcdops config check".to_owned();
-                return Ok(CallEnd::Failed { why: reason, hint: Some(hint) });
+                return Ok(CallEnd::failed(reason, Some(hint)));
             }
             match verdict {
                 Err(CheckFailure { message: reason, .. }) => {
@@ -85,7 +85,7 @@ impl CallExecutor<'_, '_, '_> {
                     match self.check_progress(&mut tracker, &conditions, &observations, earlier.as_ref(), &reason).await
                     {
                         Ok(progress) => self.show_waiting(&progress),
-                        Err(CheckFailure { message, hint }) => return Ok(CallEnd::Failed { why: message, hint }),
+                        Err(CheckFailure { message, hint }) => return Ok(CallEnd::failed(message, hint)),
                     }
                 }
                 Ok(saw) => {
@@ -97,7 +97,7 @@ impl CallExecutor<'_, '_, '_> {
             earlier = Some(observations);
         }
         // A step that only waits reports what its conditions saw.
-        let has_message = self.call.action.name == "wait" && !found.is_empty();
+        let has_message = self.call.effects().only_waits() && !found.is_empty();
         let output = if has_message { json!({ SUMMARY_KEY: found.join("; ") }) } else { self.output.take() };
         Ok(CallEnd::Done { output, already })
     }

@@ -22,8 +22,8 @@ use crate::host::service::ServiceState;
 use crate::host::settings::next_start::StartOutcome;
 use crate::op::{Observation, Observations, Query};
 use crate::step::checks::next_start::{self, NEXT_START};
+use crate::step::effects::ServiceEffect;
 use crate::step::explain::missing_data_dir;
-use crate::step::outside_cause::NO_MEMBER_LIST;
 use crate::step::{Invocation, Probe, ReleaseWhen, Risk};
 
 /// The time limit for a guard to become true, for example after a leader change or the start of a member.
@@ -171,7 +171,8 @@ impl<'d> CallExecutor<'d, '_, '_> {
             };
             // If the others have no quorum on their own, none of them may respond until this member serves.
             let is_silent = !observed.member_list_known && guard::mark_down(model, &[self.target_name()]).has_quorum();
-            let silence = || is_silent.then(|| NO_MEMBER_LIST.to_owned());
+            let silence =
+                || is_silent.then(|| "the member list was not checked, because no member responds".to_owned());
             let Some(reason) = guard::describe_removed_members(model, observed).or_else(silence) else {
                 return Ok(end);
             };
@@ -179,6 +180,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
                 return Ok(CallEnd::Failed {
                     why: format!("etcd on {} started, but {reason}", self.target_name()),
                     hint: Some("do not start another member until you know the cause: etcdops health".to_owned()),
+                    external: is_silent,
                 });
             }
             self.show_waiting(&reason);
@@ -200,7 +202,7 @@ impl<'d> CallExecutor<'d, '_, '_> {
             }
         };
         // This action sets `force-new-cluster` on purpose.
-        let own = self.call.action.name == "etcd.force_new_cluster";
+        let own = self.call.effects().service == Some(ServiceEffect::StartsAlone);
         let around = next_start::known_cluster(observations.peek(&Query::Cluster), &self.target_name());
         let fault = next_start::find_start_blocker(service, &around, own)?;
         let accepted = self.driver.plan.accepted.iter().any(|name| name == NEXT_START);
@@ -346,8 +348,8 @@ impl<'d> CallExecutor<'d, '_, '_> {
 }
 
 pub(super) fn to_guard_failure(refusal: CheckFailure) -> CallEnd {
-    CallEnd::Failed {
-        why: format!("a safety check failed before this step: {}", refusal.message),
-        hint: refusal.hint.or_else(|| Some("etcdops health".to_owned())),
-    }
+    CallEnd::failed(
+        format!("a safety check failed before this step: {}", refusal.message),
+        refusal.hint.or_else(|| Some("etcdops health".to_owned())),
+    )
 }

@@ -30,7 +30,7 @@ impl CallExecutor<'_, '_, '_> {
             return Flow::End(CallEnd::InDoubt { why: error.to_string() });
         }
         let left = self.action.describe_leftovers(&self.context(), error, observations);
-        Flow::End(CallEnd::Failed { why: error.to_string(), hint: left.or_else(|| error.next_step()) })
+        Flow::End(CallEnd::failed(error.to_string(), left.or_else(|| error.next_step())))
     }
 
     /// If the error is known to clear at a certain time, waits until then and retries quickly afterwards.

@@ -52,10 +52,10 @@ impl CallExecutor<'_, '_, '_> {
         let reason = format!("The cluster lost quorum when {host} stopped, so etcd was started there again. {outcome}");
         Ok(match thawed {
             Ok(()) => to_failure(reason),
-            Err(error) => CallEnd::Failed {
-                why: format!("{reason} Configuration management is still frozen: {error}"),
-                hint: Some(format!("to thaw it: etcdops start {}", quote(&host))),
-            },
+            Err(error) => CallEnd::failed(
+                format!("{reason} Configuration management is still frozen: {error}"),
+                Some(format!("to thaw it: etcdops start {}", quote(&host))),
+            ),
         })
     }
 
@@ -111,7 +111,7 @@ impl CallExecutor<'_, '_, '_> {
                 self.driver.observe(|observations| start.probe(&context, before.as_ref(), observations)).await;
             let mut reason = match probe {
                 Ok(_) => return Ok(None),
-                Err(NotDone::Conflict(reason) | NotDone::Refused { reason, .. }) => {
+                Err(NotDone::Conflict(reason) | NotDone::Interference(reason) | NotDone::Refused { reason, .. }) => {
                     return Ok(Some(to_failure(format!("{lost}: {reason}"))));
                 }
                 Err(NotDone::NotYet(reason) | NotDone::Unknown(reason)) => reason,
@@ -175,5 +175,5 @@ pub(in crate::engine::run) fn find_start_hazard(host: &str, observations: &Obser
 }
 
 fn to_failure(reason: String) -> CallEnd {
-    CallEnd::Failed { why: reason, hint: Some("find the cause: etcdops health".to_owned()) }
+    CallEnd::failed(reason, Some("find the cause: etcdops health".to_owned()))
 }

@@ -36,7 +36,7 @@ fn stop_is_rechecked_while_a_step_needs_it() {
     assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 0)), [""; 0]);
     assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 1)), ["service.stop"], "the copy comes next");
     assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 2)), [""; 0], "etcd is started next");
-    plan.steps[0].calls[0].action.with = json!({ "fence": true });
+    plan.steps[0].calls[0] = sample::call_with(Some("etcd-2"), "service.stop", json!({ "fence": true }), "fence");
     assert_eq!(steps_to_recheck(&plan, &state_after(&plan, 1)), [""; 0], "nothing starts it behind a fence");
 }
 

@@ -8,8 +8,8 @@ use crate::engine::plan::promises::{ContentDigest, Promise};
 use crate::engine::run::driver::Driver;
 use crate::observe::stores::StoreReader;
 use crate::op::CallError;
+use crate::op::Rejection;
 use crate::op::comparison::host_or_endpoint;
-use crate::op::etcd::COMPACTED;
 
 impl Driver<'_, '_> {
     /// Returns as much of the digest as could be read, and the error if it is incomplete.
@@ -46,7 +46,7 @@ impl Driver<'_, '_> {
         let (host, revision) = (host_or_endpoint(member), wanted.revision);
         let broken = |found: String| Issue::broken(Promise::Data, RETRY_GRACE, found).with_suspect(&host);
         let failed = |verb: &str, error: CallError| {
-            let timeout = if error.message.contains(COMPACTED) { NO_GRACE } else { RETRY_GRACE };
+            let timeout = if error.is(Rejection::Compacted) { NO_GRACE } else { RETRY_GRACE };
             let found = format!("Revision {revision} cannot be {verb} on {host} ({}).", error.message);
             Issue::unverified(Promise::Data, timeout, found)
         };

@@ -18,6 +18,8 @@ use crate::observe::streams::{Stream, StreamState};
 use crate::op::QueryResult;
 use crate::op::comparison::{Comparison, host_or_endpoint, is_started_voter};
 use crate::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
+use crate::step::Effects;
+use crate::step::effects::{ClusterEffect, DependentEffect};
 use crate::step::membership::{is_healthy_voter, same_urls};
 
 pub(super) const NOSPACE: &str = "NOSPACE";
@@ -125,10 +127,9 @@ impl<'p> ExpectedState<'p> {
         self.model.has_quorum() && may_serve || self.model.is_quorum_unreachable() && self.model.stopped.is_empty()
     }
 
-    /// Whether a later step has this action.
-    fn is_followed_by(&self, action: &str) -> bool {
-        let mut later = self.plan.steps[self.checkpoint.after + 1..].iter().flat_map(|step| &step.calls);
-        later.any(|call| call.action.name == action)
+    /// Whether a later step has such an effect.
+    fn is_followed_by(&self, test: fn(&Effects) -> bool) -> bool {
+        self.plan.steps[self.checkpoint.after + 1..].iter().any(|step| step.has_effect(test))
     }
 
     pub(super) fn to_unmet_promise(&self, issue: &Issue) -> UnmetPromise {
@@ -313,7 +314,7 @@ impl<'p> ExpectedState<'p> {
     }
 
     fn check_alarms(&self, evidence: &Evidence, alarms: Option<&[Alarm]>) -> Vec<Issue> {
-        if self.is_followed_by("etcd.alarm_disarm") {
+        if self.is_followed_by(Effects::disarms_alarm) {
             return Vec::new();
         }
         let Some(alarms) = alarms else {
@@ -361,10 +362,12 @@ impl<'p> ExpectedState<'p> {
 
     /// Whether the plan disarms this kind of alarm for all members.
     fn disarms(&self, kind: &str) -> bool {
-        let actions = self.plan.calls().map(|(_, call)| &call.action);
-        let mut disarms =
-            actions.filter(|action| action.name == "etcd.alarm_disarm" && action.with["member"].is_null());
-        disarms.any(|action| action.with["alarm"] == kind.to_lowercase())
+        self.plan.has_effect(|effects| match effects.cluster {
+            Some(ClusterEffect::DisarmsAlarm { alarm, of_all_members }) => {
+                of_all_members && alarm.eq_ignore_ascii_case(kind)
+            }
+            _ => false,
+        })
     }
 
     /// Whether this host's member was down before the run, so that its data is not part of the baseline.
@@ -378,7 +381,7 @@ impl<'p> ExpectedState<'p> {
     /// Whether the plan only stops members. That cannot change the data of the others, but can reveal a difference.
     fn only_stops(&self) -> bool {
         let changes = self.plan.steps.iter().filter(|step| self.plan.changes_member(step));
-        changes.flat_map(|step| &step.calls).all(|call| call.action.name == "service.stop")
+        changes.flat_map(|step| &step.calls).all(|call| call.effects().stops_etcd())
     }
 
     pub(super) fn check_hashes(&self, found: &Comparison) -> Option<Issue> {
@@ -442,7 +445,7 @@ impl<'p> ExpectedState<'p> {
 
     /// The hosts of the API servers that were ready before, and that the plan does not keep down.
     pub(super) fn api_servers(&self) -> Vec<&'p str> {
-        if self.is_followed_by("control_plane.start") {
+        if self.is_followed_by(|effects| effects.dependents == Some(DependentEffect::StartsControlPlane)) {
             return Vec::new();
         }
         let up: Vec<String> =

@@ -12,6 +12,7 @@ use crate::engine::run::guard;
 use crate::engine::run::lock::LockLost;
 use crate::op::{self, Call, CallTarget, EtcdOp, NoProgress, Tag};
 use crate::procedures::settings::steps::settings_apply;
+use crate::step::effects::{ServiceEffect, SettingsEffect};
 use crate::step::observation;
 
 const STOP_TIMEOUT: Span = Span::seconds(120);
@@ -38,14 +39,14 @@ impl Driver<'_, '_> {
             && expected.before.links_down.iter().all(|(from, to)| from == host || to == host);
         let blocks_writes = broken.iter().any(|issue| issue.blocks_writes);
         let context = self.plan.context(step, call);
-        let (call, text) = match call.action.name.as_str() {
+        let (call, text) = match (call.effects().service, &call.effects().settings) {
             // Stop the member only if it blocks writes. With any other fault, it is better left running.
-            "service.start" if others_serve && blocks_writes => {
-                let request = op::Stop { disable: call.action.with["enable"] == true, start_again: None };
+            (Some(ServiceEffect::Starts { enable, .. }), _) if others_serve && blocks_writes => {
+                let request = op::Stop { disable: enable, start_again: None };
                 let text = format!("Stopping etcd on {host} again, because it blocks all writes.");
                 (observation::slow_host_call(&context, request, STOP_TIMEOUT), text)
             }
-            "settings.apply" if others_serve || step.outage.is_some() => {
+            (_, Some(SettingsEffect::Applies)) if others_serve || step.outage.is_some() => {
                 let rollback = settings_apply::rollback(&context, "The new settings broke a promise of the plan");
                 (rollback, format!("Rolling back the settings of {host}."))
             }

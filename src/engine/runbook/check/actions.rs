@@ -7,18 +7,14 @@ use super::resolve::VisibleNames;
 use super::templates::Timing;
 use crate::base::suggest::closest_match;
 use crate::engine::registry::{
-    ACTIONS, CONDITIONS, action_kind, build_action, build_condition, condition_kind, convert_sizes, is_literal,
-    missing_host_parameter,
+    ACTIONS, CONDITIONS, action_kind, build_action, build_condition, condition_kind, convert_sizes,
+    exclusive_parameters, is_literal, missing_host_parameter,
 };
 use crate::engine::runbook::document::child_pointer;
 use crate::engine::runbook::shape::validate_value;
 use crate::engine::runbook::types::SingleKeyMap;
 use crate::step::Invocation;
 use crate::step::kind::ActionKind;
-
-/// Actions and conditions that require exactly one of two parameters.
-const EXCLUSIVE_PARAMETERS: [(&str, [&str; 2]); 2] =
-    [("host.run", ["argv", "script"]), ("command", ["argv", "script"])];
 
 /// Converts sizes to bytes, as the planner does.
 fn with_sizes(name: &str, with: &Value) -> Result<Invocation, String> {
@@ -94,7 +90,7 @@ impl<'a> Checker<'a> {
     }
 
     fn check_exclusive_parameters(&mut self, name: &str, with: &Value, pointer: &str) {
-        let Some((_, [one, other])) = EXCLUSIVE_PARAMETERS.iter().find(|(known, _)| *known == name) else {
+        let Some([one, other]) = exclusive_parameters(name) else {
             return;
         };
         let text = match (with.get(one), with.get(other)) {

@@ -57,7 +57,7 @@ pub(super) static CLUSTER: &[Field] = &[
     field("named_peers", TEXTS, "`NAME=PEER_URL` for each member, as in `initial-cluster`."),
     field("revision", Type::Number, "The highest revision that is reported now or was seen earlier, or 0."),
     field("db_size", Type::Number, "The size in bytes of the largest database among responding members."),
-    field("alarms", TEXTS, "The active alarms: `NOSPACE`, `CORRUPT`."),
+    field("alarms", TEXTS, "The active alarms: `NOSPACE`, `CORRUPT`. On etcd 3.3 it is empty, and the plan warns."),
 ];
 
 pub(super) static INVENTORY: &[Field] = &[

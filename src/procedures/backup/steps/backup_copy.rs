@@ -8,7 +8,10 @@ use crate::host::service::cold_copy::copies_v2_data;
 use crate::op::{self, Call, Observations};
 use crate::procedures::backup::naming::name;
 use crate::step::actions::service_stop::explain_if_not_stopped;
-use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation};
+use crate::step::effects::BackupEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
+};
 
 /// Archives the data directory and WAL of a stopped member on its host. Download the archive with `backup.fetch`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -44,6 +47,14 @@ impl BackupCopy {
 }
 
 impl Action for BackupCopy {
+    fn effects(&self) -> Effects {
+        BackupEffect::CopiesDataDir.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("copy the data directory")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         format!("copy the data directory, with its WAL, to {}", self.archive(context))
     }

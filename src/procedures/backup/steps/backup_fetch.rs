@@ -6,12 +6,12 @@ use serde_json::Value;
 
 use super::backup_take::output;
 use crate::etcd_files::{Agreement, BackupSource, Form};
-use crate::findings::Change;
 use crate::op::backup_store::Fetch;
 use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Observations};
 use crate::procedures::backup::naming::name;
 use crate::step::actions::service_stop::explain_if_not_stopped;
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, not_yet};
+use crate::step::effects::BackupEffect;
+use crate::step::{Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, not_yet};
 
 /// Downloads an offline backup into the backup store, and verifies its digest and database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -33,8 +33,7 @@ pub struct BackupFetch {
     pub purpose: Option<String>,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::on_hosts::<BackupFetch>("backup.fetch").with_change(Change::Backup).with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::on_hosts::<BackupFetch>("backup.fetch").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
@@ -44,6 +43,14 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for BackupFetch {
+    fn effects(&self) -> Effects {
+        BackupEffect::Fetches.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("download the copy to the backup store")
+    }
+
     fn ignores_cluster_state(&self) -> bool {
         true
     }

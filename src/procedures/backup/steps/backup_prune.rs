@@ -9,7 +9,10 @@ use crate::etcd_files::BackupList;
 use crate::etcd_files::backup_list::Upcoming;
 use crate::op::{BackupStoreOp, Call, CallTarget, Observations};
 use crate::procedures::backup::retention;
-use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SUMMARY_KEY, StepContext, not_yet};
+use crate::step::effects::{BackupEffect, Pruning};
+use crate::step::{
+    Action, ActionKind, Brief, Effects, NamedDeletions, Output, Probe, SUMMARY_KEY, StepContext, not_yet,
+};
 
 /// Deletes expired snapshots. It keeps the newest verified backup, the one that a recovery would select, and those in use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,12 +23,25 @@ pub struct BackupPrune {
     pub only: Option<Vec<String>>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<BackupPrune>("backup.prune").backup_store_only().with_outputs(&[
+pub const KIND: ActionKind = ActionKind::new::<BackupPrune>("backup.prune").shows_output().with_outputs(&[
     Output::number("kept", "How many backups are left."),
     Output::list("deleted", "The names of the deleted backups."),
 ]);
 
 impl Action for BackupPrune {
+    fn effects(&self) -> Effects {
+        let pruning = match self.only.as_deref() {
+            None => Pruning::ChosenDuringRun,
+            Some([]) => Pruning::Nothing,
+            Some(_) => Pruning::Named,
+        };
+        BackupEffect::Prunes(pruning).into()
+    }
+
+    fn brief(&self) -> Brief {
+        if self.effects().deletes_backups() { Brief::Description } else { Brief::text("remove old backups") }
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let rules = rules(&context.cluster.backups.keep);
         match self.only.as_deref() {
@@ -41,6 +57,7 @@ impl Action for BackupPrune {
         upcoming: &Upcoming,
         observations: &Observations,
     ) -> Option<NamedDeletions> {
+        // If the store is unreadable, the plan names no backup, so the run deletes none.
         let existing = observations.backup_list().map_or(&[][..], |backup_list| &backup_list.backups);
         let mut names =
             retention::leaving(&upcoming.added_to(existing, &[]), &context.cluster.backups.keep, upcoming.taken);

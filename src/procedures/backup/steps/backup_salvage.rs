@@ -9,7 +9,8 @@ use crate::host::service::ServiceState;
 use crate::op::backup_store::{DamagedData, Salvage};
 use crate::op::{self, BackupStoreOp, Call, CallError, CallTarget, Observations};
 use crate::procedures::backup::naming::name;
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet};
+use crate::step::effects::BackupEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, conflict, not_yet};
 
 /// Builds a backup from the readable parts of corrupt data directories, and reports what is missing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -54,6 +55,14 @@ fn services<'s>(
 }
 
 impl Action for BackupSalvage {
+    fn effects(&self) -> Effects {
+        BackupEffect::Salvages { from: self.from.clone() }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("salvage the readable data")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         if self.replay {
             return format!("copy the data of {} and build a backup by replaying the WAL", self.from.join(", "));

@@ -9,7 +9,10 @@ use crate::etcd_files::off_site::{Deletions, OffSiteCopies, Sent};
 use crate::etcd_files::{BackupList, StoredBackup};
 use crate::op::{BackupStoreOp, Call, CallTarget, Observations, Query};
 use crate::procedures::backup::off_site_retention::due;
-use crate::step::{Action, ActionKind, NamedDeletions, Output, Probe, SUMMARY_KEY, StepContext, not_yet};
+use crate::step::effects::{BackupEffect, Pruning};
+use crate::step::{
+    Action, ActionKind, Brief, Effects, NamedDeletions, Output, Probe, SUMMARY_KEY, StepContext, not_yet,
+};
 
 /// Uploads encrypted backups to the inventory's off-site storage, and deletes expired copies there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,12 +23,25 @@ pub struct BackupSend {
     pub only: Option<Deletions>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<BackupSend>("backup.send").backup_store_only().with_outputs(&[
+pub const KIND: ActionKind = ActionKind::new::<BackupSend>("backup.send").shows_output().with_outputs(&[
     Output::number("copies", "The total number of off-site copies."),
     Output::object("deleted", "The names of the deleted copies, by destination."),
 ]);
 
 impl Action for BackupSend {
+    fn effects(&self) -> Effects {
+        let pruning = match &self.only {
+            None => Pruning::ChosenDuringRun,
+            Some(places) if places.is_empty() => Pruning::Nothing,
+            Some(_) => Pruning::Named,
+        };
+        BackupEffect::Prunes(pruning).into()
+    }
+
+    fn brief(&self) -> Brief {
+        if self.effects().deletes_backups() { Brief::Description } else { Brief::text("copy backups off-site") }
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let copy = format!("copy new backups, encrypted, to {}", places(context).collect::<Vec<_>>().join(" and "));
         let Some(only) = &self.only else {

@@ -9,15 +9,18 @@ use crate::base::size::format_bytes;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::cluster::version::Version;
 use crate::etcd_files::{Agreement, Manifest, StoredBackup};
-use crate::findings::Change;
 use crate::findings::login::login_hint;
 use crate::op::backup_store::TakeSnapshot;
 use crate::op::v2::{V2Api, V2Content, V2Sources, WARNING_TIMEOUT};
 use crate::op::{BackupStoreOp, Call, CallError, CallTarget, Fault, Observation, Observations, Query};
 use crate::procedures::backup::naming::name;
+use crate::step::effects::BackupEffect;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
-use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation, unknown};
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Invocation, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation,
+    unknown,
+};
 
 /// Takes and verifies a snapshot from a healthy member. If the members' data is in doubt, it uses a member with the
 /// majority's hash. Without a majority, or after a data loss, the backup is marked as suspect.
@@ -35,8 +38,7 @@ pub struct BackupTake {
     pub member: Option<String>,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::new::<BackupTake>("backup.take").with_change(Change::Backup).backup_store_only().with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<BackupTake>("backup.take").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
@@ -87,6 +89,7 @@ pub(super) fn alarm_note(manifest: &Manifest) -> String {
 
 /// The warning if the cluster has v2 data. A backup needs no SSH, so the disk is read only if the v2 API is enabled.
 fn v2_warning(observed: &Observed, observations: &Observations) -> Option<String> {
+    // Only a warning depends on these queries, and their failure must not cost a backup.
     let mut old = candidates(observed).into_iter().filter(|state| state.version.is_none_or(Version::has_v2_api));
     let member = old.find(|state| observations.v2_api(&state.endpoint).is_ok_and(V2Api::is_enabled))?;
     let sources = V2Sources {
@@ -110,7 +113,22 @@ impl BackupTake {
     }
 }
 
+/// Returns this action with the mark for a backup whose data is in doubt.
+pub fn mark_suspect(take: &Invocation) -> Invocation {
+    let mut marked = take.clone();
+    marked.with["suspect"] = true.into();
+    marked
+}
+
 impl Action for BackupTake {
+    fn effects(&self) -> Effects {
+        BackupEffect::TakesSnapshot.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("take a backup")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("save a snapshot of {} in the backup store", self.member.as_deref().unwrap_or("a healthy member"))
     }

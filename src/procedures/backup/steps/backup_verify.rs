@@ -7,7 +7,10 @@ use super::backup_take::{alarm_note, output};
 use crate::base::duration::Span;
 use crate::etcd_files::BootVerification;
 use crate::op::{BackupStoreOp, Call, CallTarget, Observations};
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet};
+use crate::step::effects::BackupEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet,
+};
 
 /// Verifies every page of a stored backup and records the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,7 +23,7 @@ pub struct BackupVerify {
     pub boot: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<BackupVerify>("backup.verify").backup_store_only().with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<BackupVerify>("backup.verify").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("name", "The backup's name in the backup store."),
@@ -30,6 +33,14 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for BackupVerify {
+    fn effects(&self) -> Effects {
+        BackupEffect::Verifies(self.backup.known().cloned()).into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Minor("verify the backup")
+    }
+
     fn ignores_cluster_state(&self) -> bool {
         true
     }

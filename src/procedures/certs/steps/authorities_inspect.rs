@@ -9,7 +9,7 @@ use crate::base::humanize::and_list;
 use crate::cluster::certificate::{Certificate, chains_to, decode_pem, encode_pem};
 use crate::op::host::{CaKey, CertificateState};
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, unknown};
 
 /// Lists the CAs that etcd trusts on a host, and computes the file changes that add or drop a CA. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -145,6 +145,7 @@ fn stale_key(context: &StepContext<'_>, observations: &Observations, changes: &[
         return None;
     }
     let host = context.host_name();
+    // Only advice depends on these queries.
     let files = &observations.query_host(host, op::Certificates).ok()?.files;
     let mut dropped: Vec<_> =
         files.iter().filter(|file| is_trusted(file)).flat_map(|file| decode_pem(&file.pem)).collect();
@@ -160,6 +161,10 @@ fn subjects<'c>(certificates: impl Iterator<Item = &'c CertificateDer<'static>>)
 }
 
 impl Action for AuthoritiesInspect {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

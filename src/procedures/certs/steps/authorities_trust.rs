@@ -8,7 +8,8 @@ use crate::base::hash::sha256_hex;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::FileState;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};
+use crate::step::effects::SettingsEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};
 
 /// Writes etcd's trusted CA files. They take effect at the next start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -43,6 +44,14 @@ impl AuthoritiesTrust {
 }
 
 impl Action for AuthoritiesTrust {
+    fn effects(&self) -> Effects {
+        SettingsEffect::WritesTlsFiles.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("change the trusted CAs")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let each = self.files.iter().map(|bundle| {
             let names: Vec<String> =

@@ -12,7 +12,7 @@ use crate::host::service::ServiceState;
 use crate::op::host::{CaKey, CaState, CertificateState, CertificatesState, Renewed};
 use crate::op::{self, Observations};
 use crate::procedures::certs::expiry::Expiry;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext};
 
 /// Finds the certificates on a host that are due for renewal, and their CA key. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -166,6 +166,10 @@ fn names(context: &StepContext<'_>, service: &ServiceState, setting: &str) -> Ve
 }
 
 impl Action for CertificatesInspect {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }
@@ -187,6 +191,7 @@ impl Action for CertificatesInspect {
         let mut made = made.filter(|file| self.is_due(file, found.now));
         // When etcd starts, it creates the certificates that are missing in this directory.
         let made = made.find_map(|file| Some(file.path.strip_suffix("/cert.pem")?.rsplit_once('/')?.0));
+        // Here the CA only adds details to the plan. The step that signs fails without it.
         let ca = self.issuing_ca(context, observations).ok().flatten().filter(|_| !due.is_empty());
         let key = ca.map(|ca| &ca.key);
         let short = ca.and_then(|ca| self.cut_short(ca, found.now));

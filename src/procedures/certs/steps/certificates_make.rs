@@ -8,7 +8,10 @@ use crate::base::duration::Span;
 use crate::cluster::certificate::{Certificate, decode_pem, is_issued_by};
 use crate::cluster::inventory::address::parse_url;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation};
+use crate::step::effects::SettingsEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
+};
 
 /// Creates a private key and a certificate for etcd. It does not change etcd's settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -61,6 +64,14 @@ impl CertificatesMake {
 }
 
 impl Action for CertificatesMake {
+    fn effects(&self) -> Effects {
+        SettingsEffect::WritesTlsFiles.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("issue certificates")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let names = self.names(context).join(", ");
         format!("generate a private key and {}, signed with {}, for {names}", self.cert_file(), self.ca_key)

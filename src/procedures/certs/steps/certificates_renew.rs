@@ -8,7 +8,10 @@ use crate::base::duration::Span;
 use crate::cluster::certificate::Certificate;
 use crate::op::host::{CaKey, Issuer, Renewed, certificate_mismatch};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation};
+use crate::step::effects::SettingsEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
+};
 
 /// Renews etcd's certificates with a CA key or a command, without a restart. If new connections fail, the old
 /// certificates are restored.
@@ -44,6 +47,14 @@ impl CertificatesRenew {
 }
 
 impl Action for CertificatesRenew {
+    fn effects(&self) -> Effects {
+        SettingsEffect::RenewsCertificates.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("renew certificates")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         match (&self.command, &self.ca_key) {
             (Some(command), _) => format!("renew {} by running: {command}", self.paths()),

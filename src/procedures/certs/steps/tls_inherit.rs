@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::op::Observations;
 use crate::procedures::certs::inherit::{TlsSetup, plan_tls_setup};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Computes the TLS settings and files for a host that has `https://` URLs but no TLS settings. The condition
 /// `tls_available` reports why that is impossible. Read-only.
@@ -29,6 +29,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for TlsInherit {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

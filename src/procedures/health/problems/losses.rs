@@ -145,13 +145,18 @@ fn members_lost(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown
             accept().line(Hint::when("To undo the removal", add)),
         );
     }
+    let first = match cluster.statefulset {
+        // Some charts remove a member when its pod is deleted.
+        Some(_) => "Check whether the StatefulSet was scaled down, or has force-new-cluster in its pod template.",
+        None => "Remove force-new-cluster from the configuration of the remaining member.",
+    };
     critical(
         Code::MembersLost,
         format!(
             "{removed} removed from the cluster after {}, and not by a known etcdops run. The remaining member may have been started with force-new-cluster.",
             record.at
         ),
-        Hint::text("Remove force-new-cluster from the configuration of the remaining member.").line(add).line(accept()),
+        Hint::text(first).line(add).line(accept()),
     )
 }
 

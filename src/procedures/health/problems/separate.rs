@@ -43,7 +43,11 @@ pub(super) fn all(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> 
         evidence.separate_clusters.iter().filter(|separate| separate.has_same_ids).collect();
     let others = evidence.separate_clusters.iter().filter(|separate| !separate.has_same_ids);
     let twins = (!twins.is_empty()).then(|| split(evidence, cluster, &twins));
-    fork(&evidence.observed.forks()).into_iter().chain(twins).chain(others.map(alone)).collect()
+    fork(&evidence.observed.forks())
+        .into_iter()
+        .chain(twins)
+        .chain(others.map(|separate| alone(separate, cluster)))
+        .collect()
 }
 
 /// Several leaders under one cluster ID. Only the operator, or the record of a recovery, can say which side is right.
@@ -80,7 +84,7 @@ fn holds(keys: Option<u64>, revision: u64) -> String {
     format!("{keys}revision {revision}")
 }
 
-fn alone(separate: &SeparateCluster) -> Problem {
+fn alone(separate: &SeparateCluster, cluster: &ClusterConfig) -> Problem {
     let place = place(separate);
     let holds = holds(separate.keys, separate.revision);
     if let Some(members) = separate.member_count.filter(|members| *members > 1) {
@@ -107,9 +111,11 @@ fn alone(separate: &SeparateCluster) -> Problem {
                 .line("The old data directory is kept on the host, with all writes since the split."),
         );
     }
-    let text = format!(
-        "{place} runs a separate cluster ({holds}). The etcd package may have started it before it was configured."
-    );
+    let cause = match cluster.statefulset {
+        Some(_) => "The pod may have started on an empty volume, without joining.",
+        None => "The etcd package may have started it before it was configured.",
+    };
+    let text = format!("{place} runs a separate cluster ({holds}). {cause}");
     let hint = Hint::from(etcdops("stop").arg(host)).line(etcdops("add-member").arg(host));
     if is_harmless(separate) {
         warning(Code::UnconfiguredEtcd, text, hint)

@@ -14,9 +14,8 @@ use super::tally::Tally;
 use super::{KeyRestorer, MAX_TXN_OPS, MemberClient, objects, refused, revert, undo};
 use crate::etcd_files::StoredBackup;
 use crate::etcd_files::keys::{DatabasePart, Keys, Mark};
-use crate::op::etcd::COMPACTED;
 use crate::op::keys::{CompareKeys, KeyState, KeysCompared};
-use crate::op::{BackupStoreResponse, CallError};
+use crate::op::{BackupStoreResponse, CallError, Rejection};
 use crate::procedures::keys::argument::{Resolved, resolve};
 use crate::procedures::keys::history::{HistoryQuery, find_row};
 use crate::procedures::keys::lookup::Among;
@@ -46,7 +45,7 @@ impl KeyRestorer<'_> {
         let mut tries = 1;
         loop {
             match Box::pin(self.make_list((&kept, &stored), compare, member)).await {
-                Err(error) if error.message.contains(COMPACTED) && tries < TRIES => tries += 1,
+                Err(error) if error.is(Rejection::Compacted) && tries < TRIES => tries += 1,
                 Err(error) => {
                     self.delete_list(&compare.run);
                     return Err(error);

@@ -29,7 +29,7 @@ use crate::base::ownership::{self, Kind};
 use crate::base::{clock, directory};
 use crate::etcd_files::StoredBackup;
 use crate::op::keys::{KeyContent, KeyState, KeysRestored};
-use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, EtcdResponse, Fault, ProgressSink};
+use crate::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, EtcdResponse, Fault, ProgressSink, Rejection};
 use crate::procedures::backup::store::{BackupStore, KEY_LIST_PREFIX, KEY_RECORD_AGE, refused};
 use crate::transport::etcd::Etcd;
 
@@ -169,5 +169,5 @@ impl MemberClient<'_> {
 
 /// Whether etcd rejected a request because the request or its response was too large.
 fn is_too_large(error: &CallError) -> bool {
-    ["too large", "larger than max", "too many operations"].iter().any(|text| error.message.contains(text))
+    error.is(Rejection::RequestTooLarge)
 }

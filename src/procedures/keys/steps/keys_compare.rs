@@ -8,7 +8,8 @@ use crate::etcd_files::keys::Selection;
 use crate::op::keys::{CompareKeys, KeysCompared};
 use crate::op::{BackupStoreOp, Observations, Query};
 use crate::procedures::keys::command::{RevertFlags, revert};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, majority, unknown};
+use crate::step::effects::BackupEffect;
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, majority, unknown};
 
 /// Compares the keys of a backup with the live cluster. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -101,6 +102,10 @@ impl KeysCompare {
 }
 
 impl Action for KeysCompare {
+    fn effects(&self) -> Effects {
+        BackupEffect::RefersTo(self.backup.clone()).into()
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -6,7 +6,10 @@ use serde_json::{Value, json};
 use crate::base::humanize::format_count;
 use crate::op::keys::{KeysRestored, RestoreKeys};
 use crate::op::{BackupStoreOp, BackupStoreResponse, Call, CallError, CallTarget, EtcdOp, Observations, Reply};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, not_yet, unknown};
+use crate::step::effects::{BackupEffect, DataEffect};
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, not_yet, unknown,
+};
 
 /// Applies the differences that `keys.compare` found. A transaction commits only if its keys have not changed since.
 /// The previous values are saved first, for `restore-keys --undo`. Kubernetes objects are verified after 10 seconds.
@@ -34,7 +37,7 @@ pub struct KeysRestore {
     pub bytes: u64,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<KeysRestore>("keys.restore").with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<KeysRestore>("keys.restore").shows_output().with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::number("written", "How many keys were written."),
@@ -47,6 +50,18 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for KeysRestore {
+    fn effects(&self) -> Effects {
+        Effects {
+            data: Some(DataEffect::RestoresKeys { deletes: self.removed > 0 }),
+            backups: Some(BackupEffect::Decrypts(Some(self.backup.clone()))),
+            ..Effects::NONE
+        }
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Description
+    }
+
     fn risk(&self) -> Risk {
         if self.changed + self.removed > 0 { Risk::Destroy } else { Risk::Change }
     }

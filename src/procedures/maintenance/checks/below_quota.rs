@@ -39,6 +39,7 @@ pub(super) struct Quotas<'a>(BTreeMap<&'a str, u64>);
 
 impl<'a> Quotas<'a> {
     pub(super) fn ask(context: &StepContext<'a>, observations: &Observations) -> Self {
+        // SSH is optional here. The callers handle a quota that stays unknown.
         let set = context.cluster.hosts.iter().filter_map(|host| {
             let service = observations.service(&host.name).ok().filter(|service| service.exists)?;
             Some((host.name.as_str(), quota::in_force(service.setting(quota::SETTING))))
@@ -68,6 +69,10 @@ impl Condition for BelowQuota {
         }
         let (observed, quotas) = (observations.cluster(), Quotas::ask(context, observations));
         let observed = observed?;
+        if !observed.member_list_known {
+            return Err(Unmet::Unknown("no member returned the member list".to_owned()));
+        }
+
         let mut alarms = observed.members.iter().flat_map(|member| member.alarms.iter().flatten());
         let is_full = alarms.any(|alarm| alarm == "NOSPACE");
         let mut fullest = (0, 0, DEFAULT, "");

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::cluster::member::Id;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::op::{Call, CallTarget, EtcdOp, EtcdResponse, Observations, Reply};
-use crate::step::{Action, ActionKind, Probe, Risk, StepContext, membership, not_yet, observation};
+use crate::step::effects::ClusterEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Probe, Risk, StepContext, membership, not_yet, observation};
 
 /// Disarms an alarm on each member that raised it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -64,6 +65,14 @@ impl AlarmDisarm {
 }
 
 impl Action for AlarmDisarm {
+    fn effects(&self) -> Effects {
+        ClusterEffect::DisarmsAlarm { alarm: self.alarm.name(), of_all_members: self.member.is_none() }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("disarm the alarm")
+    }
+
     fn risk(&self) -> Risk {
         match self.alarm {
             AlarmName::Nospace => Risk::Change,

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::etcd_defragment::{largest, rewrite_timeout};
 use crate::cluster::observed::{MemberState, Observed};
-use crate::findings::Change;
 use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Observations, Reply};
-use crate::step::{Action, ActionKind, Probe, StepContext, membership, not_yet, observation};
+use crate::step::effects::ClusterEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Probe, StepContext, membership, not_yet, observation};
 
 /// Compacts the key history up to the current revision, and waits until its pages are free.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,9 +20,17 @@ pub struct EtcdCompact {
     pub keep: u64,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<EtcdCompact>("etcd.compact").with_change(Change::Compact);
+pub const KIND: ActionKind = ActionKind::new::<EtcdCompact>("etcd.compact");
 
 impl Action for EtcdCompact {
+    fn effects(&self) -> Effects {
+        ClusterEffect::Compacts.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("compact the key history")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         match &self.member {
             Some(member) => format!("compact the key history, and wait until {member} has freed its space"),

@@ -10,10 +10,12 @@ use crate::base::duration::Span;
 use crate::base::quote::join;
 use crate::base::size::format_bytes;
 use crate::cluster::observed::{MemberState, Observed};
-use crate::findings::Change;
 use crate::host::service::ServiceState;
 use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Observations, Reply};
-use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, membership, not_yet, observation};
+use crate::step::effects::ClusterEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Output, Probe, SUMMARY_KEY, StepContext, membership, not_yet, observation,
+};
 
 /// Defragments a member's database. The member serves no requests meanwhile.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -32,11 +34,18 @@ pub struct EtcdDefragment {
     pub min_gain: u64,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<EtcdDefragment>("etcd.defragment")
-    .with_change(Change::Defragment)
-    .with_outputs(&[Output::SUMMARY]);
+pub const KIND: ActionKind =
+    ActionKind::new::<EtcdDefragment>("etcd.defragment").shows_output().with_outputs(&[Output::SUMMARY]);
 
 impl Action for EtcdDefragment {
+    fn effects(&self) -> Effects {
+        ClusterEffect::Defragments { member: self.member.clone(), has_host: self.host.is_some() }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("defragment")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("defragment the database of {}, which blocks its clients meanwhile", self.member)
     }

@@ -13,8 +13,9 @@ use crate::op::host::LogState;
 use crate::op::http::HttpRequest;
 use crate::op::{self, Call, CallTarget, Observations, RequestKind};
 use crate::step::actions::service_override::arm_revert_timer;
+use crate::step::effects::SettingsEffect;
 use crate::step::log_level::{Level, current, parse_level_change, read_level_changes};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// The name of the host's timer, and of the override that newer versions need.
 pub(crate) const REVERT_TIMER: &str = "debug-log";
@@ -83,6 +84,14 @@ fn level_set_since(service: &ServiceState, before: Option<&Value>, log: &LogStat
 }
 
 impl Action for EtcdLogLevel {
+    fn effects(&self) -> Effects {
+        SettingsEffect::SetsLogLevel.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("set the log level")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let lasts = self.lasts.map(|span| format!(", which the host reverts after {span}"));
         format!("set the log level to {}{}", self.level, lasts.unwrap_or_default())

@@ -6,8 +6,9 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::cluster::model::Model;
 use crate::op::host::{BOOT_ID, DetachedState, Tag};
-use crate::op::{self, Call, CallError, Observations, QueryResult};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, observation};
+use crate::op::{self, Call, CallError, Observations, QueryResult, Rejection};
+use crate::step::effects::ServiceEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, not_yet, observation};
 
 /// Reboots the host and waits for a new boot ID. The step fails if the host is not back by `within`, and can then be
 /// resumed.
@@ -20,7 +21,6 @@ pub struct HostReboot {
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<HostReboot>("host.reboot")
-    .starts_member()
     .with_outputs(&[Output::text("boot", "The kernel's new boot ID.")]);
 
 /// Servers with much memory and many disks take minutes before the kernel even starts.
@@ -49,6 +49,14 @@ fn is_accepted(request: &DetachedState) -> bool {
 }
 
 impl Action for HostReboot {
+    fn effects(&self) -> Effects {
+        ServiceEffect::Reboots { starts_etcd: self.starts_etcd }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("reboot")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         "reboot the host, and wait until it is back".to_owned()
     }
@@ -100,10 +108,6 @@ impl Action for HostReboot {
         vec![observation::host_call(context, op::Reboot { boot_id })]
     }
 
-    fn takes_member_down(&self) -> bool {
-        true
-    }
-
     /// The operation names the boot that it ends, so that a repeated one never reboots the host again.
     fn is_repeatable(&self) -> bool {
         true
@@ -111,7 +115,7 @@ impl Action for HostReboot {
 
     /// A host that was already shutting down refuses connections, and its systemd refuses to start units.
     fn is_temporary(&self, error: &CallError) -> bool {
-        error.is_connection_fault() || error.message.contains("is destructive")
+        error.is_connection_fault() || error.is(Rejection::ShutdownInProgress)
     }
 
     fn default_timeout(&self) -> Span {

@@ -8,9 +8,10 @@ use crate::cluster::member::Id;
 use crate::cluster::model::Model;
 use crate::cluster::observed::{MemberHealth, MemberState, Observed, Role};
 use crate::op::{Call, CallTarget, EtcdOp, Observations};
+use crate::step::effects::ClusterEffect;
 use crate::step::majority::Majority;
 use crate::step::membership::is_healthy_voter;
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// Transfers leadership away from a member if it is the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -31,6 +32,14 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for LeaderMove {
+    fn effects(&self) -> Effects {
+        ClusterEffect::MovesLeader { away_from: self.away_from.clone() }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        if self.to.is_some() { Brief::Description } else { Brief::text("hand over leadership") }
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         match &self.to {
             Some(to) => format!("move leadership to {to}"),

@@ -248,6 +248,7 @@ impl Condition for Peers {
         let competes = |service: &ServiceState| {
             self.dialled && service.is_in_restart_loop() || self.unprepared && service.is_active()
         };
+        // If the service is unknown, the port is tested as usual, and that test reports its own error.
         let loops = (self.dialled || self.unprepared) && observations.service(&self.and).is_ok_and(competes);
         let verification = if loops { PeerVerification::Intermittent } else { PeerVerification::None };
         let no_listener = PeerState { verification, ..PeerState::default() };

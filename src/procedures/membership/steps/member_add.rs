@@ -9,11 +9,11 @@ use crate::base::duration::Span;
 use crate::cluster::member::{Id, Member};
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
-use crate::findings::Change;
-use crate::op::{Call, CallError, EtcdOp, Observations};
+use crate::op::{Call, CallError, EtcdOp, Observations, Rejection};
+use crate::step::effects::ClusterEffect;
 use crate::step::majority::{DataRisk, Majority};
 use crate::step::membership::{self, format_initial_cluster, initial_cluster_entries};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, conflict, not_yet, observation};
+use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, conflict, not_yet, observation};
 
 /// Adds a learner or a voter. If `learner` is set and a learner with these peer URLs exists, the step is already
 /// done.
@@ -33,7 +33,7 @@ pub struct MemberAdd {
     pub name: Option<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<MemberAdd>("member.add").with_change(Change::Join).with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<MemberAdd>("member.add").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] = &[
     Output::text("id", "The new member's ID in hex."),
@@ -86,6 +86,14 @@ fn initial_cluster(context: &StepContext<'_>, own: Id, name: &str, observed: &Ob
 }
 
 impl Action for MemberAdd {
+    fn effects(&self) -> Effects {
+        ClusterEffect::AddsMember { peer_url: self.peer_url.clone() }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("add as a member")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let kind = if self.learner { "learner" } else { "voter" };
         format!("add {} ({}) to the cluster as a {kind}", self.name(context), self.peer_url)
@@ -203,8 +211,7 @@ impl Action for MemberAdd {
 
     fn is_temporary(&self, error: &CallError) -> bool {
         // Within a second of a removal, the same URL gives the same ID, which etcd does not accept again.
-        let after_removal = ["member ID already exist", "member not found", "Peer URLs already exists"];
-        membership::is_temporary(error) || after_removal.iter().any(|text| error.message.contains(text))
+        membership::is_temporary(error) || error.is(Rejection::MemberExists) || error.is(Rejection::MemberNotFound)
     }
 
     fn retry_delay_after_start(&self, error: &CallError) -> Option<Span> {

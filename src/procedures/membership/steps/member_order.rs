@@ -9,7 +9,7 @@ use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::op::Observations;
 use crate::step::majority::Majority;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, membership, observation};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, membership, observation};
 
 /// Simulates a replacement in both orders and decides whether to add or remove first. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -157,6 +157,10 @@ impl MemberOrder {
 }
 
 impl Action for MemberOrder {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -7,11 +7,12 @@ use crate::base::duration::Span;
 use crate::cluster::model::{Model, ModelMember};
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
-use crate::findings::Change;
-use crate::op::{Call, CallError, EtcdOp, Observations};
+use crate::op::{Call, CallError, EtcdOp, Observations, Rejection};
+use crate::step::effects::ClusterEffect;
 use crate::step::majority::{DataRisk, Majority};
 use crate::step::{
-    Action, ActionKind, Deferred, Output, Probe, StepContext, conflict, membership, not_yet, observation,
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, conflict, membership, not_yet,
+    observation,
 };
 
 /// Promotes a learner to voter once it has caught up.
@@ -22,9 +23,8 @@ pub struct MemberPromote {
     pub id: Deferred<String>,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<MemberPromote>("member.promote")
-    .with_change(Change::Promote)
-    .with_outputs(&[Output::text("id", "The member's ID in hex.")]);
+pub const KIND: ActionKind =
+    ActionKind::new::<MemberPromote>("member.promote").with_outputs(&[Output::text("id", "The member's ID in hex.")]);
 
 impl MemberPromote {
     /// The learner in the model: the one named, or else the one on the step's host.
@@ -42,6 +42,14 @@ impl MemberPromote {
 }
 
 impl Action for MemberPromote {
+    fn effects(&self) -> Effects {
+        ClusterEffect::PromotesMember.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("promote to voter")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("promote {} to voter", self.id.describe_as("learner"))
     }
@@ -106,9 +114,9 @@ impl Action for MemberPromote {
 
     fn is_temporary(&self, error: &CallError) -> bool {
         membership::is_temporary(error)
-            || error.message.contains("in sync with leader")
+            || error.is(Rejection::LearnerNotReady)
             // Another client has promoted it, or the response to our own call was lost: the probe will find a voter.
-            || error.message.contains("can only promote a learner member")
+            || error.is(Rejection::NotLearner)
     }
 
     fn default_timeout(&self) -> Span {

@@ -9,10 +9,12 @@ use crate::cluster::member_lookup::Ambiguous;
 use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
-use crate::findings::Change;
-use crate::op::{Call, CallError, EtcdOp, Observations};
+use crate::op::{Call, CallError, EtcdOp, Observations, Rejection};
+use crate::step::effects::ClusterEffect;
 use crate::step::majority::{DataRisk, Majority};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, membership, not_yet, observation};
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Output, Probe, Risk, StepContext, membership, not_yet, observation,
+};
 
 /// Removes a member permanently. If it is already removed, the step is done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -22,8 +24,7 @@ pub struct MemberRemove {
     pub member: String,
 }
 
-pub const KIND: ActionKind =
-    ActionKind::new::<MemberRemove>("member.remove").with_change(Change::Remove).with_outputs(OUTPUT);
+pub const KIND: ActionKind = ActionKind::new::<MemberRemove>("member.remove").with_outputs(OUTPUT);
 
 const OUTPUT: &[Output] =
     &[Output::text("id", "The removed member's ID in hex."), Output::number("members", "How many members are left.")];
@@ -41,6 +42,14 @@ impl MemberRemove {
 }
 
 impl Action for MemberRemove {
+    fn effects(&self) -> Effects {
+        ClusterEffect::RemovesMember { member: self.member.clone() }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Description
+    }
+
     fn risk(&self) -> Risk {
         Risk::Destroy
     }
@@ -125,7 +134,7 @@ impl Action for MemberRemove {
     }
 
     fn is_temporary(&self, error: &CallError) -> bool {
-        membership::is_temporary(error) || error.message.contains("member not found")
+        membership::is_temporary(error) || error.is(Rejection::MemberNotFound)
     }
 
     fn retry_delay_after_start(&self, error: &CallError) -> Option<Span> {

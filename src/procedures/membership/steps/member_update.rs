@@ -8,8 +8,9 @@ use crate::cluster::model::Model;
 use crate::cluster::observed::Observed;
 use crate::cluster::version::Version;
 use crate::op::{Call, CallError, EtcdOp, Observations};
+use crate::step::effects::ClusterEffect;
 use crate::step::{
-    Action, ActionKind, NotDone, Output, Probe, StepContext, conflict, membership, not_yet, observation,
+    Action, ActionKind, Brief, Effects, NotDone, Output, Probe, StepContext, conflict, membership, not_yet, observation,
 };
 
 /// Changes a member's peer URLs. The member must already listen on the new URLs.
@@ -49,6 +50,14 @@ fn refusal(learner: bool, version: Option<Version>) -> Option<String> {
 }
 
 impl Action for MemberUpdate {
+    fn effects(&self) -> Effects {
+        ClusterEffect::UpdatesMember.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("change the peer URL")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("change the peer URL of {} to {}", self.member, self.peer_url)
     }

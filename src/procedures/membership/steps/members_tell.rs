@@ -7,7 +7,10 @@ use crate::cluster::host::{ClusterConfig, Discovery};
 use crate::cluster::member::Member;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, observation};
+use crate::step::effects::Message;
+use crate::step::{
+    Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext, membership, observation,
+};
 
 /// Shows what to update in clients, load balancers, firewalls and discovery records, with the exact new values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -113,6 +116,10 @@ fn updates(before: &MembersTell, clients: &[String], peers: &[String], cluster: 
 }
 
 impl Action for MembersTell {
+    fn effects(&self) -> Effects {
+        Message::ReportsMembers.into()
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

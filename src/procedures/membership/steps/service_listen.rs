@@ -10,7 +10,7 @@ use crate::host::service::ServiceState;
 use crate::host::settings::called::{FOR_PEERS, hears, reaches};
 use crate::host::settings::next_start::{LISTENERS, excludes};
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, NotDone, Output, Probe, Risk, StepContext, unknown};
+use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, unknown};
 
 /// etcd's own default.
 const DEFAULT: &str = "http://localhost:2380";
@@ -96,6 +96,10 @@ fn other_listeners(service: &ServiceState) -> Vec<(&'static str, Address)> {
 }
 
 impl Action for ServiceListen {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -9,7 +9,7 @@ use crate::host::service::ServiceState;
 use crate::host::settings::called::FOR_PEERS;
 use crate::op::data_dir::DataDirState;
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Detects the etcd that a package starts when it is installed: a cluster of one on loopback, without client data.
 /// Read-only.
@@ -21,6 +21,10 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ServiceUnused>("service.unus
     .with_outputs(&[Output::bool("running", "Such an etcd is running.")]);
 
 impl Action for ServiceUnused {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

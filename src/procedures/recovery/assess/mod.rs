@@ -36,6 +36,9 @@ pub use self::survivor::{SurvivorObstacle, SurvivorRequest};
 pub use self::unrelated::Footprint;
 pub use crate::op::data_dir::MIN_BUMP;
 
+/// The runbook of a full recovery, whose source etcdops chooses.
+pub const FULL_RECOVERY: &str = "recover-full";
+
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::member::{Id, Member};
 use crate::etcd_files::key_sample::KeySample;

@@ -54,6 +54,13 @@ impl Condition for V2Data {
                 "choose a backup that holds it (`v2` in etcdops backups list), or take one: etcdops backup --offline HOST",
             );
         }
+
+        // The v2 store is replicated, so one data directory answers for all. A host that is down loses nothing more.
+        let is_answered = data_dirs.read.iter().any(|(_, data_dir)| data_dir.has_data);
+        if !is_answered && let Some((_, error)) = data_dirs.blind.iter().find(|(_, error)| !error.is_unreachable()) {
+            return Err(Unmet::Unknown(format!("failed to {error}")));
+        }
+
         let blind: Vec<&str> = data_dirs.blind.iter().map(|(host, _)| *host).collect();
         Ok(match blind.as_slice() {
             [] => "none".to_owned(),

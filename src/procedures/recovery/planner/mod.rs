@@ -37,9 +37,6 @@ use super::method::Method;
 use crate::cluster::host::ClusterConfig;
 use crate::observe::record::LastKnown;
 
-/// The runbook that runs a [`Sequence`].
-pub const RUNBOOK: &str = "recover-full";
-
 /// The operator's constraints on the recovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Goal {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::base::humanize::format_count;
 use crate::cluster::observed::Observed;
 use crate::op::{Observations, StoreState};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext, observation};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext, observation};
 
 /// Lists the members, and the hash, revision and number of keys of their data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -59,6 +59,10 @@ fn report(observed: &Observed, stores: &[(String, Result<StoreState, String>)]) 
 }
 
 impl Action for ClusterReport {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

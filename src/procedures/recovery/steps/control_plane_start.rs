@@ -7,7 +7,8 @@ use crate::base::duration::Span;
 use crate::base::humanize::and_list;
 use crate::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use crate::op::{self, Call, Observations, QueryResult};
-use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};
+use crate::step::effects::DependentEffect;
+use crate::step::{Action, ActionKind, Effects, Output, Probe, SUMMARY_KEY, StepContext, not_yet, observation};
 
 /// The timeout of a start or stop, which waits for kubelet and for the processes.
 pub const CALL_TIMEOUT: Span = Span::seconds(90);
@@ -54,6 +55,10 @@ fn not_running(plane: &ControlPlaneState) -> String {
 }
 
 impl Action for ControlPlaneStart {
+    fn effects(&self) -> Effects {
+        DependentEffect::StartsControlPlane.into()
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         if self.ready { "wait for the Kubernetes API server" } else { "start the Kubernetes control plane" }.to_owned()
     }

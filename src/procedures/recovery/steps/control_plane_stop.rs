@@ -5,7 +5,10 @@ use serde_json::{Value, json};
 
 use super::control_plane_start::{self, CALL_TIMEOUT};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, Invocation, Probe, ReleaseWhen, StepContext, not_yet, observation};
+use crate::step::effects::DependentEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Invocation, Probe, ReleaseWhen, StepContext, not_yet, observation,
+};
 
 /// Stops the static pods of the Kubernetes API server, controller manager and scheduler. The host starts them again at
 /// boot, and if the run has been silent for 2 minutes.
@@ -19,6 +22,14 @@ pub const KIND: ActionKind = ActionKind::on_hosts::<ControlPlaneStop>("control_p
 const MAX_REPEATS: u32 = 3;
 
 impl Action for ControlPlaneStop {
+    fn effects(&self) -> Effects {
+        DependentEffect::StopsControlPlane.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("stop the Kubernetes control plane")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         "stop the Kubernetes control plane".to_owned()
     }

@@ -9,8 +9,10 @@ use crate::base::quote::join;
 use crate::cluster::model::Model;
 use crate::op::host::{HostOp, PathState};
 use crate::op::{self, Call, CallError, Observations};
+use crate::step::effects::DataEffect;
 use crate::step::{
-    Action, ActionKind, Deferred, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
+    Action, ActionKind, Brief, Deferred, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, not_yet,
+    observation,
 };
 
 /// Deletes the contents of a stopped, fenced member's data directory. It requires an identical archive from
@@ -66,6 +68,14 @@ impl EtcdDeleteData {
 }
 
 impl Action for EtcdDeleteData {
+    fn effects(&self) -> Effects {
+        DataEffect::DeletesDataDir.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("delete the old data")
+    }
+
     fn risk(&self) -> Risk {
         Risk::Destroy
     }

@@ -12,7 +12,10 @@ use crate::cluster::observed::Observed;
 use crate::host::service::ServiceState;
 use crate::op::{self, Call, CallError, EtcdOp, Observations};
 use crate::step::actions::service_start::{ServiceStart, check_start_failure, describe_pending_start};
-use crate::step::{Action, ActionKind, NotDone, Output, Probe, Risk, StepContext, membership, not_yet, observation};
+use crate::step::effects::{DataEffect, ServiceEffect};
+use crate::step::{
+    Action, ActionKind, Brief, Effects, NotDone, Output, Probe, Risk, StepContext, membership, not_yet, observation,
+};
 
 /// The name of the setting, and of the override with it.
 const SETTING: &str = "force-new-cluster";
@@ -49,7 +52,6 @@ pub struct EtcdForce {
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdForce>("etcd.force_new_cluster")
-    .starts_member()
     .with_outputs(&[Output::text("member_id", "The survivor's ID in hex.")]);
 
 impl EtcdForce {
@@ -94,6 +96,18 @@ fn is_forced(service: &ServiceState) -> bool {
 }
 
 impl Action for EtcdForce {
+    fn effects(&self) -> Effects {
+        Effects {
+            service: Some(ServiceEffect::StartsAlone),
+            data: Some(DataEffect::KeepsSurvivor { cluster: self.cluster.clone() }),
+            ..Effects::NONE
+        }
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("start etcd as a single-member cluster")
+    }
+
     fn risk(&self) -> Risk {
         Risk::Destroy
     }

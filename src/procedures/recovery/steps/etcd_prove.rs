@@ -3,8 +3,9 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, Observations, Reply};
-use crate::step::{Action, ActionKind, Probe, StepContext, not_yet, unknown};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, EtcdResponse, Fault, Observations, Rejection, Reply};
+use crate::step::effects::ClusterEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Probe, StepContext, not_yet, unknown};
 
 /// Verifies writes and reads through the host's member, with an empty transaction and a linearizable read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -20,6 +21,14 @@ fn endpoint(context: &StepContext<'_>, observations: &Observations) -> Option<St
 }
 
 impl Action for EtcdVerify {
+    fn effects(&self) -> Effects {
+        ClusterEffect::TestsWrite.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Minor("verify reads and writes")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         "verify a write and a linearizable read through this member (no key is changed)".to_owned()
     }
@@ -45,6 +54,6 @@ impl Action for EtcdVerify {
 
     /// An election may be under way.
     fn is_temporary(&self, error: &CallError) -> bool {
-        !matches!(error.fault, Fault::Auth | Fault::Tls) && !error.message.contains("database space exceeded")
+        !matches!(error.fault, Fault::Auth | Fault::Tls) && !error.is(Rejection::NoSpace)
     }
 }

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::base::humanize::format_thousands;
 use crate::op::{self, Call, CallError, Observations, Reply};
-use crate::step::{Action, ActionKind, Probe, StepContext, conflict, not_yet, observation};
+use crate::step::effects::DataEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Probe, StepContext, conflict, not_yet, observation};
 
 /// Raises the revision in the database of a stopped and fenced member, so that all watchers resync. No other member may
 /// keep its data, and the member must write a Raft snapshot before others join it.
@@ -22,6 +23,14 @@ pub struct EtcdRaiseRevision {
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdRaiseRevision>("etcd.raise_revision");
 
 impl Action for EtcdRaiseRevision {
+    fn effects(&self) -> Effects {
+        DataEffect::RaisesRevision { to: self.to }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("raise the revision")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("raise the revision to {}", format_thousands(self.to))
     }

@@ -12,9 +12,11 @@ use crate::op::host::Restore;
 use crate::op::host::restore::Build;
 use crate::op::{Call, MakeDirectories, Observations};
 use crate::step::actions::service_inspect;
+use crate::step::effects::DataEffect;
 use crate::step::snapshot_restore::{find_restore_tool, parse_initial_cluster, restore_marker_path};
 use crate::step::{
-    Action, ActionKind, Deferred, NotDone, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
+    Action, ActionKind, Brief, Deferred, Effects, NotDone, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet,
+    observation,
 };
 
 /// Builds a data directory from a backup, with a new cluster token. It is created next to the old one, so etcd can
@@ -213,6 +215,14 @@ fn summary(restore: &Restore, version: Option<&Version>) -> String {
 }
 
 impl Action for EtcdRestore {
+    fn effects(&self) -> Effects {
+        DataEffect::Stages { into: Some(self.into.clone()), is_snapshot: !self.packed && !self.v2_backup }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("restore next to the old data")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         if self.packed {
             return format!(

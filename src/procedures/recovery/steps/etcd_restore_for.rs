@@ -10,8 +10,9 @@ use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::host::Restore;
 use crate::op::{Call, Observations};
+use crate::step::effects::DataEffect;
 use crate::step::snapshot_restore::parse_initial_cluster;
-use crate::step::{Action, ActionKind, Deferred, Output, Probe, StepContext, observation};
+use crate::step::{Action, ActionKind, Brief, Deferred, Effects, Output, Probe, StepContext, observation};
 
 /// Builds an archived data directory for a host that lacks the restore tool. Transfer it with `file.carry` and unpack
 /// it with `etcd.restore`.
@@ -82,6 +83,14 @@ impl EtcdRestoreFor {
 }
 
 impl Action for EtcdRestoreFor {
+    fn effects(&self) -> Effects {
+        DataEffect::Stages { into: None, is_snapshot: true }.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Minor("restore the data of other hosts")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         format!(
             "restore {} for {}, which lacks the tool, into {}, for the new cluster {} with the token {}{}; nothing is stopped for it",

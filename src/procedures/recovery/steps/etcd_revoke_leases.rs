@@ -8,7 +8,10 @@ use crate::etcd_files::leased::Leased;
 use crate::etcd_files::revocation::Revocation;
 use crate::etcd_files::wal::{Appendix, HardState};
 use crate::op::{self, Call, DataDirState, Observations};
-use crate::step::{Action, ActionKind, Deferred, NotDone, Probe, StepContext, conflict, not_yet, observation};
+use crate::step::effects::{BackupEffect, DataEffect};
+use crate::step::{
+    Action, ActionKind, Brief, Deferred, Effects, NotDone, Probe, StepContext, conflict, not_yet, observation,
+};
 
 /// Appends lease revocations to the WAL of a stopped and fenced member. etcd applies them at its next start, before
 /// it serves clients. This needs no credentials.
@@ -82,6 +85,18 @@ impl EtcdRevokeLeases {
 }
 
 impl Action for EtcdRevokeLeases {
+    fn effects(&self) -> Effects {
+        Effects {
+            data: Some(DataEffect::RevokesLeases),
+            backups: self.backup.clone().map(BackupEffect::RefersTo),
+            ..Effects::NONE
+        }
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("revoke leases")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let Some(revoke) = self.revoke.known() else { return "revoke leases in the WAL".to_owned() };
         let leases = format_count(revoke.leases.len() as u64, "lease", "leases");

@@ -10,7 +10,10 @@ use crate::cluster::model::Model;
 use crate::host::service::ServiceState;
 use crate::op::host::HostOp;
 use crate::op::{self, Call, CallError, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation};
+use crate::step::effects::DataEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Effects, Output, Probe, SUMMARY_KEY, StepContext, conflict, not_yet, observation,
+};
 
 /// Archives the data directory and WAL of a stopped, fenced member on another host. The data is streamed through this
 /// machine. Nothing is deleted.
@@ -79,6 +82,14 @@ impl EtcdSendData {
 }
 
 impl Action for EtcdSendData {
+    fn effects(&self) -> Effects {
+        DataEffect::SendsDataDir.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("send the old data to another host")
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         format!(
             "send {}, through this machine, to {}:{}",

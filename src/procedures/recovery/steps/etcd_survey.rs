@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::cluster::member::Id;
 use crate::op::data_dir::{DataDirState, MemberRole, SetAsideData};
 use crate::op::{self, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext};
 
 /// Reads a host's data directory and reports its member, WAL and database. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -69,6 +69,10 @@ impl EtcdSurvey {
 }
 
 impl Action for EtcdSurvey {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

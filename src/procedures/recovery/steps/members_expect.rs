@@ -7,7 +7,8 @@ use crate::base::humanize::format_count;
 use crate::cluster::member::Member;
 use crate::cluster::model::{Model, ModelMember};
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Probe, StepContext};
+use crate::step::effects::ClusterEffect;
+use crate::step::{Action, ActionKind, Effects, Probe, StepContext};
 
 /// Sets the member list that later steps are planned with, for a cluster that cannot report it. All members count as
 /// down. Each later change verifies the list against the cluster.
@@ -27,6 +28,10 @@ pub struct MembersExpect {
 pub const KIND: ActionKind = ActionKind::new::<MembersExpect>("members.expect");
 
 impl Action for MembersExpect {
+    fn effects(&self) -> Effects {
+        ClusterEffect::ExpectsMembers.into()
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!(
             "expect the {} of cluster {}",

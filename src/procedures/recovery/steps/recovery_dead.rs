@@ -7,7 +7,7 @@ use crate::cluster::member::Member;
 use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::StoredBackup;
 use crate::op::{self, DataDirState, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Finds the members on hosts declared dead, and whether they could form a quorum. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -35,6 +35,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for RecoveryDead {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -19,7 +19,7 @@ use crate::op::Observations;
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Loss, OtherLoss};
 use crate::step::actions::service_inspect::member::{initial_cluster_entry, is_configured};
-use crate::step::{Action, ActionKind, NotDone, Output, Probe, Risk, StepContext, conflict};
+use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, StepContext, conflict};
 
 /// Assigns each host its role in a restore, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -88,6 +88,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for RecoveryFromBackup {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }
@@ -295,6 +299,7 @@ impl Restoration<'_> {
         let Some(restored) = self.clients.kubernetes_ca.as_ref().filter(|_| self.remains.has_static_pods()) else {
             return;
         };
+        // Only a warning depends on this query. The plan names it if it fails.
         let digest = |host: &str| observations.stat(host, KUBEADM_CA).ok()?.sha256.as_ref();
         let differing: Vec<&str> =
             self.members().filter(|host| digest(host).is_some_and(|own| own != restored)).collect();

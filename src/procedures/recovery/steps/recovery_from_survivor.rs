@@ -13,7 +13,7 @@ use crate::cluster::observed::LastKnownState;
 use crate::host::service::cold_copy;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Assessment, Loss, OtherLoss};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, conflict};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, conflict};
 
 /// The disk space for a run's records on a host, in bytes.
 const NOTES: u64 = 1 << 20;
@@ -83,6 +83,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for RecoveryFromSurvivor {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

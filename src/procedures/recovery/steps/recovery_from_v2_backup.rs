@@ -11,7 +11,7 @@ use super::remains::Remains;
 use crate::base::quote::quote;
 use crate::cluster::observed::LastKnownState;
 use crate::op::Observations;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext, conflict};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext, conflict};
 
 /// Assigns each host its role in a restore of v2 data, and computes the data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -51,6 +51,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for RecoveryFromV2Backup {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

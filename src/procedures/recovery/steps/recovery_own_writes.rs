@@ -8,7 +8,7 @@ use crate::host::service::cold_copy;
 use crate::op::data_dir::Relation;
 use crate::op::{self, DataDirState, Observations};
 use crate::procedures::recovery::assess::{Footprint, look_up, read_data_dir};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Determines whether a host outside the serving cluster has writes that the cluster lacks. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -37,6 +37,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for RecoveryOwnWrites {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -16,7 +16,7 @@ use crate::op::Observations;
 use crate::op::data_dir::{DataDirState, SetAsideData};
 use crate::procedures::recovery::assess::text::list;
 use crate::procedures::recovery::assess::{Assessment, OldData};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Determines what is lost if data directories that were moved aside are put back. Read-only, for `facts`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -69,6 +69,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for RecoveryPutBack {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }
@@ -79,6 +83,7 @@ impl Action for RecoveryPutBack {
 
     /// If no old data can be put back, the condition `old_copies` refuses the plan and gives the reason.
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        // The old data is on the hosts, so an unreadable backup store must not prevent this recovery.
         let history = history(context, &self.known, observations.backup_list().ok()).for_put_back();
         let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let named = self.of_cluster.as_ref().and_then(|id| id.parse().ok());

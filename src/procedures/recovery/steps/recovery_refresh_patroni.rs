@@ -9,7 +9,7 @@ use crate::cluster::observed::LastKnownState;
 use crate::etcd_files::revocation::Revocation;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::{Assessment, History};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, SUMMARY_KEY, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, SUMMARY_KEY, StepContext};
 
 /// Reads Patroni's keys again after etcd has stopped, so that a restore keeps a pause or failover that followed its
 /// plan. Read-only.
@@ -31,6 +31,10 @@ pub const KIND: ActionKind =
     ActionKind::new::<RecoveryRefreshPatroni>("recovery.refresh_patroni").with_outputs(&[REVOKE, Output::SUMMARY]);
 
 impl Action for RecoveryRefreshPatroni {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

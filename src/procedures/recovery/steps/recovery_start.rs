@@ -9,7 +9,7 @@ use crate::cluster::observed::LastKnownState;
 use crate::op::Observations;
 use crate::procedures::recovery::assess::Assessment;
 use crate::step::explain::is_hung;
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Finds the hosts on which etcd can start without data loss. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -37,6 +37,10 @@ const OUTPUT: &[Output] = &[
 ];
 
 impl Action for RecoveryStart {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }
@@ -46,6 +50,7 @@ impl Action for RecoveryStart {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
+        // A start needs no backup, so an unreadable backup store must not prevent it.
         let history = history(context, &self.known, observations.backup_list().ok());
         let assessment = Assessment::from_observations(context.cluster, observations, &self.among, history);
         let start = assessment.start();

@@ -10,8 +10,9 @@ use crate::cluster::model::Model;
 use crate::cluster::side::ServingSide;
 use crate::op::{Call, Observations};
 use crate::step::actions::service_stop::ServiceStop;
+use crate::step::effects::ServiceEffect;
 use crate::step::majority::DataRisk;
-use crate::step::{Action, ActionKind, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Brief, Effects, Probe, Risk, StepContext};
 
 /// Stops, fences and disables etcd on one side of a split cluster. The quorum of that side is not protected. It is
 /// refused unless another side keeps serving.
@@ -61,6 +62,14 @@ impl SideFence {
 }
 
 impl Action for SideFence {
+    fn effects(&self) -> Effects {
+        ServiceEffect::FencesSide.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("stop and fence etcd")
+    }
+
     fn risk(&self) -> Risk {
         Risk::Destroy
     }

@@ -18,7 +18,8 @@ use crate::op::host::{Command, FileState};
 use crate::op::{self, Call, CallError, Fault, Observations};
 use crate::procedures::settings::change::{Change, Rejection};
 use crate::procedures::settings::member::MemberChange;
-use crate::step::{Action, ActionKind, NotDone, Probe, StepContext, not_yet, observation};
+use crate::step::effects::{ServiceEffect, SettingsEffect};
+use crate::step::{Action, ActionKind, Brief, Effects, NotDone, Probe, StepContext, not_yet, observation};
 
 /// Edits etcd's settings and restarts it, unless it already runs with them. If the member does not come back, the
 /// previous configuration is restored and the step fails.
@@ -36,7 +37,7 @@ pub struct SettingsApply {
     pub start_timeout: Span,
 }
 
-pub const KIND: ActionKind = ActionKind::on_hosts::<SettingsApply>("settings.apply").starts_member();
+pub const KIND: ActionKind = ActionKind::on_hosts::<SettingsApply>("settings.apply");
 
 /// Enough for two restarts that each wait for a slow stop and a slow start.
 const CALL_TIMEOUT: Span = Span::seconds(1500);
@@ -129,6 +130,18 @@ fn placed(edit: Edit, config: &ConfigState) -> SettingsEdit {
 }
 
 impl Action for SettingsApply {
+    fn effects(&self) -> Effects {
+        Effects {
+            service: Some(ServiceEffect::RestartsForChange),
+            settings: Some(SettingsEffect::Applies),
+            ..Effects::NONE
+        }
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("change the settings and restart etcd")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let with = (!self.set.is_empty()).then(|| format!("with {}", self.set.join(", ")));
         let without = (!self.unset.is_empty()).then(|| format!("without {}", self.unset.join(", ")));
@@ -165,10 +178,6 @@ impl Action for SettingsApply {
         let run = |line| observation::host_call(context, op::Run { command: Command::Script(line), become_root: true });
         let edits = lines.chain(afterwards.map(str::to_owned)).map(run);
         edits.chain([observation::host_call(context, op::Restart)]).collect()
-    }
-
-    fn takes_member_down(&self) -> bool {
-        true
     }
 
     fn describe_leftovers(

@@ -14,7 +14,7 @@ use crate::op::Observations;
 use crate::procedures::settings::change::Change;
 use crate::procedures::settings::effective::HIDDEN;
 use crate::procedures::settings::member::{MODE, MemberChange, RETENTION};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Compares the settings of the members with the requested ones. Invalid requests change no host, and are reported
 /// by `settings_valid`. Read-only.
@@ -47,6 +47,10 @@ const OUTPUT: &[Output] = &[
 const RECOMMENDED_QUOTA: u64 = 8 << 30;
 
 impl Action for SettingsCompare {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

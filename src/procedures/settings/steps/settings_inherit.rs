@@ -13,7 +13,7 @@ use crate::op::{self, Observations};
 use crate::procedures::settings::change::Change;
 use crate::procedures::settings::effective::{Inspected, Source, group_of, on_member, preferred};
 use crate::procedures::settings::member::{MemberChange, RETENTION};
-use crate::step::{Action, ActionKind, Output, Probe, Risk, StepContext};
+use crate::step::{Action, ActionKind, Effects, Output, Probe, Risk, StepContext};
 
 /// Computes the edits that give a joining member the cluster's quota, compaction and request limits. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -68,6 +68,10 @@ impl SettingsInherit {
 }
 
 impl Action for SettingsInherit {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -5,8 +5,9 @@ use serde_json::{Value, json};
 
 use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::cluster::version::Version;
-use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations};
-use crate::step::{Action, ActionKind, Probe, StepContext, conflict, membership, not_yet, unknown};
+use crate::op::{Call, CallError, CallTarget, EtcdOp, Observations, Rejection};
+use crate::step::effects::ClusterEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Probe, StepContext, conflict, membership, not_yet, unknown};
 
 /// Makes the running cluster convert its data for the previous minor version. Requires etcd 3.6 or later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -25,6 +26,14 @@ impl ClusterDowngrade {
 }
 
 impl Action for ClusterDowngrade {
+    fn effects(&self) -> Effects {
+        ClusterEffect::ChangesVersion.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("prepare the data for the older version")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("convert the data to the format of {}, which disables newer features", self.to)
     }
@@ -64,7 +73,7 @@ impl Action for ClusterDowngrade {
 
     /// etcd takes some seconds to end the previous downgrade.
     fn is_temporary(&self, error: &CallError) -> bool {
-        error.message.contains("downgrade job in progress")
+        error.is(Rejection::DowngradeInProgress)
     }
 }
 
@@ -83,6 +92,14 @@ fn reporting(observed: &Observed) -> Option<&MemberState> {
 }
 
 impl Action for CancelDowngrade {
+    fn effects(&self) -> Effects {
+        ClusterEffect::ChangesVersion.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("cancel the downgrade")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         "cancel the downgrade, so that the members can agree on the newer version again".to_owned()
     }

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::base::duration::Span;
 use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use crate::op::{self, Call, CallTarget, EtcdOp, Observations};
-use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, observation};
+use crate::step::effects::ServiceEffect;
+use crate::step::{Action, ActionKind, Brief, Effects, Output, Probe, StepContext, not_yet, observation};
 
 /// Makes the member write a Raft snapshot, so that a newer etcd does not replay older WAL entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -14,7 +15,6 @@ use crate::step::{Action, ActionKind, Output, Probe, StepContext, not_yet, obser
 pub struct RaftSnapshot {}
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<RaftSnapshot>("etcd.raft_snapshot")
-    .starts_member()
     .with_outputs(&[Output::number("index", "The raft index of the snapshot.")]);
 
 const COUNT: &str = "snapshot-count";
@@ -23,6 +23,14 @@ const EACH: &str = "10";
 const ENTRIES: u32 = 30;
 
 impl Action for RaftSnapshot {
+    fn effects(&self) -> Effects {
+        ServiceEffect::RestartsForChange.into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::text("write a raft snapshot")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         "restart etcd to write a raft snapshot, because the next version cannot read older WAL entries".to_owned()
     }
@@ -71,10 +79,6 @@ impl Action for RaftSnapshot {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         vec![observation::host_call(context, op::Restart)]
-    }
-
-    fn takes_member_down(&self) -> bool {
-        true
     }
 
     fn is_repeatable(&self) -> bool {

@@ -12,7 +12,10 @@ use crate::host::settings::flag_check::FlagReport;
 use crate::op::host::HostOp;
 use crate::op::host::check_flags::EtcdBinary;
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, NotDone, Probe, StepContext, conflict, not_yet, observation, unknown};
+use crate::step::effects::FileEffect;
+use crate::step::{
+    Action, ActionKind, Brief, Effects, NotDone, Probe, StepContext, conflict, not_yet, observation, unknown,
+};
 
 /// Uploads the binaries of an etcd version and tests them on the host. It does not install them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -111,6 +114,14 @@ impl SendBinaries {
 }
 
 impl Action for SendBinaries {
+    fn effects(&self) -> Effects {
+        FileEffect::Uploads(None).into()
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Minor("upload etcd binaries")
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         format!("upload and test the binaries of etcd {}", self.version)
     }

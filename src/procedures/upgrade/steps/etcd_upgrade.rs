@@ -13,7 +13,8 @@ use crate::host::settings::renamed;
 use crate::host::settings::writer::{self, WantedSettings};
 use crate::op::host::upgrade::{SNAPSHOT_OVERRIDE, SettingsEdit};
 use crate::op::{self, Call, Observations};
-use crate::step::{Action, ActionKind, NotDone, Output, Probe, StepContext, not_yet, observation};
+use crate::step::effects::{ServiceEffect, SettingsEffect};
+use crate::step::{Action, ActionKind, Brief, Effects, NotDone, Output, Probe, StepContext, not_yet, observation};
 
 /// Installs another etcd version, migrates the settings and restarts etcd. If etcd fails to start, the host restores
 /// the old binaries and settings.
@@ -29,7 +30,6 @@ pub struct EtcdUpgrade {
 }
 
 pub const KIND: ActionKind = ActionKind::on_hosts::<EtcdUpgrade>("etcd.upgrade")
-    .starts_member()
     .with_outputs(&[Output::text("version", "The installed version.")]);
 
 /// Enough for the download of a package, and for etcd to open a large database.
@@ -88,6 +88,18 @@ enum SettingsChange {
 }
 
 impl Action for EtcdUpgrade {
+    fn effects(&self) -> Effects {
+        Effects {
+            service: Some(ServiceEffect::RestartsForChange),
+            settings: Some(SettingsEffect::InstallsVersion),
+            ..Effects::NONE
+        }
+    }
+
+    fn brief(&self) -> Brief {
+        Brief::Text(format!("install etcd {}", self.version))
+    }
+
     fn describe(&self, context: &StepContext<'_>) -> String {
         let how = match install(self.from.as_ref(), context) {
             Ok(Install::Package(name)) => format!(" (package {name})"),
@@ -131,10 +143,6 @@ impl Action for EtcdUpgrade {
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         self.op(context).map(|op| observation::slow_host_call(context, op, TIMEOUT)).into_iter().collect()
-    }
-
-    fn takes_member_down(&self) -> bool {
-        true
     }
 
     /// A repeated call neither reinstalls the version, nor restarts an etcd that already runs it.

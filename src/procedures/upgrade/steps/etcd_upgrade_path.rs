@@ -19,7 +19,8 @@ use crate::op::host::{Command, RunOutput};
 use crate::op::{self, DataDirState, Observations, QueryResult};
 use crate::procedures::v2::steps::gate;
 use crate::step::{
-    Action, ActionKind, NotDone, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, membership, observation,
+    Action, ActionKind, Effects, NotDone, Output, Probe, Risk, SUMMARY_KEY, StepContext, conflict, membership,
+    observation,
 };
 
 /// Computes the intermediate versions of an upgrade, and checks that etcd can start with each. Read-only.
@@ -143,9 +144,7 @@ impl UpgradePath {
             self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
         let (units, observed) = (observations.query_hosts(&self.hosts, &op::InspectForUpgrade), observations.cluster());
         let _asked = self.offers(context, observations);
-        let old = || self.hosts.iter().filter(|_| self.old);
-        let data_dirs: Vec<&DataDirState> =
-            old().filter_map(|host| observations.query_host(host, op::ReadDataDir).ok()).collect();
+        let data_dirs = observations.query_hosts(self.hosts.iter().filter(|_| self.old), &op::ReadDataDir);
         let observed = observed?;
         // First, because the host of a member that is down often does not respond either.
         let running = member_versions(observed)?;
@@ -179,7 +178,8 @@ impl UpgradePath {
             down: self.down,
             v2,
         };
-        let checked = path.check(&units, &data_dirs)?;
+        let data_dirs = data_dirs.into_iter().map(|(_, data_dir)| data_dir).filter(|_| !steps.is_empty());
+        let checked = path.check(&units, &data_dirs.collect::<Result<Vec<&DataDirState>, _>>()?)?;
         let validator =
             validation::Validator { source: install(self.from.as_ref(), context).ok(), units: &units, observations };
         let notes = [checked.notes, validator.validate(&checked.settings)?].concat();
@@ -234,6 +234,10 @@ fn member_versions(observed: &Observed) -> Result<Vec<Version>, String> {
 }
 
 impl Action for UpgradePath {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -3,7 +3,7 @@
 use crate::base::hint::Command;
 use crate::cluster::observed::Symptom;
 use crate::op::v2::{V2Op, V2Task};
-use crate::op::{Call, CallError, CallTarget, Observations};
+use crate::op::{Call, CallError, CallTarget, Observations, Rejection};
 use crate::step::{Probe, StepContext, membership, not_yet, start_over_hint, unknown};
 
 /// The call verifies its own effect, so the probe only waits for the member. No other member can take its place, because
@@ -28,7 +28,7 @@ pub(super) fn build_call(
 
 /// A short lease can expire before its key is written.
 pub(super) fn is_temporary(error: &CallError) -> bool {
-    error.is_connection_fault() || membership::is_temporary(error) || error.message.contains("lease not found")
+    error.is_connection_fault() || membership::is_temporary(error) || error.is(Rejection::LeaseNotFound)
 }
 
 pub(super) fn suggest_new_run(context: &StepContext<'_>, error: &CallError, command: &Command) -> Option<String> {

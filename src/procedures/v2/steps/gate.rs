@@ -1,14 +1,15 @@
 //! Keeps a cluster with v2 data from being upgraded to etcd 3.6.
 
-use crate::cluster::observed::{MemberState, Observed};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed};
 use crate::cluster::version::Version;
 use crate::op::v2::{READ_TIMEOUT, V2Api, V2Content, V2Member, V2Sources};
 use crate::op::{CHECK_CONNECTIONS_HINT, CallError, Observations, Query};
 
 pub(super) const ENABLE_API_HINT: &str = "enable the v2 API first: etcdops settings set enable-v2=true";
 
+/// A member that responds but does not show its version may have one.
 fn has_v2_store(state: &MemberState) -> bool {
-    state.member.is_some() && state.version.is_some_and(Version::has_v2_api)
+    state.member.is_some() && state.version.map_or(state.standing == MemberHealth::Healthy, Version::has_v2_api)
 }
 
 /// The members before 3.6, except for the one on `host`.

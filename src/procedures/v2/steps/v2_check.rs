@@ -7,7 +7,7 @@ use crate::base::hint::etcdops;
 use crate::op::Observations;
 use crate::op::host::upgrade::SNAPSHOT_OVERRIDE;
 use crate::procedures::v2::steps::gate;
-use crate::step::{Action, ActionKind, NotDone, Probe, Risk, StepContext, start_over_hint};
+use crate::step::{Action, ActionKind, Effects, NotDone, Probe, Risk, StepContext, start_over_hint};
 
 /// Fails if a member before etcd 3.6 has v2 keys, users or roles. Read-only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -17,6 +17,10 @@ pub struct V2Check {}
 pub const KIND: ActionKind = ActionKind::new::<V2Check>("v2.check");
 
 impl Action for V2Check {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

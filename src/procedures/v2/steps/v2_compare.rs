@@ -10,7 +10,7 @@ use crate::op::v2::{V2Api, V2Content, V2Op, V2Report, V2Task};
 use crate::op::{self, CHECK_CONNECTIONS_HINT, CallError, Fault, Observations, Query};
 use crate::procedures::v2::steps::gate::{ENABLE_API_HINT, query_content};
 use crate::step::membership::is_healthy_voter;
-use crate::step::{Action, ActionKind, NotDone, Output, Probe, Risk, SUMMARY_KEY, StepContext};
+use crate::step::{Action, ActionKind, Effects, NotDone, Output, Probe, Risk, SUMMARY_KEY, StepContext};
 
 /// Lists the v2 keys, users and roles, and compares the keys with v3. Read-only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -118,6 +118,10 @@ impl V2Compare {
 }
 
 impl Action for V2Compare {
+    fn effects(&self) -> Effects {
+        Effects::NONE
+    }
+
     fn risk(&self) -> Risk {
         Risk::ReadOnly
     }

@@ -9,7 +9,8 @@ use crate::base::hint::etcdops;
 use crate::cluster::observed::Symptom;
 use crate::op::v2::{V2Mark, V2Task};
 use crate::op::{Call, CallError, Observations, Reply};
-use crate::step::{Action, ActionKind, Output, Probe, SUMMARY_KEY, StepContext};
+use crate::step::effects::DataEffect;
+use crate::step::{Action, ActionKind, Effects, Output, Probe, SUMMARY_KEY, StepContext};
 
 /// Copies v2 keys to the same v3 names and compares them. It never overwrites a key, and fails if a v2 client has written
 /// since `v2.compare`.
@@ -29,13 +30,17 @@ pub struct V2Copy {
     pub partial: bool,
 }
 
-pub const KIND: ActionKind = ActionKind::new::<V2Copy>("v2.copy").with_outputs(&[
+pub const KIND: ActionKind = ActionKind::new::<V2Copy>("v2.copy").shows_output().with_outputs(&[
     Output::number("equal", "The number of keys that have an equal v3 copy."),
     Output::number("skipped", "The number of keys that could not be copied."),
     Output::SUMMARY,
 ]);
 
 impl Action for V2Copy {
+    fn effects(&self) -> Effects {
+        DataEffect::CopiesV2Keys.into()
+    }
+
     fn describe(&self, _context: &StepContext<'_>) -> String {
         let selection = self.prefix.as_ref().map(|prefix| format!(" with the prefix {prefix}"));
         format!("copy the v2 keys{} to v3", selection.unwrap_or_default())

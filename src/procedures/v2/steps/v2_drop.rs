@@ -9,7 +9,8 @@ use crate::base::hint::etcdops;
 use crate::cluster::observed::Symptom;
 use crate::op::v2::{V2Mark, V2Task};
 use crate::op::{Call, CallError, Observations, Reply};
-use crate::step::{Action, ActionKind, Probe, Risk, StepContext, start_over_hint};
+use crate::step::effects::DataEffect;
+use crate::step::{Action, ActionKind, Effects, Probe, Risk, StepContext, start_over_hint};
 
 /// Deletes all v2 keys, users and roles, and verifies that on every member. It fails if a v2 client has written since `v2.compare`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
@@ -25,6 +26,10 @@ pub struct V2Drop {
 pub const KIND: ActionKind = ActionKind::new::<V2Drop>("v2.drop");
 
 impl Action for V2Drop {
+    fn effects(&self) -> Effects {
+        DataEffect::DropsV2Keys.into()
+    }
+
     fn risk(&self) -> Risk {
         Risk::Destroy
     }

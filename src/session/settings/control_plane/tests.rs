@@ -156,7 +156,7 @@ fn an_unreadable_manifest_is_an_error_that_names_sudo() {
         Ok(_) => assert!(rustix::process::geteuid().is_root(), "only root reads every file"),
         Err(failure) => {
             assert_eq!(failure, permission_error(&manifest));
-            assert!(failure.hint.unwrap().contains("sudo"));
+            assert!(failure.hint_text().unwrap().contains("sudo"));
         }
     }
 }

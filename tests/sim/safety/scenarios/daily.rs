@@ -436,6 +436,7 @@ fn logging(name: &str) -> Option<Vec<Way>> {
                 on_all,
             ]
         }
+        "health" => vec![Way { sizes: &[1, 3], ..PLAIN }],
         "debug-log-status" => vec![Way { label: "on all", sizes: &[1, 3], parameters: all_hosts, ..PLAIN }],
         _ => return None,
     })

@@ -11,6 +11,7 @@ use crate::observe::{Depth, observe};
 use crate::procedures::health::problems::name;
 use crate::session::settings::Settings;
 use crate::session::{Context, Failure, misplaced};
+use crate::step::Effects;
 use crate::transport::Transport;
 
 /// Checks the cluster before prompting, because the stored plan may be out of date. Refuses a recovery whose old
@@ -61,7 +62,7 @@ pub(super) async fn query_again(
 fn of_another_cluster(stored: &StoredRun, expected: &Model, now: &Observed) -> Option<Failure> {
     let (planned, found) = (expected.cluster_id?, now.cluster_id?);
     // The plan of such a run may describe either side of the split.
-    let fences_side = stored.plan.calls().any(|(_, call)| call.fences_side());
+    let fences_side = stored.plan.has_effect(Effects::fences_side);
     if planned == found || fences_side || left_behind::may_have_changed_cluster_id(&stored.plan, &stored.state) {
         return None;
     }
@@ -136,12 +137,14 @@ mod tests {
         assert_eq!(refused(&stored, None), None, "no member answers");
         let failure = refused(&stored, Some(Id(7))).unwrap();
         assert_eq!(failure.exit, Exit::Refused);
-        assert!(failure.hint.unwrap().contains(&format!("etcdops runs abandon {}", plan.run)));
+        assert!(failure.hint_text().unwrap().contains(&format!("etcdops runs abandon {}", plan.run)));
         // A restored cluster has an ID that its plan could not know.
         assert_eq!(of_another_cluster(&stored, &Model::default(), &with(Some(Id(7)))), None);
         // It has put old data back itself.
         let step = &mut stored.plan.steps[1];
-        "file.swap".clone_into(&mut step.calls[0].action.name);
+        step.model_before = None;
+        let paths = serde_json::json!({ "path": "/var/lib/etcd", "new": "/var/lib/etcd.old" });
+        step.calls[0] = sample::call_with(Some("etcd-2"), "file.swap", paths, "put the old data back");
         let begun = CallState { attempts: 1, ..CallState::default() };
         stored.state.calls.insert((step.path.clone(), step.calls[0].host.clone()), begun);
         assert_eq!(refused(&stored, Some(Id(7))), None);
@@ -150,7 +153,8 @@ mod tests {
     #[test]
     fn a_recovery_of_a_cluster_that_serves_loses_what_was_written_since_it_began() {
         let mut plan = sample::plan();
-        "etcd.swap".clone_into(&mut plan.steps[1].calls[0].action.name);
+        let swap = serde_json::json!({ "data_dir": "/var/lib/etcd", "new": "/var/lib/new", "initial_cluster": "" });
+        plan.steps[1].calls[0] = sample::call_with(Some("etcd-2"), "etcd.swap", swap, "switch to the restored data");
         let stored = StoredRun { id: plan.run.clone(), plan, events: Vec::new(), state: State::default(), bytes: 0 };
         let now = |quorum_verified| Observed { quorum_verified, ..Observed::default() };
         let loss = loses_later_writes(&stored, &now(true)).unwrap();

@@ -1,0 +1,113 @@
+//! Keeps a failed query from passing for an empty answer, whichever check or fact has read it.
+//!
+//! A check that protects data or quorum refuses the plan itself. Other readers may do without an answer, and the
+//! operator is told so here.
+
+use super::Builder;
+use crate::cluster::observed::FailedQuery;
+use crate::engine::plan::request::Refusal;
+use crate::engine::plan::scope::SourcedFact;
+use crate::op::host::HostOp;
+use crate::op::{BackupStoreOp, Fault, Observation, Query};
+
+/// More of them would only repeat one cause.
+const MAX_NAMED: usize = 3;
+
+impl Builder<'_> {
+    /// Refuses a plan whose expressions have read a fact without a source, because such a fact looks empty.
+    pub(super) fn check_facts_have_sources(&mut self) {
+        // A recovery expects that no member responds, and has its own assessment.
+        if !self.refusals.is_empty() || self.is_recovery {
+            return;
+        }
+
+        for fact in SourcedFact::ALL {
+            if self.has_read(fact)
+                && let Some(cause) = self.explain_missing_source(fact)
+            {
+                let reason = format!("{} is unknown, because {cause}", fact.subject());
+                let hint = Some("test the connection: etcdops config check".to_owned());
+                self.refusals.push(Refusal { hint, ..Refusal::at("", reason) });
+            }
+        }
+    }
+
+    fn has_read(&self, fact: SourcedFact) -> bool {
+        self.expression_caches.iter().any(|cache| cache.has_read(fact))
+    }
+
+    fn explain_missing_source(&self, fact: SourcedFact) -> Option<String> {
+        let members = &self.observed.members;
+        let cause = members.iter().find_map(|state| state.cause.as_ref());
+        let cause = cause.map(|cause| format!(": {}", cause.message)).unwrap_or_default();
+
+        match fact {
+            SourcedFact::Backups => self.backups.err().map(|error| format!("the backup store is unreadable: {error}")),
+            SourcedFact::Members => (!self.observed.member_list_known).then(|| format!("no member returned it{cause}")),
+            SourcedFact::Alarms | SourcedFact::DatabaseSize => members
+                .iter()
+                .all(|state| state.db_size.is_none())
+                .then(|| format!("no member reported its status{cause}")),
+        }
+    }
+
+    /// Adds a warning for each failed query that the plan does not mention yet.
+    pub(super) fn warn_of_failed_queries(&mut self) {
+        let shown = [&self.summary.warnings[..], &self.notes].concat();
+        for failed in self.list_failed_queries() {
+            if !shown.iter().any(|text| text.contains(&failed.message)) {
+                self.warn_once(format!("Not checked: {failed}."));
+            }
+        }
+
+        let members = &self.observed.members;
+        let is_responding = members.iter().any(|state| state.db_size.is_some());
+        if self.has_read(SourcedFact::Alarms) && is_responding && members.iter().all(|state| state.alarms.is_none()) {
+            self.warn_once("Not checked: the active alarms, which etcd 3.3 does not report.".to_owned());
+        }
+    }
+
+    /// The failed queries that may have caused these refusals, and that none of them mentions.
+    pub(super) fn list_unmentioned_failures(&self, refusals: &[Refusal]) -> Vec<String> {
+        let is_mentioned = |message: &str| refusals.iter().any(|refusal| refusal.reason.contains(message));
+        let unmentioned = self.list_failed_queries().into_iter().filter(|failed| !is_mentioned(&failed.message));
+        unmentioned.take(MAX_NAMED).map(|failed| failed.to_string()).collect()
+    }
+
+    /// Leaves out the failures that are an answer in themselves: a host or a port is down, or lacks a file or a feature.
+    fn list_failed_queries(&self) -> Vec<FailedQuery> {
+        let mut failures = self.observed.failed_queries.clone();
+        for (query, observation) in self.observations.all() {
+            let Observation::Failed(error) = observation else { continue };
+            let is_answer = match query {
+                Query::Host { host, .. } if self.request.is_dead(host) => true,
+                // If a host cannot even be inspected, its other queries add nothing.
+                Query::Host { host, .. } if self.observations.has_failed(&Query::service(host)) => {
+                    error.is_unreachable() || *query != Query::service(host)
+                }
+                // The search for a key also ends with an error if the key belongs to another CA.
+                Query::Host { op: HostOp::FindCa(_) | HostOp::FindLocalCa(_), .. } => true,
+                Query::Host { .. } => matches!(error.fault, Fault::Unsupported | Fault::Missing | Fault::Masked),
+                // Every plan lists the backups. A recovery learns from them how far the cluster had come.
+                Query::BackupStore(BackupStoreOp::List) => !self.is_recovery,
+                _ => error.is_unreachable() || error.fault == Fault::Unsupported,
+            };
+
+            failures.extend((!is_answer).then(|| FailedQuery::from(error)));
+        }
+        merge_targets(failures)
+    }
+}
+
+/// Makes one entry of the queries that failed in the same way on several hosts.
+fn merge_targets(failures: Vec<FailedQuery>) -> Vec<FailedQuery> {
+    let mut merged: Vec<FailedQuery> = Vec::new();
+    for failed in failures {
+        match merged.iter_mut().find(|known| known.operation == failed.operation && known.message == failed.message) {
+            Some(known) if known.target.split(", ").any(|target| target == failed.target) => {}
+            Some(known) => known.target = format!("{}, {}", known.target, failed.target),
+            None => merged.push(failed),
+        }
+    }
+    merged
+}

@@ -1,0 +1,198 @@
+//! Continues a run from its journal: after a crash, a stop, a failure or a manual step.
+
+mod manual_step;
+mod meanwhile;
+
+use self::meanwhile::query_again;
+use super::abandon::clear_old_markers;
+use super::act::{self, ConfirmMode};
+use super::adopt::{self, AdoptedRun};
+use super::closing::{InventoryUpdate, report_outcome};
+use super::inventory_change::{self, UpdateMode};
+use super::settings::Settings;
+use super::{Context, Exit, Failure, pins, secrets, signals};
+use crate::cluster::model::Model;
+use crate::engine::event::{CallEnd, RunOutcome};
+use crate::engine::plan::types::Plan;
+use crate::engine::run::begin::{self, RunContext};
+use crate::engine::run::driver::{RunResult, find_undone_service_calls};
+use crate::engine::run::journal::Record;
+use crate::engine::run::state::State;
+use crate::engine::run::store::StoredRun;
+use crate::engine::run::{left_behind, operator};
+use crate::transport::Transport;
+
+pub(crate) struct ResumeOptions<'a> {
+    /// The host whose journal is used.
+    pub from: Option<String>,
+    /// The manual step that the operator has declared done.
+    pub acknowledge: Option<&'a str>,
+    /// With `AlreadyConfirmed`, this process has run the steps so far.
+    pub confirm: ConfirmMode,
+    /// Update the inventory even if the run has finished.
+    pub write_inventory: bool,
+    pub update: UpdateMode,
+}
+
+/// Reports the end of a run. If it waits at a manual step and an operator is present, asks and continues it instead.
+pub(super) async fn conclude(
+    context: &Context,
+    plan: &Plan,
+    transport: &dyn Transport,
+    ending: RunResult,
+    inventory: InventoryUpdate<'_>,
+) -> Result<(), Failure> {
+    if !ending.is_paused || !crate::ui::can_prompt() || signals::listen(&context.ui).is_stop_requested() {
+        return report_outcome(context, plan, transport, ending, inventory).await;
+    }
+
+    let stored = context.runs().load(&plan.run).map_err(|error| Failure::from_error(Exit::Stopped, &error))?;
+    let options = ResumeOptions {
+        from: None,
+        acknowledge: None,
+        confirm: ConfirmMode::AlreadyConfirmed,
+        write_inventory: false,
+        update: inventory.update,
+    };
+    Box::pin(resume(context, AdoptedRun::from_local(stored), options)).await.map_err(|failure| match failure.exit {
+        // This command has made changes, even if its continuation has not.
+        Exit::Refused | Exit::Usage | Exit::Declined => Failure { exit: Exit::Stopped, ..failure },
+        _ => failure,
+    })
+}
+
+pub(crate) async fn resume(context: &Context, mut run: AdoptedRun, options: ResumeOptions<'_>) -> Result<(), Failure> {
+    if run.stored.state.ended == Some(RunOutcome::Done) {
+        return tidy_up_finished(context, &run.stored, options.write_inventory).await;
+    }
+    if run.stored.state.abandoned {
+        return Err(abandoned_error(&run.stored));
+    }
+    adopt::refuse_if_running(&run.stored)?;
+
+    // A manual step can take hours and reboot hosts, so the connections are opened after it.
+    let acknowledged = manual_step::acknowledge(context, &run.stored, options.acknowledge).await?;
+    let settings = context.settings_for_run(&run.stored.plan.cluster).await?;
+    act::fill_inventory_commands(&mut run.stored.plan, &settings)?;
+    let transport = context.connect(&settings).await?;
+    // The inventory may have been corrected since, because the run lacked something.
+    let planned = std::mem::replace(&mut run.stored.plan.cluster, settings.cluster.clone());
+    let stored = &run.stored;
+
+    if options.from.is_none()
+        && let Some(later) = adopt::find_remote_completion(&run, &transport).await?
+    {
+        return report_remote_completion(context, &settings, &transport, &later, &options).await;
+    }
+
+    let now = query_again(context, (&settings, &planned), stored, &transport).await?;
+    let state = show_remaining(context, stored, &transport, now.as_ref(), options.confirm).await;
+    secrets::load_for_plan(context, &stored.plan, options.from.is_some()).await?;
+    context.ensure_keys_for_plan(&settings, &transport, stored).await?;
+    let confirmation = act::obtain_confirmation(context, options.confirm, &stored.plan, &state).await?;
+    // Checked again: the operator may have taken minutes to answer.
+    adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
+
+    let journal = run.open_journal()?;
+    let interrupt = signals::listen(&context.ui);
+    pins::add(context, &stored.plan).await;
+    let run_context = RunContext {
+        transport: &transport,
+        journal: Box::new(journal),
+        renderer: act::create_renderer(context, &stored.events, &stored.id),
+        interrupt: &interrupt,
+        operator: operator::current_operator(),
+    };
+    let records: Result<Vec<Record>, _> = stored.events.iter().cloned().map(Record::from_event).collect();
+    let records = records.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+    let confirmation = confirmation.acknowledging(acknowledged);
+    let ending = begin::resume_run(&confirmation, &records, options.from, run_context).await;
+
+    let inventory = InventoryUpdate { settings: &settings, update: options.update };
+    conclude(context, &stored.plan, &transport, ending, inventory).await
+}
+
+fn abandoned_error(stored: &StoredRun) -> Failure {
+    Failure::refused(format!("cannot resume run {}: it was abandoned", stored.id)).cause("nothing was changed")
+}
+
+/// Removes what a kill at the end of a run has left.
+async fn tidy_up_finished(context: &Context, stored: &StoredRun, write_inventory: bool) -> Result<(), Failure> {
+    pins::release(context, &stored.plan).await;
+    if !clear_old_markers(context, stored).await? {
+        context.ui.info(&format!("Run {} is already done. Nothing to resume.", stored.id));
+    }
+
+    if write_inventory {
+        let settings = context.settings_for_run(&stored.plan.cluster).await?;
+        let transport = context.connect(&settings).await?;
+        inventory_change::update_after_run(context, &settings, &transport, &stored.plan, UpdateMode::WriteOnly).await?;
+    }
+    Ok(())
+}
+
+async fn report_remote_completion(
+    context: &Context,
+    settings: &Settings,
+    transport: &dyn Transport,
+    later: &StoredRun,
+    options: &ResumeOptions<'_>,
+) -> Result<(), Failure> {
+    pins::release(context, &later.plan).await;
+    // The command that began the run must not report success.
+    if later.state.abandoned && options.confirm == ConfirmMode::AlreadyConfirmed {
+        return Err(abandoned_error(later));
+    }
+
+    context.ui.info(&adopt::describe_remote_completion(later));
+    if options.write_inventory {
+        inventory_change::update_after_run(context, settings, transport, &later.plan, UpdateMode::WriteOnly).await?;
+    }
+    Ok(())
+}
+
+/// Shows the rest of the plan, and returns the state that the resume will start from.
+async fn show_remaining(
+    context: &Context,
+    stored: &StoredRun,
+    transport: &dyn Transport,
+    now: Option<&Model>,
+    confirm: ConfirmMode,
+) -> State {
+    let undone = find_undone_service_calls(&stored.plan, &stored.state, transport).await;
+    let state = stored.state.preview_resume(&stored.plan, undone.iter().map(|(step, call, _)| (*step, *call)));
+    if context.ui.is_json() || confirm == ConfirmMode::AlreadyConfirmed {
+        return state;
+    }
+
+    context.ui.eprint(&remaining_steps(stored, &state));
+    for (_, call, saw) in &undone {
+        context
+            .ui
+            .warn(&format!("repeating a step that was undone: {} ({saw})", left_behind::describe_with_host(call)));
+    }
+    let paths = stored.plan.steps.iter().map(|step| &step.path);
+    let done: Vec<String> = paths.filter(|path| state.is_done(path)).cloned().collect();
+    act::show_before_confirmation(context, &stored.plan, (&done, now), confirm == ConfirmMode::AssumeYes);
+    state
+}
+
+/// The remaining steps, and the doubtful ones. `state`: what the resume will find.
+fn remaining_steps(stored: &StoredRun, state: &State) -> String {
+    let open = crate::engine::run::next::list_remaining_steps(&stored.plan, state);
+    let plan = &stored.plan;
+    let mut lines = vec![format!("Resuming run {} ({} of {} steps remain).", stored.id, open.len(), plan.steps.len())];
+    for (step, call) in plan.calls() {
+        let Some(found) = stored.state.call(&step.path, call.host.as_deref()) else { continue };
+        let what = plan.replace_member_ids(&left_behind::describe_with_host(call));
+        if found.is_in_doubt() {
+            lines.push(format!("  Outcome unknown, will be checked first: {what}"));
+        } else if let Some(CallEnd::Failed { why: reason, .. }) = &found.end {
+            lines.push(format!("  Failed, will be retried: {what}\n    {}", plan.replace_member_ids(reason)));
+        }
+    }
+    for broken in &stored.state.broken_promises {
+        lines.push(format!("  Broken promise, will be verified again: {}\n    {}", broken.promised, broken.found));
+    }
+    lines.join("\n")
+}

@@ -1,0 +1,97 @@
+//! The scripts of a plan that is not built in. Neither a title nor a declared risk hides one.
+
+use super::View;
+use super::outline::Outline;
+use crate::engine::plan::impact::PendingStep;
+use crate::engine::plan::types::{Plan, PlannedCall};
+use crate::engine::registry::build_condition;
+use crate::step::effects::OpaqueEffect;
+use crate::step::{Invocation, Risk};
+use crate::ui::text::{self, escape_controls, escape_line};
+
+/// The short plan cuts a script after this many lines.
+const MAX_LINES: usize = 8;
+
+const CHECK: &str = "a check";
+
+/// One script, with every host that runs it in the same numbered step.
+struct Listing<'p> {
+    number: usize,
+    role: &'static str,
+    hosts: Vec<&'p str>,
+    script: String,
+}
+
+/// The scripts of the remaining steps, and those that were run for the plan.
+pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], outline: &Outline, view: &View<'_>) -> String {
+    if plan.has_complete_summary() {
+        return String::new();
+    }
+
+    let mut blocks = Vec::from_iter(Some(render_planning(plan, view)).filter(|block| !block.is_empty()));
+    for Listing { number, role, hosts, script } in list_scripts(open, outline) {
+        let place = if hosts.is_empty() { String::new() } else { format!(" on {}", hosts.join(", ")) };
+        blocks.push(render_script(&format!("Step {number} runs {role}{place}:"), &script, MAX_LINES, view));
+    }
+    blocks.join("\n")
+}
+
+/// The scripts of facts and requirements.
+pub(super) fn render_planning(plan: &Plan, view: &View<'_>) -> String {
+    let checks = plan.requires.iter().filter_map(|check| condition_script(&check.condition));
+    let scripts = plan.summary.fact_scripts.iter().cloned().chain(checks);
+    let blocks = scripts.map(|script| render_script("Planning ran this script:", &script, usize::MAX, view));
+    blocks.collect::<Vec<_>>().join("\n")
+}
+
+fn list_scripts<'p>(open: &[PendingStep<'p>], outline: &Outline) -> Vec<Listing<'p>> {
+    let mut listings: Vec<Listing<'p>> = Vec::new();
+    for (index, step) in open {
+        let number = outline.number_of(*index);
+        for call in &step.calls {
+            for (role, script) in scripts_of_call(call, step.risk) {
+                let is_same =
+                    |known: &&mut Listing<'_>| (known.number, known.role) == (number, role) && known.script == script;
+                // A check can name a host of its own.
+                let host = call.host.as_deref().filter(|_| role != CHECK);
+                match listings.iter_mut().find(is_same) {
+                    Some(known) => known.hosts.extend(host.filter(|host| !known.hosts.contains(host))),
+                    None => listings.push(Listing { number, role, hosts: Vec::from_iter(host), script }),
+                }
+            }
+        }
+    }
+    listings
+}
+
+fn scripts_of_call(call: &PlannedCall, risk: Risk) -> Vec<(&'static str, String)> {
+    let mut scripts = Vec::new();
+    match &call.effects().opaque {
+        Some(OpaqueEffect::Script { text, .. }) if risk == Risk::ReadOnly => {
+            scripts.push(("a read-only script", text.clone()));
+        }
+        Some(OpaqueEffect::Script { text, .. }) => scripts.push(("a script", text.clone())),
+        Some(OpaqueEffect::HttpRequest) => scripts.push(("an HTTP request", call.describe.clone())),
+        _ => {}
+    }
+
+    let conditions = call.done_when.iter().chain(&call.guard).chain(&call.expect);
+    scripts.extend(conditions.filter_map(condition_script).map(|script| (CHECK, script)));
+    scripts
+}
+
+fn condition_script(condition: &Invocation) -> Option<String> {
+    build_condition(condition).ok()?.script()
+}
+
+/// A script is not wrapped, because a line break would change its meaning.
+fn render_script(heading: &str, script: &str, max_lines: usize, view: &View<'_>) -> String {
+    let mut lines = vec![text::wrap("  ", &escape_line(heading), view.columns)];
+    lines.extend(script.lines().take(max_lines).map(|line| format!("    {}", escape_controls(line))));
+
+    let omitted = script.lines().count().saturating_sub(max_lines);
+    if omitted > 0 {
+        lines.push(format!("    … {} in the full plan", text::count(omitted, "more line")));
+    }
+    lines.join("\n")
+}
