@@ -1,8 +1,12 @@
-//! The example runbooks on real hosts: another disk for the data, updates with a reboot, new hosts for all members.
+//! The example runbooks on real hosts: a disk swap, another disk for the data, updates with a reboot, new hosts for all members.
+
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::etcd::USUAL;
 use crate::support::lab::Lab;
 use crate::support::membership::{endpoint, healthy_with, put_away, tell};
+use crate::support::runs::{journal, run_id, run_with_answers};
+use crate::support::terminal::{MENU, PROCEED, Terminal, keys};
 use crate::support::writer::Writer;
 
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/runbooks/examples");
@@ -24,7 +28,7 @@ fn every_example_is_right() {
         let _ = cli.run(["runbooks", "check", path.to_str().unwrap()]).code(0).stdout_contains(&["no errors"]);
         count += 1;
     }
-    assert_eq!(count, 3);
+    assert_eq!(count, 4);
 }
 
 #[test]
@@ -59,4 +63,70 @@ fn all_members_move_to_new_hosts_while_clients_write() {
     assert!(!health.contains("etcd-1"), "hosts that have left are no trouble: {health}");
     let new = endpoint(&lab, "etcd-4");
     assert_eq!(lab.etcdctl(&["--endpoints", &new, "get", "--print-value-only", "kept"]), "yes\n");
+}
+
+/// The pause of `swap-disk`.
+const SWAP: &str = "frozen/stopped/swap";
+
+/// Starts `swap-disk` on a terminal, chooses the host at its prompt, and kills the process while it waits for the disk.
+fn kill_during_pause(lab: &Lab, host: &str) {
+    let line = format!("{} run {EXAMPLES}/swap-disk.yaml; echo \"code=$?.\"", env!("CARGO_BIN_EXE_etcdops"));
+    let mut terminal = Terminal::with_columns(lab.bastion().command("bash", &["--norc", "-c", &line]), 80);
+    terminal.sees(MENU);
+    terminal.types(&keys(host));
+    terminal.sees(PROCEED);
+    terminal.types(&keys("y"));
+    assert!(terminal.sees("Type done: ").contains("Hold: "));
+
+    let text = std::fs::read_to_string(journal(lab.bastion()).unwrap()).unwrap();
+    let created: serde_json::Value = serde_json::from_str(text.lines().next().unwrap()).unwrap();
+    let pid = i32::try_from(created["kind"]["created"]["operator"]["pid"].as_i64().unwrap()).unwrap();
+    kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL).unwrap();
+    terminal.ends(137);
+}
+
+fn replace_disk(lab: &Lab, host: &str) {
+    lab.exec(host, "umount /var/lib/etcd/default && mount -t tmpfs new-disk /var/lib/etcd/default");
+}
+
+#[test]
+fn a_disk_swap_survives_a_kill_during_its_pause() {
+    let lab = Lab::up(&["--members", "3", "--etcd", USUAL, "--data-mount", "--disk-mb", "600"]);
+    let hosts = ["etcd-1", "etcd-2", "etcd-3"];
+    lab.etcdctl(&["put", "kept", "yes"]);
+    let members = lab.etcdctl(&["member", "list"]);
+    let writer = Writer::start(&lab, USUAL, &hosts);
+    let is_stopped = || lab.try_exec("etcd-2", "systemctl is-active --quiet etcd").code != Some(0);
+
+    kill_during_pause(&lab, "etcd-2");
+    let run = run_id(lab.bastion());
+    lab.etcdops(&["resume", "--yes"]).shows(5, &["paused:", &format!("resume {run} --acknowledge {SWAP}")]);
+    lab.etcdops(&["resume", "--yes", "--acknowledge", "swap"]).shows(3, &["nothing was changed"]);
+    lab.etcdops(&["reboot", "etcd-1", "--yes", "--accept", "quorum"]).shows(3, &[&run]);
+
+    // The old disk is still mounted, so the step fails, and waits again on the next resume.
+    lab.etcdops(&["resume", "--yes", "--acknowledge", SWAP]).shows(1, &[]);
+    lab.etcdops(&["resume", "--yes"]).shows(5, &["paused:"]);
+    assert!(is_stopped());
+
+    replace_disk(&lab, "etcd-2");
+    lab.other_bastion("night-shift").etcdops(&["resume", &run, "--yes", "--acknowledge", SWAP]).good();
+
+    // `--yes` skips the confirmation, but a person still has to answer the manual step.
+    let line = format!("run {EXAMPLES}/swap-disk.yaml --set host=etcd-3 --yes");
+    run_with_answers(lab.bastion(), &line, &[("Type done: ", "")], 5);
+    replace_disk(&lab, "etcd-3");
+    run_with_answers(lab.bastion(), "resume --yes", &[("Type done: ", "done")], 0);
+
+    tell("disks replaced", writer.end(&lab));
+    healthy_with(&lab, &hosts);
+    assert_eq!(lab.etcdctl(&["member", "list"]), members);
+    for host in &hosts[1..] {
+        lab.exec(host, "findmnt new-disk && test -s /var/lib/etcd/default/member/snap/db");
+        let own = endpoint(&lab, host);
+        assert_eq!(
+            lab.etcdctl(&["--endpoints", &own, "get", "--consistency=s", "--print-value-only", "kept"]),
+            "yes\n"
+        );
+    }
 }
