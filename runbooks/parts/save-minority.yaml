@@ -1,14 +1,15 @@
 title: Back up ${{ member.name }} if its data differs from the majority
 description: |
   Two members that have lost their data also form a majority. A running member whose data differs is therefore backed up before it is removed.
-  So is one that cannot be compared while the data is in doubt.
+  So is a voter that cannot be compared while the data is in doubt.
 parameters:
   member: {type: member, gone: true, help: The member that is removed.}
   take_backup: {type: bool, default: true, help: Take the backup. Otherwise the plan only declares the loss.}
 facts:
   data: {do: {members.compare: {member: "${{ member.id if member.is_member else none }}"}}}
 let:
-  differs: ${{ member.is_member and member.up and facts.data.agreement in ['minority', 'unknown'] }}
+  # Only voters are compared.
+  differs: ${{ member.is_member and member.up and not member.learner and facts.data.agreement in ['minority', 'unknown'] }}
   is_certain: ${{ facts.data.agreement == 'minority' }}
 steps:
   - id: impact
