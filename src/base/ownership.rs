@@ -246,6 +246,15 @@ impl Owned {
         unlink(&self.open_directory()?.entry(&self.marker), AtFlags::empty())
     }
 
+    /// Deletes the entry `name` in a subdirectory, which is reached through `parents` without following links.
+    pub fn delete_below(&self, parents: &[&str], name: &str) -> io::Result<()> {
+        let mut directory = self.open_directory()?;
+        for parent in parents {
+            directory = directory.entry(parent).open_directory_with(OFlags::NOFOLLOW)?;
+        }
+        delete_tree(&directory.entry(name), 0)
+    }
+
     /// Deletes the file, or the directory with its contents. For a symbolic link, only the link is deleted.
     pub fn delete(&self) -> io::Result<()> {
         if file_type(&self.identity) != FileType::Directory {

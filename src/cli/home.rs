@@ -12,9 +12,9 @@ use crate::ui::prompt::Prompt;
 const FIRST: &str = "\
 No cluster is configured yet.
 
-  etcdops init            Find a cluster and write the inventory
-  etcdops playground up   Start a temporary local cluster to try commands on
-  etcdops --help          List all commands";
+  etcdops init              Find a cluster and write the inventory
+  etcdops playground tour   Try the main commands on a temporary local cluster
+  etcdops --help            List all commands";
 
 const USUAL: &str = "
 Common commands:

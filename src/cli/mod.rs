@@ -27,7 +27,7 @@ use crate::commands::backups::BackupsCommand;
 use crate::session::settings::GlobalOptions;
 use crate::session::{Context, Exit, Failure};
 use crate::transport::trace;
-use crate::ui::{Format, OutputOptions, Ui};
+use crate::ui::{Format, OutputOptions, Ui, program_path};
 use scan::Scan;
 pub use simulation::{Simulated, simulate};
 use subcommands::{CliCommand, dispatch};
@@ -142,6 +142,9 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
         Err(rejected) => return handle_rejected(&argv, rejected, for_monitoring),
     };
     let context = Context::new(cli.global);
+    if let Some(path) = std::env::var(program_path::VARIABLE).ok().filter(|path| !path.is_empty()) {
+        context.ui.set_program_path(path);
+    }
     if let Some(failure) = unsupported_format(context.ui.options.format, cli.command.as_ref()) {
         failure.show(&context.ui);
         return Exit::Usage;

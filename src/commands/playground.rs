@@ -1,121 +1,76 @@
-//! `etcdops playground up|down|status`: a throw-away local cluster of real etcd processes.
+//! `etcdops playground`: a disposable local cluster of real etcd processes.
 
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+mod accident;
+mod launcher;
+mod status;
+mod stops;
+mod tour;
+mod up;
 
-use serde_json::{Value, json};
+use std::path::Path;
 
-use crate::base::clock::rfc3339;
+use serde_json::json;
+
+use self::launcher::Launcher;
 use crate::base::machine;
-use crate::cluster::observed::Observed;
-use crate::playground::{self, MemberResponse, Options, PlaygroundError, Status, Up, UpKind, default_root, layout};
-use crate::session::{Context, Exit, Failure, remembered};
-use crate::ui::paint::Tone;
-use crate::ui::table::{Cell, Column, Table};
-use crate::ui::text::{count, wrap};
-
-/// The time that `up` waits for health without `--timeout`.
-const TIMEOUT: Duration = Duration::from_secs(30);
+use crate::playground::{self, PlaygroundError, default_root, layout, power};
+use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum PlaygroundCommand {
-    /// Create the playground, or restart its stopped members
-    Up(UpArgs),
+    /// Try the main commands, from health to recovery
+    ///
+    /// The tour takes about five minutes, and you can leave it at any point. It uses only the playground, and creates
+    /// one if there is none.
+    Tour(tour::TourArgs),
+    /// Create the playground, or bring its hosts and members back
+    Up(up::UpArgs),
+    /// Damage the playground to practice a repair
+    ///
+    /// No other cluster can be selected. 'etcdops playground up' powers dead hosts on again.
+    Break(accident::BreakArgs),
     /// Stop the playground and delete its data
     Down,
     /// Show the state of each process and member
     Status,
-}
-
-#[derive(Clone, Debug, clap::Args)]
-pub struct UpArgs {
-    /// Start N members, from 1 to 9 (default: 3)
-    #[arg(long, value_name = "N")]
-    members: Option<usize>,
-
-    /// Add N spare hosts for add-member (default: 0)
-    #[arg(long, value_name = "N")]
-    spare: Option<usize>,
-
-    /// Use this etcd binary or directory (default: etcd on PATH)
-    #[arg(long, value_name = "PATH")]
-    etcd: Option<PathBuf>,
+    /// Drop the packets to a host for as long as it is powered off
+    #[command(hide = true, name = power::DROP_PACKETS_COMMAND)]
+    DropPackets { host: String },
 }
 
 pub async fn run(context: &Context, what: &PlaygroundCommand) -> Result<Exit, Failure> {
     machine::require_linux("the playground")?;
     let root = default_root()
         .ok_or_else(|| Failure::usage("cannot locate the playground: neither $XDG_DATA_HOME nor $HOME is set"))?;
+    launcher::name_program_by_path(context);
+
     match what {
-        PlaygroundCommand::Up(args) => up(context, args, &root).await,
+        PlaygroundCommand::Tour(args) => {
+            refuse_other_cluster(context)?;
+            tour::run(&Launcher::new(context, &root), args).await
+        }
+        PlaygroundCommand::Up(args) => up::run(&Launcher::new(context, &root), args).await,
+        PlaygroundCommand::Break(args) => {
+            refuse_other_cluster(context)?;
+            accident::run(&Launcher::new(context, &root), args).await
+        }
         PlaygroundCommand::Down => down(context, &root).await,
-        PlaygroundCommand::Status => status(context, &root).await,
+        PlaygroundCommand::Status => status::run(&Launcher::new(context, &root)).await,
+        PlaygroundCommand::DropPackets { host } => accident::drop_packets(context, &root, host).await,
     }
 }
 
-async fn up(context: &Context, args: &UpArgs, root: &Path) -> Result<Exit, Failure> {
-    let options = Options {
-        members: args.members,
-        spare: args.spare,
-        etcd: args.etcd.clone(),
-        tls: false,
-        timeout: context.global.timeout.map_or(TIMEOUT, |timeout| timeout.0),
-    };
-    let tell = |text: &str| context.ui.info(text);
-    let done = playground::up(root, &options, &tell).await.map_err(|error| failure(&error))?;
-    if done.kind == UpKind::New {
-        remembered::forget(layout::CLUSTER);
+/// These flags have no effect here, but the operator would assume that the named cluster has been damaged.
+fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
+    let global = &context.global;
+    let names_other = global.cluster.as_deref().is_some_and(|name| name != layout::CLUSTER);
+    if !names_other && global.endpoints.is_empty() && global.discovery_srv.is_none() {
+        return Ok(());
     }
-    if context.ui.is_json() {
-        context.ui.json(&up_json(root, &done));
-    } else {
-        context.ui.data(&up_text(root, &done));
-        if done.kind == UpKind::New {
-            let width = context.ui.screen.talk_width();
-            context.ui.info(&wrap("", DIFFERENCES, width));
-        }
-    }
-    Ok(Exit::Done)
-}
 
-/// Shown once, when the playground is made.
-const DIFFERENCES: &str = "Playground members are plain processes, not systemd units. They are not masked, and do not restart after a crash or \
-    a reboot. A reboot also cancels changes that are scheduled with `--for`.";
-
-fn up_text(root: &Path, done: &Up) -> String {
-    let members = count(done.state.members().count(), "member");
-    let head = match &done.kind {
-        UpKind::New => format!("The playground is up: {members}, etcd {}.", done.state.version),
-        UpKind::StartedAgain(hosts) => format!("The playground is up again: started {}.", hosts.join(", ")),
-        UpKind::Already => {
-            return format!("The playground is already up: {members}, all healthy.");
-        }
-    };
-    format!(
-        "{head}\nFiles: {}\n\nTry:\n  \
-         etcdops --cluster playground health\n  etcdops --cluster playground members\n  \
-         etcdops playground down    # stop and delete it",
-        root.display(),
-    )
-}
-
-fn up_json(root: &Path, done: &Up) -> Value {
-    let (outcome, started) = match &done.kind {
-        UpKind::New => ("new", done.state.members().map(|host| host.name.clone()).collect()),
-        UpKind::StartedAgain(hosts) => ("started-again", hosts.clone()),
-        UpKind::Already => ("already", Vec::new()),
-    };
-    json!({
-        "schema": "etcdops/playground-up/v1",
-        "outcome": outcome,
-        "started": started,
-        "cluster": layout::CLUSTER,
-        "version": done.state.version,
-        "etcd": done.state.etcd,
-        "folder": root,
-        "inventory": layout::inventory_path(root),
-        "endpoints": done.state.members().map(crate::playground::state::PlayHost::client_url).collect::<Vec<_>>(),
-    })
+    Err(Failure::usage(format!("cannot use `{}` on another cluster", global.command))
+        .cause("nothing was changed")
+        .hint("omit --cluster, --endpoints and --discovery-srv"))
 }
 
 async fn down(context: &Context, root: &Path) -> Result<Exit, Failure> {
@@ -145,93 +100,12 @@ async fn down(context: &Context, root: &Path) -> Result<Exit, Failure> {
     Ok(Exit::Done)
 }
 
-async fn status(context: &Context, root: &Path) -> Result<Exit, Failure> {
-    let ui = &context.ui;
-    let Some(status) = playground::status(root).map_err(|error| failure(&error))? else {
-        return Err(Failure::refused("no playground found").hint("etcdops playground up"));
-    };
-    let transport = playground::connect(root, &status.state);
-    let observed = playground::query_members(root, &status.state, &transport).await;
-    let responses = playground::member_responses(root, &status.state, &observed);
-    if ui.is_json() {
-        ui.json(&status_json(root, &status, &responses));
-    } else {
-        ui.data(&status_table(&status, &responses).render(ui.paint(), ui.screen.data_columns));
-    }
-    let exit = verdict(&observed, &responses);
-    if exit != Exit::Done {
-        ui.hint("to start stopped members: etcdops playground up\nfor details: etcdops health");
-    }
-    Ok(exit)
-}
-
-fn verdict(observed: &Observed, responses: &[(String, MemberResponse)]) -> Exit {
-    let all_healthy = responses
-        .iter()
-        .all(|(_, response)| matches!(response, MemberResponse::Healthy { .. } | MemberResponse::NoMember));
-    match (observed.quorum_verified, all_healthy) {
-        (true, true) => Exit::Done,
-        (true, false) => Exit::Degraded,
-        (false, _) => Exit::NoQuorum,
-    }
-}
-
-fn status_table(status: &Status, responses: &[(String, MemberResponse)]) -> Table {
-    let mut table = Table::new([
-        Column::Name("HOST"),
-        Column::Name("PROCESS"),
-        Column::Number("PID"),
-        Column::Name("ENDPOINT"),
-        Column::Name("VERSION"),
-        Column::Prose("MEMBER"),
-    ]);
-    for (host, (_, response)) in status.hosts.iter().zip(responses) {
-        let (member, version, tone) = match response {
-            MemberResponse::Healthy { role, version } => (format!("healthy, {role}"), version.as_str(), Tone::Good),
-            MemberResponse::Unhealthy(reason) => (reason.clone(), "", Tone::Bad),
-            MemberResponse::NoProcess => ("not running".to_owned(), "", Tone::Bad),
-            MemberResponse::NoMember => ("none (spare)".to_owned(), "", Tone::Plain),
-        };
-        table.row([
-            Cell::new(&host.host),
-            Cell::new(host.process.to_string()),
-            Cell::new(host.pid.map_or_else(String::new, |pid| pid.to_string())),
-            Cell::new(&host.client_url),
-            Cell::new(version),
-            Cell::toned(member, tone),
-        ]);
-    }
-    table
-}
-
-fn status_json(root: &Path, status: &Status, responses: &[(String, MemberResponse)]) -> Value {
-    let hosts = status.hosts.iter().zip(responses).map(|(host, (_, response))| {
-        let (healthy, role, cause) = match response {
-            MemberResponse::Healthy { role, .. } => (Some(true), Some(role), None),
-            MemberResponse::Unhealthy(reason) => (Some(false), None, Some(reason.as_str())),
-            MemberResponse::NoProcess => (Some(false), None, Some("its process does not run")),
-            MemberResponse::NoMember => (None, None, None),
-        };
-        json!({
-            "host": host.host, "process": host.process, "pid": host.pid, "endpoint": host.client_url,
-            "healthy": healthy, "role": role, "cause": cause,
-        })
-    });
-    json!({
-        "schema": "etcdops/playground-status/v1",
-        "cluster": layout::CLUSTER,
-        "folder": root,
-        "etcd": status.state.etcd,
-        "version": status.state.version,
-        "created": rfc3339(status.state.created),
-        "hosts": hosts.collect::<Vec<_>>(),
-    })
-}
-
+/// The error of a command, with its exit code and hint.
 fn failure(error: &PlaygroundError) -> Failure {
     let exit = match error {
         PlaygroundError::InvalidMemberCount { .. }
         | PlaygroundError::NotExecutable { .. }
+        | PlaygroundError::UnknownHost { .. }
         | PlaygroundError::NotEtcd { .. }
         | PlaygroundError::TooOld { .. } => Exit::Usage,
         error if error.has_made_changes() => Exit::Failed,

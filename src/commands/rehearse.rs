@@ -34,8 +34,8 @@ pub struct RehearseArgs {
     #[arg(long, value_name = "PATH")]
     pub etcd: Option<PathBuf>,
     /// Create the temporary cluster in DIR (default: in a private backup store, otherwise in /var/tmp)
-    #[arg(long, value_name = "DIR")]
-    pub folder: Option<PathBuf>,
+    #[arg(long, alias = "folder", value_name = "DIR")]
+    pub dir: Option<PathBuf>,
     /// Install a systemd timer on this machine that rehearses every INTERVAL (1d, 7d)
     #[arg(long, value_name = "INTERVAL", conflicts_with = "backup")]
     pub install_timer: Option<Span>,
@@ -78,7 +78,7 @@ pub async fn run(context: &Context, args: &RehearseArgs) -> Result<Exit, Failure
 /// The flags that hold for each rehearsal of a timer.
 fn build_argv(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
     let mut command_line = vec!["rehearse".to_owned()];
-    for (flag, path) in [("--etcd", &args.etcd), ("--folder", &args.folder)] {
+    for (flag, path) in [("--etcd", &args.etcd), ("--dir", &args.dir)] {
         if let Some(path) = path {
             command_line.extend([flag.to_owned(), timer::absolute_utf8_path(path)?]);
         }
@@ -124,7 +124,7 @@ fn plan(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
 async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) -> Result<Exit, Failure> {
     let ui = &context.ui;
     let width = ui.screen.talk_width();
-    ui.info(&wrap("", &headline(context, settings, chosen), width));
+    ui.info(&format!("{}\n", wrap("", &headline(context, settings, chosen), width)));
     let at = context.now();
     let place = Workspace::make(&chosen.parent).await?;
     let ended = tokio::select! {
@@ -156,7 +156,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
     {
         ui.warn(&format!("failed to record the rehearsal for `health`: {error}"));
     }
-    tell(context, &rehearsal);
+    tell(context, &rehearsal, chosen);
     cleared?;
     match rehearsal.failure {
         None => Ok(Exit::Done),
@@ -168,7 +168,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
     }
 }
 
-fn tell(context: &Context, rehearsal: &Rehearsal) {
+fn tell(context: &Context, rehearsal: &Rehearsal, chosen: &Rehearsed) {
     let ui = &context.ui;
     if ui.is_json() {
         ui.json(&json!(rehearsal));
@@ -178,8 +178,12 @@ fn tell(context: &Context, rehearsal: &Rehearsal) {
         return;
     }
     let width = ui.screen.prose_width();
-    let mut lines = vec![format!("The recovery took {}.", rehearsal.times())];
+    let mut lines = vec![String::new(), format!("The recovery took {}.", rehearsal.times())];
     lines.push("Differences in a real recovery:".to_owned());
     lines.extend(rehearsal.differs.iter().map(|text| wrap("  - ", text, width)));
+
+    let untouched =
+        if chosen.is_file() { "No other cluster was".to_owned() } else { format!("{} was not", rehearsal.cluster) };
+    lines.push(format!("\nRehearsal passed. {untouched} touched."));
     ui.data(&lines.join("\n"));
 }

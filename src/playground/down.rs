@@ -8,8 +8,9 @@ use rustix::process::Signal;
 
 use super::layout::host_dir;
 use super::lock::lock;
+use super::power::power_on_all;
 use super::process::{RecordedProcess, holders, read_pid_file, revert_timer_processes};
-use super::state::PlaygroundState;
+use super::state::{PlayHost, PlaygroundState};
 use super::{PlaygroundError, map_io_error};
 use crate::base::ownership::{self, Kind};
 
@@ -42,10 +43,10 @@ pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
         let _ = ownership::delete_empty_directory(root);
         return Ok(None);
     };
-    let running = running(root, &state);
-    for host in &state.hosts {
-        revert_timer_processes(&host_dir(root, &host.name)).into_iter().for_each(RecordedProcess::end_group);
-    }
+    let hosts: Vec<&PlayHost> = state.hosts.iter().collect();
+    let running = running(root, &hosts);
+    end_timers(root, &hosts);
+    power_on_all(root, &state).await?;
     let killed = stop_all(&running).await?;
     // Others may still have something of the playground open.
     if let Some(pid) = left_after(KILL_TIMEOUT, || holders(root)).await.first().copied() {
@@ -55,14 +56,25 @@ pub async fn down(root: &Path) -> Result<Option<Down>, PlaygroundError> {
     Ok(Some(Down { stopped: running.into_iter().map(|(host, _)| host).collect(), killed, removed: root.to_owned() }))
 }
 
-/// Ends every member at once, as a power cut would; its data stays.
-pub async fn cut_power(root: &Path, state: &PlaygroundState) -> Result<(), PlaygroundError> {
-    let running = running(root, state);
-    kill_all(&running).await
+/// Kills etcd on these hosts at once. Its data stays.
+pub async fn kill_members(root: &Path, hosts: &[&PlayHost]) -> Result<(), PlaygroundError> {
+    kill_all(&running(root, hosts)).await
 }
 
-fn running(root: &Path, state: &PlaygroundState) -> Vec<(String, RecordedProcess)> {
-    let hosts = state.hosts.iter();
+/// Like [`kill_members`], and also ends the timers that could start etcd again.
+pub(super) async fn kill_hosts(root: &Path, hosts: &[&PlayHost]) -> Result<(), PlaygroundError> {
+    end_timers(root, hosts);
+    kill_members(root, hosts).await
+}
+
+fn end_timers(root: &Path, hosts: &[&PlayHost]) {
+    for host in hosts {
+        revert_timer_processes(&host_dir(root, &host.name)).into_iter().for_each(RecordedProcess::end_group);
+    }
+}
+
+fn running(root: &Path, hosts: &[&PlayHost]) -> Vec<(String, RecordedProcess)> {
+    let hosts = hosts.iter();
     hosts
         .filter_map(|host| Some((host.name.clone(), read_pid_file(&host_dir(root, &host.name))?)))
         .filter(|(_, process)| process.alive())
@@ -98,7 +110,7 @@ fn alive(processes: &[(String, RecordedProcess)]) -> Vec<(String, RecordedProces
 }
 
 /// Waits until nothing is left. Returns what still is after the timeout.
-async fn left_after<T>(timeout: Duration, query: impl Fn() -> Vec<T>) -> Vec<T> {
+pub(super) async fn left_after<T>(timeout: Duration, query: impl Fn() -> Vec<T>) -> Vec<T> {
     let end = Instant::now() + timeout;
     loop {
         let left = query();

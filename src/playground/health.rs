@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use super::layout::{cluster_config, host_dir};
+use super::layout::{cluster_config, host_dir, is_fenced};
+use super::power::is_powered_off;
 use super::process::{RecordedProcess, read_pid_file};
 use super::state::{PlayHost, PlaygroundState};
 use crate::base::duration::Span;
@@ -25,6 +26,8 @@ pub enum MemberResponse {
     Unhealthy(String),
     /// Its process does not run.
     NoProcess,
+    /// `playground break` has powered the host off.
+    PoweredOff,
     /// The cluster lists no member here.
     NoMember,
 }
@@ -43,9 +46,10 @@ pub async fn query_members(root: &Path, state: &PlaygroundState, transport: &dyn
 /// The responses of all hosts' members.
 pub fn member_responses(root: &Path, state: &PlaygroundState, observed: &Observed) -> Vec<(String, MemberResponse)> {
     let response = |host: &PlayHost| {
-        let runs = read_pid_file(&host_dir(root, &host.name)).is_some_and(RecordedProcess::alive);
+        let runs = is_running(root, host);
         match observed.on_host(&host.name) {
-            _ if !has_member(root, host, observed, runs) => MemberResponse::NoMember,
+            _ if !has_member(root, state, host, observed) => MemberResponse::NoMember,
+            _ if is_powered_off(root, &host.name) => MemberResponse::PoweredOff,
             _ if !runs => MemberResponse::NoProcess,
             None => MemberResponse::Unhealthy("it is unknown".to_owned()),
             Some(state) => judge(state),
@@ -54,18 +58,34 @@ pub fn member_responses(root: &Path, state: &PlaygroundState, observed: &Observe
     state.hosts.iter().map(|host| (host.name.clone(), response(host))).collect()
 }
 
-/// Whether the cluster has a member on this host. The host's directory decides if there is no member list, or if another process responds at the
-/// host's port while its own does not run.
-pub(super) fn has_member(root: &Path, host: &PlayHost, observed: &Observed, runs: bool) -> bool {
-    let state = observed.on_host(&host.name);
-    if !runs && state.is_some_and(|state| state.cluster_id.is_some()) {
-        return had_member(root, host);
-    }
-    state.is_some_and(|state| state.member.is_some()) || !observed.member_list_known && had_member(root, host)
+pub(super) fn is_running(root: &Path, host: &PlayHost) -> bool {
+    read_pid_file(&host_dir(root, &host.name)).is_some_and(RecordedProcess::alive)
 }
 
-fn had_member(root: &Path, host: &PlayHost) -> bool {
-    !host.spare || host_dir(root, &host.name).join("data/member").exists()
+/// The hosts whose own process runs a voter. Another program may have taken the port of any other host.
+pub(super) fn list_running_voters<'s>(
+    root: &Path,
+    state: &'s PlaygroundState,
+    observed: &Observed,
+) -> Vec<&'s PlayHost> {
+    let is_voter = |host: &&PlayHost| observed.on_host(&host.name).is_some_and(MemberState::is_voter);
+    state.hosts.iter().filter(is_voter).filter(|host| is_running(root, host)).collect()
+}
+
+/// Whether the cluster has a member on this host. Earlier knowledge decides if there is no member list, or if another process responds at the
+/// host's port while its own does not run.
+pub(super) fn has_member(root: &Path, state: &PlaygroundState, host: &PlayHost, observed: &Observed) -> bool {
+    let row = observed.on_host(&host.name);
+    if !is_running(root, host) && row.is_some_and(|row| row.cluster_id.is_some()) {
+        return had_member(root, state, host);
+    }
+    row.is_some_and(|row| row.member.is_some()) || !observed.member_list_known && had_member(root, state, host)
+}
+
+/// A former member may still have its data. If it were started, it could form a second cluster.
+fn had_member(root: &Path, state: &PlaygroundState, host: &PlayHost) -> bool {
+    let was_used = || !host.spare || host_dir(root, &host.name).join("data/member").exists();
+    state.was_last_member(host).unwrap_or_else(was_used) && !is_fenced(root, &host.name)
 }
 
 fn judge(state: &MemberState) -> MemberResponse {

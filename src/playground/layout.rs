@@ -5,11 +5,13 @@
 //! because every version accepts them there: an unknown variable is only a warning, but an unknown flag ends etcd.
 
 use std::fmt::Write as _;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::state::{PlayHost, PlaygroundState};
-use super::{PlaygroundError, certificates, drill};
+use super::{PlaygroundError, certificates, drill, map_io_error};
 use crate::base::files::{create_private_dir, write_private};
+use crate::base::ownership::{self, Kind};
 use crate::base::yaml::SourceFile;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::Inventory;
@@ -17,6 +19,12 @@ use crate::cluster::version::Version;
 
 /// The cluster's name in the inventory.
 pub const CLUSTER: &str = "playground";
+
+/// The name of a rehearsal's cluster, and the prefix of its hosts.
+pub const REHEARSAL: &str = "rehearsal";
+
+/// The name of the data directory in a host's directory.
+pub(super) const DATA_DIR: &str = "data";
 
 /// The inventory, which etcdops finds without a flag.
 pub fn inventory_path(root: &Path) -> PathBuf {
@@ -29,6 +37,27 @@ pub fn host_dir(root: &Path, host: &str) -> PathBuf {
 
 pub fn log_path(root: &Path, host: &str) -> PathBuf {
     host_dir(root, host).join("log")
+}
+
+/// Deletes a file or directory of a host. Links are not followed, so nothing outside the playground is deleted.
+pub(super) fn delete_from_host(root: &Path, host: &str, name: &str) -> io::Result<()> {
+    ownership::claim(root, Kind::Playground)?.delete_below(&["hosts", host], name)
+}
+
+/// Whether a command has fenced etcd on this host.
+pub(super) fn is_fenced(root: &Path, host: &str) -> bool {
+    host_dir(root, host).join(format!("state/{CLUSTER}.fenced")).exists()
+}
+
+/// Sets the variable `ETCD_{name}` for the next start of etcd on this host.
+pub(super) fn set_setting(root: &Path, host: &str, name: &str, value: &str) -> Result<(), PlaygroundError> {
+    let path = host_dir(root, host).join("env");
+    let old = std::fs::read_to_string(&path).map_err(map_io_error("read", &path))?;
+
+    let prefix = format!("ETCD_{name}=");
+    let setting = format!("{prefix}{value}\n");
+    let lines: Vec<&str> = old.lines().filter(|line| !line.starts_with(&prefix)).chain([setting.as_str()]).collect();
+    Ok(write_private(&path, lines.join("\n").as_bytes())?)
 }
 
 /// Writes the missing files of a host. Existing ones stay: commands may have changed them.
@@ -45,7 +74,7 @@ pub fn write_host(root: &Path, state: &PlaygroundState, host: &PlayHost) -> Resu
 }
 
 fn environment(root: &Path, state: &PlaygroundState, host: &PlayHost) -> String {
-    let data = host_dir(root, &host.name).join("data");
+    let data = host_dir(root, &host.name).join(DATA_DIR);
     let mut settings = vec![
         ("NAME", host.name.clone()),
         ("DATA_DIR", data.display().to_string()),
@@ -86,10 +115,12 @@ pub fn write_inventory(root: &Path, state: &PlaygroundState) -> Result<(), Playg
 }
 
 fn inventory(root: &Path, state: &PlaygroundState) -> String {
-    let endpoints: Vec<String> = state.members().map(PlayHost::client_url).collect();
+    let members = state.hosts.iter().filter(|host| state.was_last_member(host).unwrap_or(!host.spare));
+    let endpoints: Vec<String> = members.map(PlayHost::client_url).collect();
     let mut text = format!(
-        "# Written by `etcdops playground up`; removed by `etcdops playground down`.\n\
-         clusters:\n  {CLUSTER}:\n    endpoints: [{}]\n    ssh: {{local: true}}\n",
+        "# The playground overwrites this file.\n\
+         clusters:\n  {}:\n    endpoints: [{}]\n    ssh: {{local: true}}\n",
+        state.cluster_name(),
         endpoints.join(", ")
     );
     if state.hosts.iter().any(|host| host.tls) {
@@ -107,7 +138,7 @@ fn inventory(root: &Path, state: &PlaygroundState) -> String {
             host.name,
             host.client_url(),
             host.peer_url(),
-            yaml_text(&dir.join("data")),
+            yaml_text(&dir.join(DATA_DIR)),
         );
     }
     text
@@ -117,7 +148,7 @@ fn inventory(root: &Path, state: &PlaygroundState) -> String {
 pub fn cluster_config(root: &Path, state: &PlaygroundState) -> ClusterConfig {
     let source = SourceFile::new("inventory.yaml", inventory(root, state));
     let read = Inventory::load(&source).expect("the playground inventory is valid");
-    read.cluster(CLUSTER).expect("the inventory has this cluster alone").config.clone()
+    read.cluster(state.cluster_name()).expect("the inventory has this cluster alone").config.clone()
 }
 
 /// A path as a double-quoted YAML scalar; JSON's quoting is a part of YAML's.
@@ -165,7 +196,7 @@ mod tests {
         assert_eq!(host.data_dir.as_deref(), dir.join("data").to_str());
         assert_eq!(config.tls.key, None);
 
-        let closed = cluster_config(root, &state().with_tls());
+        let closed = cluster_config(root, &state().for_rehearsal());
         assert_eq!(closed.tls.key, Some(root.join("pki/own.key")));
         assert!(closed.endpoints[0].starts_with("https://"));
     }

@@ -3,15 +3,18 @@
 //! Each user has one playground, in the user's data directory. The rest of etcdops treats it as an ordinary cluster,
 //! with an inventory entry, hosts reached through the local shell, and services of the kind `process`.
 
+pub mod accident;
 pub mod binary;
 mod certificates;
 pub(crate) mod down;
 pub mod drill;
 mod health;
+pub mod keys;
 pub mod layout;
 mod lock;
 mod log;
 pub mod ports;
+pub mod power;
 mod process;
 pub mod state;
 pub(crate) mod status;
@@ -20,9 +23,9 @@ pub mod up;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub use down::{Down, cut_power, down};
+pub use down::{Down, down, kill_members};
 pub use health::{MemberResponse, connect, member_responses, query_members};
-pub use status::{HostStatus, ProcessStatus, Status, status};
+pub use status::{HostStatus, ProcessStatus, Status, is_untouched_spare, status};
 pub use up::{Options, Up, UpKind, up};
 
 use crate::base::duration::Span;
@@ -70,6 +73,30 @@ pub enum PlaygroundError {
     StopFailed { host: String, pid: u32 },
     #[error("process {pid}, which is none of the recorded ones, still works in {}; nothing was removed", path.display())]
     DirStillInUse { pid: u32, path: PathBuf },
+    #[error("no playground found")]
+    NotFound,
+    #[error("the playground has no host `{host}`")]
+    UnknownHost { host: String },
+    #[error("{host} is already powered off")]
+    AlreadyOff { host: String },
+    #[error("no member of the playground is running")]
+    NoMemberRuns,
+    #[error("the playground has no quorum")]
+    NoQuorum,
+    #[error("this accident needs a playground whose members are all healthy voters")]
+    Degraded,
+    #[error("no reachable host of the playground has data")]
+    NoData,
+    #[error("the playground has no keys")]
+    NoKeys,
+    #[error("{host} is powered off, but its ports still refuse connections")]
+    PortsNotHeld { host: String, source: io::Error },
+    #[error("etcd accepted more data than its quota allows")]
+    QuotaNotReached,
+    #[error(transparent)]
+    Request(CallError),
+    #[error("etcd sent an unexpected response")]
+    UnexpectedResponse,
 }
 
 impl PlaygroundError {
@@ -102,9 +129,17 @@ impl PlaygroundError {
             Self::ForeignFiles { path, .. } => {
                 return Some(format!("move {} away and try again", path.display()));
             }
-            Self::InvalidMemberCount { .. } | Self::NoPorts { .. } | Self::Certificates { .. } | Self::File(_) => {
-                return None;
+            Self::NotFound | Self::NoKeys => "etcdops playground up --sample",
+            Self::UnknownHost { .. } | Self::QuotaNotReached | Self::Request(_) => "etcdops playground status",
+            Self::AlreadyOff { .. } | Self::PortsNotHeld { .. } => "to power it on: etcdops playground up",
+            Self::NoMemberRuns | Self::NoQuorum | Self::Degraded | Self::NoData => {
+                "to inspect it: etcdops playground status\nto start over: etcdops playground down"
             }
+            Self::InvalidMemberCount { .. }
+            | Self::NoPorts { .. }
+            | Self::Certificates { .. }
+            | Self::File(_)
+            | Self::UnexpectedResponse => return None,
         };
         Some(text.to_owned())
     }
@@ -118,6 +153,9 @@ impl PlaygroundError {
                 | Self::NotHealthy { .. }
                 | Self::StopFailed { .. }
                 | Self::DirStillInUse { .. }
+                | Self::PortsNotHeld { .. }
+                | Self::QuotaNotReached
+                | Self::Request(_)
         )
     }
 }

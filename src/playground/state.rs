@@ -7,8 +7,10 @@ use std::path::{Path, PathBuf};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use super::layout::{CLUSTER, REHEARSAL};
 use super::{PlaygroundError, map_io_error};
 use crate::base::files::write_private;
+use crate::cluster::member::Member;
 use crate::cluster::version::Version;
 
 const SCHEMA: &str = "etcdops/playground/v1";
@@ -53,6 +55,9 @@ pub struct PlaygroundState {
     /// Distinguishes this cluster from one of an earlier playground on the same ports.
     pub token: String,
     pub hosts: Vec<PlayHost>,
+    /// The hosts in the last member list that a command has seen. Empty if there is none.
+    #[serde(skip)]
+    last_members: Vec<String>,
 }
 
 impl PlaygroundState {
@@ -76,14 +81,40 @@ impl PlaygroundState {
             token: format!("playground-{}", created.as_nanosecond()),
             created,
             hosts,
+            last_members: Vec::new(),
         }
     }
 
-    /// The same, but accessible only with its own certificates.
+    /// The same for a rehearsal. It is accessible only with its own certificates, and no name can be mistaken for one in production.
     #[must_use]
-    pub fn with_tls(mut self) -> Self {
-        self.hosts.iter_mut().for_each(|host| host.tls = true);
+    pub fn for_rehearsal(mut self) -> Self {
+        for (host, number) in self.hosts.iter_mut().zip(1..) {
+            host.name = format!("{REHEARSAL}-{number}");
+            host.tls = true;
+        }
         self
+    }
+
+    /// Adds the last known member list, which tells members from former members while no etcd runs.
+    #[must_use]
+    pub fn with_last_members(mut self, members: &[Member]) -> Self {
+        let has_member = |host: &&PlayHost| members.iter().any(|member| member.peer_urls.contains(&host.peer_url()));
+        self.last_members = self.hosts.iter().filter(has_member).map(|host| host.name.clone()).collect();
+        self
+    }
+
+    /// `None`: no member list is known.
+    pub(super) fn was_last_member(&self, host: &PlayHost) -> Option<bool> {
+        (!self.last_members.is_empty()).then(|| self.last_members.contains(&host.name))
+    }
+
+    /// The cluster's name in the inventory.
+    pub fn cluster_name(&self) -> &'static str {
+        if self.hosts.iter().any(|host| host.tls) { REHEARSAL } else { CLUSTER }
+    }
+
+    pub fn host(&self, name: &str) -> Option<&PlayHost> {
+        self.hosts.iter().find(|host| host.name == name)
     }
 
     /// The hosts that had a member from the start.

@@ -6,7 +6,8 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::PlaygroundError;
-use super::layout::host_dir;
+use super::layout::{host_dir, log_path};
+use super::power::is_powered_off;
 use super::process::read_pid_file;
 use super::state::{PlayHost, PlaygroundState};
 
@@ -34,6 +35,7 @@ pub struct HostStatus {
     pub pid: Option<u32>,
     pub client_url: String,
     pub spare: bool,
+    pub is_powered_off: bool,
 }
 
 /// The playground's files and processes. Use `query_members` for the state of its members.
@@ -52,6 +54,11 @@ pub fn status(root: &Path) -> Result<Option<Status>, PlaygroundError> {
     Ok(Some(Status { state, hosts }))
 }
 
+/// Whether the host is a spare that is powered on and has never had a member.
+pub fn is_untouched_spare(root: &Path, host: &PlayHost) -> bool {
+    host.spare && !is_powered_off(root, &host.name) && !log_path(root, &host.name).exists()
+}
+
 fn of_host(root: &Path, host: &PlayHost) -> HostStatus {
     let known = read_pid_file(&host_dir(root, &host.name));
     let process = match known {
@@ -65,5 +72,6 @@ fn of_host(root: &Path, host: &PlayHost) -> HostStatus {
         pid: known.filter(|_| process == ProcessStatus::Running).map(|process| process.pid),
         client_url: host.client_url(),
         spare: host.spare,
+        is_powered_off: is_powered_off(root, &host.name),
     }
 }

@@ -4,16 +4,18 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::down::refuse_foreign_files;
-use super::health::{MemberResponse, connect, has_member, member_responses, query_members};
+use super::health::{MemberResponse, connect, has_member, is_running, member_responses, query_members};
 use super::layout::{host_dir, log_path, write_host, write_inventory};
 use super::lock::make_and_lock;
-use super::process::{RecordedProcess, holders, read_pid_file};
+use super::power::power_on_all;
+use super::process::holders;
 use super::state::{PlayHost, PlaygroundState};
 use super::{PlaygroundError, binary, certificates, log, ports};
 use crate::base::clock::now;
 use crate::base::duration::Span;
 use crate::base::humanize::format_count;
 use crate::base::ownership::delete_empty_directory;
+use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
 use crate::op::{self, Call, CallTarget, NoProgress};
 use crate::transport::Transport;
@@ -25,15 +27,17 @@ const MEMBERS: usize = 3;
 const START_TIMEOUT: Span = Span::seconds(20);
 
 /// The requested values; `None` means the existing one, or the default.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     pub members: Option<usize>,
     /// Hosts without a member, for `add-member`.
     pub spare: Option<usize>,
     /// The binary, or its directory.
     pub etcd: Option<PathBuf>,
-    /// Accessible only with its own certificates.
-    pub tls: bool,
+    /// See [`PlaygroundState::for_rehearsal`].
+    pub is_rehearsal: bool,
+    /// See [`PlaygroundState::with_last_members`]. A new playground ignores them.
+    pub last_members: Vec<Member>,
     /// The time to wait for health.
     pub timeout: Duration,
 }
@@ -50,11 +54,15 @@ pub enum UpKind {
 pub struct Up {
     pub kind: UpKind,
     pub state: PlaygroundState,
+    /// The hosts that were powered off.
+    pub powered_on: Vec<String>,
+    /// The number of members now.
+    pub members: usize,
 }
 
 /// Makes the playground and waits until it is healthy. `tell` gets a line for each slow step.
 ///
-/// In an existing playground, dead processes are started again; if none is dead, nothing is done.
+/// In an existing playground, all hosts are powered on, and the members that do not run are started again.
 pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) -> Result<Up, PlaygroundError> {
     let members = options.members.unwrap_or(MEMBERS);
     if !(1..=9).contains(&members) || options.spare.is_some_and(|spare| spare > 9) {
@@ -63,7 +71,7 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
     let _lock = make_and_lock(root)?;
     let (state, new) = if let Some(state) = PlaygroundState::load(root)? {
         check_same(&state, options)?;
-        (state, false)
+        (state.with_last_members(&options.last_members), false)
     } else {
         let made = make(root, members, options).await;
         // Leaves no empty directory behind. Best effort: another error is reported.
@@ -73,18 +81,19 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
         write_host(root, &state, host)?;
     }
     write_inventory(root, &state)?;
+    let powered_on = power_on_all(root, &state).await?;
     let transport = connect(root, &state);
     let dead = dead_hosts(root, &state, &transport).await;
     if !dead.is_empty() {
         start_all(root, &state, &dead, &transport, tell).await?;
     }
-    wait_until_healthy(root, &state, &transport, options.timeout).await?;
+    let members = wait_until_healthy(root, &state, &transport, options.timeout).await?;
     let kind = match (new, dead.is_empty()) {
         (true, _) => UpKind::New,
         (false, true) => UpKind::Already,
         (false, false) => UpKind::StartedAgain(dead),
     };
-    Ok(Up { kind, state })
+    Ok(Up { kind, state, powered_on, members })
 }
 
 /// Chooses the etcd and the ports of a new playground, and saves them before anything else is written.
@@ -94,9 +103,9 @@ async fn make(root: &Path, members: usize, options: &Options) -> Result<Playgrou
     let count = 2 * (members + options.spare.unwrap_or_default());
     let ports = ports::choose(count, root).ok_or(PlaygroundError::NoPorts { count })?;
     let mut state = PlaygroundState::new(etcd, version, now(), &ports, members);
-    if options.tls {
+    if options.is_rehearsal {
         certificates::write(root)?;
-        state = state.with_tls();
+        state = state.for_rehearsal();
     }
     state.save(root)?;
     Ok(state)
@@ -132,17 +141,17 @@ fn size(members: usize, spare: usize) -> String {
 /// Hosts whose process should run and does not. If some processes run, the member list decides about the others: a host whose member was
 /// removed, or that never had one, stays as it is.
 async fn dead_hosts(root: &Path, state: &PlaygroundState, transport: &dyn Transport) -> Vec<String> {
-    let runs = |host: &&PlayHost| read_pid_file(&host_dir(root, &host.name)).is_some_and(RecordedProcess::alive);
+    let runs = |host: &&PlayHost| is_running(root, host);
     let (running, stopped): (Vec<&PlayHost>, Vec<&PlayHost>) = state.hosts.iter().partition(runs);
     let observed = if running.is_empty() || stopped.is_empty() {
         Observed::default()
     } else {
         query_members(root, state, transport).await
     };
-    stopped.into_iter().filter(|host| has_member(root, host, &observed, false)).map(|host| host.name.clone()).collect()
+    stopped.into_iter().filter(|host| has_member(root, state, host, &observed)).map(|host| host.name.clone()).collect()
 }
 
-async fn start_all(
+pub(super) async fn start_all(
     root: &Path,
     state: &PlaygroundState,
     dead: &[String],
@@ -175,20 +184,23 @@ fn check_startable(root: &Path, host: &PlayHost) -> Result<(), PlaygroundError> 
     }
 }
 
-async fn wait_until_healthy(
+/// Returns the number of members.
+pub(super) async fn wait_until_healthy(
     root: &Path,
     state: &PlaygroundState,
     transport: &dyn Transport,
     timeout: Duration,
-) -> Result<(), PlaygroundError> {
+) -> Result<usize, PlaygroundError> {
     let end = Instant::now() + timeout;
     loop {
         let observed = query_members(root, state, transport).await;
+        let mut healthy = 0;
         let mut unhealthy = Vec::new();
         for (host, response) in member_responses(root, state, &observed) {
             match response {
-                MemberResponse::Healthy { .. } | MemberResponse::NoMember => {}
-                MemberResponse::NoProcess => {
+                MemberResponse::Healthy { .. } => healthy += 1,
+                MemberResponse::NoMember => {}
+                MemberResponse::NoProcess | MemberResponse::PoweredOff => {
                     let log = log::last_lines(&log_path(root, &host), 5);
                     return Err(PlaygroundError::Died { host, log });
                 }
@@ -196,7 +208,7 @@ async fn wait_until_healthy(
             }
         }
         if unhealthy.is_empty() {
-            return Ok(());
+            return if healthy > 0 { Ok(healthy) } else { Err(PlaygroundError::NoMemberRuns) };
         }
         if Instant::now() >= end {
             return Err(PlaygroundError::NotHealthy { waited: timeout, status: unhealthy.join("; ") });
@@ -214,7 +226,7 @@ mod tests {
     fn an_existing_playground_must_match_the_request() {
         let created = "2026-11-20T13:00:00Z".parse().unwrap();
         let state = PlaygroundState::new("/x/etcd".into(), Version::new(3, 5, 0), created, &[1, 2, 3, 4], 1);
-        let mut options = Options { members: Some(1), spare: None, etcd: None, tls: false, timeout: Duration::ZERO };
+        let mut options = Options { members: Some(1), ..Options::default() };
         check_same(&state, &options).unwrap();
         options.members = Some(3);
         let error = check_same(&state, &options).unwrap_err().to_string();

@@ -96,13 +96,13 @@ pub fn again(arguments: &[String], environment: &[(String, String)], is_silent: 
     command.kill_on_drop(true).spawn()
 }
 
-/// Starts this program again to clean up after this process: its input ends when this process does, for whatever reason.
+/// Starts this program again in the background. It can outlive this process, and its input ends when this process does.
 pub fn watcher(arguments: &[&str]) -> io::Result<Child> {
     let mut command = command(&[&[OWN], arguments].concat())?;
     command.arg0("etcdops").stdin(Stdio::piped()).kill_on_drop(false).spawn()
 }
 
-/// This path also works if the program's file has been replaced. Only `rehearse` uses it, which needs Linux.
+/// This path also works if the program's file has been replaced. Only `rehearse` and `playground` use it, which need Linux.
 const OWN: &str = "/proc/self/exe";
 
 /// Raises the limit of open files and connections as far as allowed: a shell's default is lower.

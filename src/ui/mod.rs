@@ -29,6 +29,7 @@ mod page;
 pub mod paint;
 pub mod plan_view;
 mod preview;
+pub mod program_path;
 pub mod progress;
 pub mod prompt;
 pub mod recover_view;
@@ -46,8 +47,9 @@ pub mod text;
 pub(crate) mod transfer_progress;
 mod transfer_rate;
 
+use std::borrow::Cow;
 use std::io::{IsTerminal, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use bars::{Bars, Talk};
 pub use captured::Captured;
@@ -94,6 +96,8 @@ pub struct Ui {
     pub screen: Screen,
     /// The flags that selected the cluster. They are added to suggested commands.
     flags: Mutex<ClusterFlags>,
+    /// Replaces `etcdops` in suggested commands.
+    program: OnceLock<String>,
     stderr: Talk,
     bars: Bars,
     stdout: Mutex<StdoutState>,
@@ -134,9 +138,33 @@ impl Ui {
         lock(&self.flags).clone()
     }
 
+    /// Replaces the flags that suggested commands need.
+    pub fn set_cluster_flags(&self, flags: ClusterFlags) {
+        *lock(&self.flags) = flags;
+    }
+
     /// From now on, hints suit the selected cluster.
     pub fn select_cluster(&self, cluster: &ClusterConfig) {
         lock(&self.flags).is_statefulset = cluster.statefulset.is_some();
+    }
+
+    /// From now on, suggested commands start with this path. Only the first call has an effect.
+    pub fn set_program_path(&self, path: String) {
+        self.program.get_or_init(|| path);
+    }
+
+    /// The width at which to wrap a command, so that it still fits with the program's path.
+    pub fn command_width(&self) -> usize {
+        let added = self.program.get().map_or(0, |path| text::width(path).saturating_sub("etcdops".len()));
+        self.screen.prose_width().saturating_sub(added)
+    }
+
+    /// The text as it is printed for people.
+    fn printable<'t>(&self, text: &'t str) -> Cow<'t, str> {
+        match self.program.get().filter(|_| self.options.format == Format::Table) {
+            Some(path) => sanitize_for_terminal(&program_path::substitute(text, path)).into_owned().into(),
+            None => sanitize_for_terminal(text),
+        }
     }
 
     fn with_streams(
@@ -150,6 +178,7 @@ impl Ui {
             options,
             screen,
             flags: Mutex::default(),
+            program: OnceLock::new(),
             bars: Bars::new(screen, &stderr),
             stderr,
             stdout: Mutex::new(StdoutState {
@@ -164,7 +193,7 @@ impl Ui {
 
     /// Prints a result on stdout, ended with a line feed. A closed stdout is not an error; a full disk is, and is reported once.
     pub fn data(&self, text: &str) {
-        self.write_data(&sanitize_for_terminal(text), true);
+        self.write_data(&self.printable(text), true);
     }
 
     /// Writes bytes to stdout without escaping or a final newline. Use it only for machine-readable output, or at the
@@ -191,7 +220,7 @@ impl Ui {
     /// Prints a run event on stdout. A write error is reported but does not fail the command, because the event is also
     /// in the run's record.
     pub fn event(&self, text: &str) {
-        self.write_data(&sanitize_for_terminal(text), false);
+        self.write_data(&self.printable(text), false);
     }
 
     /// Like `event`, for serialized JSON.
@@ -277,7 +306,7 @@ impl Ui {
     pub fn eprint(&self, text: &str) {
         self.bars.above(|| {
             // An error cannot be reported: stderr is gone.
-            let _ = write_line(&mut *lock(&self.stderr), &sanitize_for_terminal(text));
+            let _ = write_line(&mut *lock(&self.stderr), &self.printable(text));
         });
     }
 

@@ -1,11 +1,14 @@
 //! The playground with real etcd processes on loopback.
 
+mod accidents;
 mod clients;
 mod corrupt;
+mod json_reference;
 mod leases;
 mod lost;
 mod raised;
 mod recovery;
+mod tour;
 mod without_tools;
 
 use std::fs;
@@ -18,7 +21,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::support::cli::{Cli, Ran};
-use crate::support::etcd::binary_dir;
+use crate::support::etcd::{USUAL, binary_dir};
 
 /// A world with a playground that is taken down at the end, also of a test that fails.
 struct Play {
@@ -37,6 +40,31 @@ impl Play {
     fn up(&self, version: &str) -> Ran {
         let etcd = binary_dir(version);
         self.run(&["playground", "up", "--etcd", etcd.to_str().unwrap()])
+    }
+
+    fn up_with_sample(&self, version: &str) {
+        let etcd = binary_dir(version);
+        let _ = self.run(&["playground", "up", "--sample", "--etcd", etcd.to_str().unwrap()]).code(0);
+    }
+
+    /// Runs a command line whose words have no spaces.
+    fn line(&self, line: &str) -> Ran {
+        self.cli.run(line.split(' '))
+    }
+
+    fn endpoint(&self, number: usize) -> String {
+        let state = fs::read(self.dir().join("playground.json")).unwrap();
+        let state: Value = serde_json::from_slice(&state).unwrap();
+        format!("127.0.0.1:{}", state["hosts"][number - 1]["client_port"])
+    }
+
+    /// The keys and values of one member, as etcdctl prints them.
+    fn read_keys(&self, number: usize) -> String {
+        let mut etcdctl = self.cli.command_at(&binary_dir(USUAL).join("etcdctl"));
+        let output =
+            etcdctl.env_clear().args(["--endpoints", &self.endpoint(number), "get", "--prefix", "/"]).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
     }
 
     fn dir(&self) -> PathBuf {

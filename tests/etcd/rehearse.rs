@@ -68,7 +68,11 @@ fn a_rehearsal_shows_the_times_and_leaves_nothing() {
         "of them without service",
         "Differences in a real recovery:",
     ]);
-    assert!(!done.stderr.contains("etcdops resume"), "{done:?}");
+    assert!(done.stdout.ends_with("\nRehearsal passed. c was not touched.\n"), "{done:?}");
+    assert!(done.stdout.contains("etcd on rehearsal-1"), "{done:?}");
+    for misleading in ["etcd-1", "playground", "Next steps", "etcdops resume", "etcdops clean", "etcdops runs"] {
+        assert!(!done.stdout.contains(misleading) && !done.stderr.contains(misleading), "{misleading}: {done:?}");
+    }
     assert!(nothing_is_left(&cli));
     assert!(etcds.control(0, &["get", "first"]).contains('1'));
     let runs = cli.run(["runs", "list", "-o", "json"]).code(0).stdout;
@@ -135,7 +139,14 @@ fn its_cluster_answers_only_with_its_own_certificate() {
     // Its lock tells other rehearsals, of tests beside this one, that the cluster is in use.
     let place = DirDraft::begin(parent.path(), "rehearsal").unwrap();
     let root = place.dir().join("cluster");
-    let options = Options { members: Some(1), spare: None, etcd: Some(binary_dir(USUAL)), tls: true, timeout: SOON };
+    let options = Options {
+        members: Some(1),
+        spare: None,
+        etcd: Some(binary_dir(USUAL)),
+        is_rehearsal: true,
+        timeout: SOON,
+        last_members: Vec::new(),
+    };
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let made = runtime.block_on(playground::up(&root, &options, &|_: &str| ())).unwrap();
     let url = made.state.hosts[0].client_url();

@@ -14,10 +14,15 @@ use super::etcd::lock_file;
 /// A playground takes its ports from a block of this size in which nothing listens.
 const BLOCK: u16 = 40;
 
+const NOBODY: u32 = 65_534;
+
 /// A private world for commands; gone when dropped.
 pub struct Cli {
     root: TempDir,
     environment: Vec<(String, String)>,
+    binary: PathBuf,
+    /// The user and group of the commands, if they differ from the test's.
+    account: Option<u32>,
     reserved: OnceLock<TcpListener>,
     /// Removes the playground when its standard input closes, which also happens if the test is killed.
     cleanup: OnceLock<Child>,
@@ -37,7 +42,30 @@ impl Cli {
         for dir in ["home", "tmp", "work", "config", "data", "cache", "state", "runtime"] {
             std::fs::create_dir(root.path().join(dir)).unwrap();
         }
-        Self { root, environment: Vec::new(), reserved: OnceLock::new(), cleanup: OnceLock::new() }
+        Self {
+            root,
+            environment: Vec::new(),
+            binary: binary_path().to_owned(),
+            account: None,
+            reserved: OnceLock::new(),
+            cleanup: OnceLock::new(),
+        }
+    }
+
+    /// A world whose commands do not run as root. Its binary is `./etcdops`, because that user may be unable to read the build directory.
+    pub fn unprivileged() -> Self {
+        let mut cli = Self::new();
+        cli.binary = cli.work().join("etcdops");
+        // A copy by this process could leave the file open for writing in a child of another test, and it would not start.
+        assert!(cli.command_at(Path::new("cp")).arg(binary_path()).arg(&cli.binary).status().unwrap().success());
+
+        if rustix::process::geteuid().is_root() {
+            let owner = format!("{NOBODY}:{NOBODY}");
+            let mut chown = cli.command_at(Path::new("chown"));
+            assert!(chown.args(["-R", &owner]).arg(cli.root.path()).status().unwrap().success());
+            cli.account = Some(NOBODY);
+        }
+        cli
     }
 
     /// A directory of this world: `work` is the directory in which commands run.
@@ -64,7 +92,7 @@ impl Cli {
 
     /// The program with this world's environment, ready for arguments.
     pub fn command(&self) -> Command {
-        self.command_at(binary_path())
+        self.command_at(&self.binary)
     }
 
     /// Another program in the same environment.
@@ -72,6 +100,9 @@ impl Cli {
     pub fn command_at(&self, path: &Path) -> Command {
         let mut command = Command::new(path);
         command.env_clear().envs(self.environment()).current_dir(self.work()).stdin(Stdio::null());
+        if let Some(id) = self.account {
+            command.uid(id).gid(id);
+        }
         command
     }
 
@@ -113,7 +144,7 @@ impl Cli {
             let mut shell = self.command_at(Path::new("/bin/sh"));
             // `down` fails if a step that was still running starts a member meanwhile.
             let script = r#"read -r _; for _ in 1 2 3; do "$0" playground down && break; done"#;
-            shell.args(["-c", script]).arg(binary_path());
+            shell.args(["-c", script]).arg(&self.binary);
             shell.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
         });
         let lock = lock_file("playground");

@@ -70,7 +70,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     let copied = if default_parent == backup_store { 0 } else { manifest.stored_size() };
     // Each member has the file that was sent and what is restored from it, all on one disk.
     let needed = (2 * manifest.size + LOGS) * members as u64 + copied;
-    let parent = args.folder.clone().unwrap_or(default_parent);
+    let parent = args.dir.clone().unwrap_or(default_parent);
     check_free_space(&parent, needed, manifest.size)?;
     let binaries = binaries::find(settings, args, manifest).await?;
     Ok(Rehearsed { kept: backup.clone(), members, parent, needed, binaries })
@@ -116,7 +116,7 @@ fn check_free_space(parent: &Path, needed: u64, backup: u64) -> Result<(), Failu
             format_bytes(backup),
             format_bytes(free)
         ))
-        .hint("use a directory on another disk: etcdops rehearse --folder DIR"))
+        .hint("use a directory on another disk: etcdops rehearse --dir DIR"))
 }
 
 #[cfg(test)]
@@ -129,6 +129,6 @@ mod tests {
         let new = dir.path().join("not/there/yet");
         assert!(check_free_space(&new, 1, 1).is_ok());
         let refused = check_free_space(&new, 1 << 60, 1).unwrap_err();
-        assert!(refused.hint_text().unwrap().contains("--folder") && refused.causes[0].contains("are free"));
+        assert!(refused.hint_text().unwrap().contains("--dir") && refused.causes[0].contains("are free"));
     }
 }

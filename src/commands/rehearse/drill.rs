@@ -7,6 +7,7 @@ use super::binaries::Binaries;
 use super::choice::Rehearsed;
 use super::place::Workspace;
 use crate::base::files::create_private_dir;
+use crate::base::hint::Hint;
 use crate::engine::event::{Event, EventKind, Outcome};
 use crate::engine::run::store::{Store, StoredRun};
 use crate::playground::{self, Options, PlaygroundError, drill, layout};
@@ -18,9 +19,6 @@ use crate::transport::process;
 
 /// Empty members are healthy in a second or two.
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Prefixes of variables that select a cluster: the recovery must find only the temporary one.
-const OF_CLUSTERS: [&str; 3] = ["ETCDOPS_", "ETCDCTL_", "ETCD_"];
 
 pub(super) struct DrillResult {
     pub(super) took_ms: u64,
@@ -62,20 +60,20 @@ fn milliseconds(time: Duration) -> u64 {
 async fn lost_cluster(context: &Context, chosen: &Rehearsed, root: &Path) -> Result<(), PlaygroundError> {
     let options = Options {
         members: Some(chosen.members),
-        spare: None,
         etcd: Some(chosen.binaries.etcd.clone()),
-        tls: true,
+        is_rehearsal: true,
         timeout: TIMEOUT,
+        ..Options::default()
     };
     context.ui.status(Some("Creating a temporary cluster"));
     let made = playground::up(root, &options, &|_: &str| ()).await;
     context.ui.status(None);
-    playground::cut_power(root, &made?.state).await
+    playground::kill_members(root, &Vec::from_iter(&made?.state.hosts)).await
 }
 
 /// The recovery sees this one backup, in a backup store of its own: it can neither take another one nor change any.
 fn link_backup(chosen: &Rehearsed, place: &Workspace) -> std::io::Result<()> {
-    let cluster_dir = place.dir_for("state").join("etcdops/backups").join(layout::CLUSTER);
+    let cluster_dir = place.dir_for("state").join("etcdops/backups").join(layout::REHEARSAL);
     create_private_dir(&cluster_dir).map_err(std::io::Error::other)?;
     link_or_copy(&chosen.kept, &cluster_dir.join(&chosen.kept.manifest.name)).map(drop)
 }
@@ -115,11 +113,7 @@ fn arguments(settings: &Settings, chosen: &Rehearsed, is_silent: bool) -> Vec<St
 
 /// The environment of this process, with the temporary directories and with the chosen binaries first on `$PATH`.
 fn environment(own: &Environment, binaries: &Binaries, place: &Workspace) -> Vec<(String, String)> {
-    let mut all: Vec<(String, String)> = own
-        .pairs()
-        .filter(|(name, _)| !OF_CLUSTERS.iter().any(|start| name.starts_with(start)))
-        .map(|(name, value)| (name.to_owned(), value.to_owned()))
-        .collect();
+    let mut all = own.without_cluster_variables();
     let mut set = |name: &str, value: String| {
         all.retain(|(known, _)| known != name);
         all.push((name.to_owned(), value));
@@ -142,11 +136,17 @@ fn record(place: &Workspace) -> Option<StoredRun> {
     store.load(&newest).ok()
 }
 
+/// Why the run failed, without the advice on a cluster that no longer exists.
 fn final_message(stored: &StoredRun) -> Option<String> {
-    stored.events.iter().rev().find_map(|event| match &event.kind {
-        EventKind::Ended { text, .. } => Some(text.clone()),
+    let text = stored.events.iter().rev().find_map(|event| match &event.kind {
+        EventKind::Ended { text, .. } => Some(text),
         _ => None,
-    })
+    })?;
+
+    let mut lines = text.lines();
+    let headline = lines.next();
+    let causes = lines.filter(|line| Hint::parse(line).commands().next().is_none());
+    Some(headline.into_iter().chain(causes).collect::<Vec<_>>().join("\n"))
 }
 
 /// From the first stop of etcd until the started members have been waited for: then clients can return.

@@ -34,6 +34,14 @@ impl Environment {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
+    /// The environment for a child process that must not reach the cluster which this one selects.
+    pub fn without_cluster_variables(&self) -> Vec<(String, String)> {
+        let selects_cluster =
+            |name: &str| ["ETCDOPS_", "ETCDCTL_", "ETCD_"].iter().any(|prefix| name.starts_with(prefix));
+        let kept = self.pairs().filter(|(name, _)| !selects_cluster(name));
+        kept.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
+    }
+
     /// Returns whether it was set.
     pub(super) fn remove(&mut self, name: &str) -> bool {
         self.0.remove(name).is_some_and(|value| !value.is_empty())

@@ -2,8 +2,17 @@
 
 use super::wire::Pipes;
 use crate::base::machine;
+use crate::cluster::host::{Host, Shell};
 use crate::op::{CallError, Fault};
 use crate::transport::process;
+
+/// A host of the playground has no shell while its directory contains this file.
+pub const POWERED_OFF_FILE: &str = "powered-off";
+
+pub(super) fn is_powered_off(host: &Host) -> bool {
+    let dir = host.service.process_dir.as_ref().filter(|_| host.shell == Shell::Local);
+    dir.is_some_and(|dir| dir.join(POWERED_OFF_FILE).exists())
+}
 
 /// Starts the command line with `sh` here.
 pub(super) fn open(place: &str, what: &str, command_line: &str) -> Result<Pipes, CallError> {

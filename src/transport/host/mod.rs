@@ -43,6 +43,7 @@ use crate::transport::dial::silent::Silent;
 use crate::transport::lock;
 use crate::transport::target::target_of;
 
+pub use local::POWERED_OFF_FILE;
 pub use manual::manual;
 pub use received::read_all;
 pub use ssh::{Forward, SshAliases};

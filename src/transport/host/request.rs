@@ -237,6 +237,10 @@ impl HostCall<'_> {
     async fn exchange_in_slot(&self, script: &Payload, flow: &Flow, sent: &AtomicBool) -> Result<Frame, CallError> {
         let state = self.state;
         let name = &state.host.name;
+        if local::is_powered_off(&state.host) {
+            return Err(self.not_sent(Fault::Connect, "the host is powered off"));
+        }
+
         // The data of a flow cannot be sent again if the host turns out to have no gzip.
         let mut may_compress = matches!(flow, Flow::Nothing) && state.compresses_scripts.load(Ordering::Relaxed);
         let mut exchange = Exchange {

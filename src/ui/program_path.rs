@@ -1,0 +1,44 @@
+//! Names etcdops by its path in suggested commands, so that they can be pasted although it is not on the `PATH`.
+
+use crate::base::hint::SUBCOMMANDS;
+
+/// The path to show, quoted for a shell. `make try` and the playground's tour set it for the commands that they run.
+pub const VARIABLE: &str = "ETCDOPS_PROGRAM";
+
+const NAME: &str = "etcdops ";
+
+/// The text with `path` at the start of each etcdops command.
+pub(super) fn substitute(text: &str, path: &str) -> String {
+    let mut result = String::new();
+    let mut copied = 0;
+
+    for (start, _) in text.match_indices(NAME) {
+        let starts_word = text[..start].chars().next_back().is_none_or(|before| " \n`'(".contains(before));
+        let rest = &text[start + NAME.len()..];
+        let next_word =
+            rest.split(|letter: char| !letter.is_alphanumeric() && letter != '-').next().unwrap_or_default();
+
+        if starts_word && (next_word.starts_with("--") || SUBCOMMANDS.contains(&next_word)) {
+            result.push_str(&text[copied..start]);
+            result.push_str(path);
+            copied = start + NAME.trim_end().len();
+        }
+    }
+
+    result + &text[copied..]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_commands_are_changed() {
+        let text = "etcdops health\nhint: etcdops --cluster a members, or `etcdops recover`";
+        let expected = "./e health\nhint: ./e --cluster a members, or `./e recover`";
+        assert_eq!(substitute(text, "./e"), expected);
+
+        let prose = "etcdops cannot stop it. Files: /share/etcdops runs, bin/etcdops health";
+        assert_eq!(substitute(prose, "./e"), prose);
+    }
+}
