@@ -181,9 +181,20 @@ pub struct MemberState {
     /// The member is unreachable from this machine, but is probably running. See `observe::reach`.
     #[serde(skip)]
     pub is_out_of_reach: bool,
+    /// What the host of an unreachable member shows. `None`: etcd runs there, or the host was not inspected.
+    #[serde(skip)]
+    pub process_down: Option<ProcessDown>,
     /// The other host whose client URL etcd lists for this member. `member` then has the name and URL of its own host.
     #[serde(skip)]
     pub listed_as: Option<String>,
+}
+
+/// Why no etcd process runs on a host that responds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProcessDown {
+    Stopped,
+    /// It has exited, and the service manager is about to start it again.
+    Crashing,
 }
 
 /// A member's own member list (IDs, peer URLs, learners) compared with that of the others.
@@ -201,6 +212,23 @@ pub enum MemberListView {
 impl MemberState {
     pub fn id(&self) -> Option<Id> {
         self.member.as_ref().map(|member| member.id)
+    }
+
+    /// The state in a word or two, for tables and menus.
+    pub fn status_label(&self) -> &'static str {
+        match (self.standing, self.process_down) {
+            (MemberHealth::Healthy, _) => "healthy",
+            (MemberHealth::Unhealthy, _) => "unhealthy",
+            (MemberHealth::Unreachable, Some(ProcessDown::Stopped)) => "stopped",
+            (MemberHealth::Unreachable, Some(ProcessDown::Crashing)) => "crashing",
+            (MemberHealth::Unreachable, None) if self.is_out_of_reach => "out of reach",
+            (MemberHealth::Unreachable, None) => "unreachable",
+        }
+    }
+
+    /// Like [`Self::status_label`], if the host was not inspected. A refused connection shows that the host is reachable.
+    pub fn status_label_from_port(&self) -> &'static str {
+        if self.symptom() == Some(Symptom::ConnectionRefused) { "not listening" } else { self.status_label() }
     }
 
     pub fn is_voter(&self) -> bool {

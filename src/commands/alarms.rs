@@ -76,7 +76,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     .await;
     // Before 3.4 etcd reports them only to a request that writes to its log, and looking writes nothing.
     let known = evidence.observed.members.iter().any(|state| state.alarms.is_some());
-    let mut problems = of_alarms(&evidence, cluster);
+    let mut problems = of_alarms(&evidence);
     for problem in &mut problems {
         problem.hint = context.ui.cluster_flags().adapt(&problem.hint);
     }

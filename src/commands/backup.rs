@@ -131,7 +131,7 @@ async fn choose_host(
             }
             MemberHealth::Healthy => (0, "healthy"),
             MemberHealth::Unhealthy => (2, "unhealthy"),
-            MemberHealth::Unreachable => (3, "unreachable"),
+            MemberHealth::Unreachable => (3, state.status_label_from_port()),
         },
     };
     let mut rows: Vec<(String, String)> =

@@ -41,7 +41,7 @@ use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::member::Member;
 use crate::cluster::member_hosts::MemberHosts;
 use crate::cluster::metrics::Metrics;
-use crate::cluster::observed::{MemberHealth, MemberState, Observed};
+use crate::cluster::observed::{MemberHealth, MemberState, Observed, ProcessDown};
 use crate::findings::Links;
 use crate::host::service::ServiceState;
 use crate::host::sightings;
@@ -148,6 +148,30 @@ impl Evidence {
 
     pub fn pod_of(&self, state: &MemberState) -> Option<&PodState> {
         self.pods.get(state.host.as_ref()?)
+    }
+
+    /// Notes for each unreachable member whether its host or its pod shows that etcd does not run.
+    pub fn mark_processes_down(&mut self) {
+        let found: Vec<_> = self.observed.members.iter().map(|state| self.find_process_down(state)).collect();
+        for (state, down) in self.observed.members.iter_mut().zip(found) {
+            state.process_down = down;
+        }
+    }
+
+    fn find_process_down(&self, state: &MemberState) -> Option<ProcessDown> {
+        if state.standing != MemberHealth::Unreachable || state.has_connected_peers() {
+            return None;
+        }
+        if self.pod_of(state).is_some_and(PodState::is_stopped) {
+            return Some(ProcessDown::Stopped);
+        }
+
+        // If the unit does not exist, etcd may run under another name.
+        let service = self.service_of(state).filter(|service| service.exists)?;
+        if service.is_restarting() {
+            return Some(ProcessDown::Crashing);
+        }
+        (!service.is_active() && service.main_pid.is_none()).then_some(ProcessDown::Stopped)
     }
 
     /// The hosts of the last known members.
@@ -265,6 +289,7 @@ pub fn observe_with_metrics<'a>(
             }
         }
         Box::pin(reach::consult_peers(&mut evidence, cluster, transport)).await;
+        evidence.mark_processes_down();
         evidence.observed.recorded_revision = record.as_ref().and_then(|record| record.revision);
         if let Some(record) = record {
             evidence.observed.doubt = record.doubt(&evidence.current_state(cluster, transport.now()));

@@ -298,6 +298,10 @@ pub(crate) async fn show_plan(
     let flags = ui.cluster_flags();
     let print = |view: &View<'_>| ui.data(&plan_view::render(plan, view));
     let view = || View { flags: Some(&flags), ..View::new(ui.screen.prose_width(), ui.paint()) };
+    let sequel = options.sequel.as_ref().filter(|_| ui.options.verbose == 0);
+    let whole = sequel.map(|sequel| plan_view::chain::append_sequel(plan, sequel));
+    let whole = whole.as_ref().unwrap_or(plan);
+
     if options.manual {
         let units = inspect_overridden_services(plan, transport).await;
         let commands = |step: &PlannedStep, call: &PlannedCall| {
@@ -318,11 +322,27 @@ pub(crate) async fn show_plan(
         print(&view());
     } else if options.plan {
         let view = View { columns: ui.screen.prose_width().min(MAX_PLAN_WIDTH), ..view() };
-        ui.data(&plan_view::short::render(plan, &view, false));
+        ui.data(&plan_view::short::render(whole, &view, false));
     } else if plan.changes_anything() && !options.is_dry_run() && !options.is_previewed {
-        show_before_confirmation(context, plan, (&[], None), options.yes || options.is_confirmed);
+        if options.is_confirmed && ui.options.verbose == 0 {
+            show_warnings(context, plan);
+        } else {
+            show_before_confirmation(context, whole, (&[], None), options.yes || options.is_confirmed);
+        }
     }
     Ok(())
+}
+
+/// For a run that the confirmed plan of an earlier run has listed.
+fn show_warnings(context: &Context, plan: &Plan) {
+    let ui = &context.ui;
+    let flags = ui.cluster_flags();
+    let view = View { flags: Some(&flags), ..View::new(ui.screen.talk_width().min(MAX_PLAN_WIDTH), ui.paint_stderr()) };
+
+    let warnings = plan_view::short::render_warnings(plan, &view);
+    if !warnings.is_empty() {
+        ui.info(&format!("{warnings}\n"));
+    }
 }
 
 /// Adds the inventory's own commands to a plan: its file does not contain them.

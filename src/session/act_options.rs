@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use crate::procedures::recovery::assess::LossLimit;
+use crate::ui::plan_view::chain::Sequel;
 
 /// Flags of every command that acts.
 #[derive(Clone, Debug, Default, clap::Args)]
@@ -43,6 +44,9 @@ pub struct ActOptions {
     /// The command has another run after this one, so the member list is not final.
     #[arg(skip)]
     pub is_followed: bool,
+    /// The later runs, which the short plan of this one lists.
+    #[arg(skip)]
+    pub sequel: Option<Box<Sequel>>,
     /// The run takes the place of recoveries that have failed or were interrupted.
     #[arg(skip)]
     pub takes_over: bool,

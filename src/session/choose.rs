@@ -148,11 +148,7 @@ fn unambiguous_name(observed: &Observed, row_state: &MemberState) -> Option<Stri
 }
 
 fn describe_health(row_state: &MemberState) -> String {
-    let state = match row_state.standing {
-        MemberHealth::Healthy => "healthy",
-        MemberHealth::Unhealthy => "unhealthy",
-        MemberHealth::Unreachable => "unreachable",
-    };
+    let state = row_state.status_label_from_port();
     match row_state.role {
         Some(Role::Leader) => format!("{state}, leader"),
         Some(Role::Learner) => format!("{state}, learner"),

@@ -105,6 +105,8 @@ pub struct Failure {
     pub needs_new_plan: bool,
     /// The run waits at a manual step, and has not failed.
     pub is_paused: bool,
+    /// A host that `--dead` names has responded.
+    pub is_dead_host_alive: bool,
     /// The hosts that the checks of a plan have found unfit for etcd.
     pub unfit_hosts: Box<[HostFault]>,
 }
@@ -120,6 +122,7 @@ impl Failure {
             no_cluster: None,
             needs_new_plan: false,
             is_paused: false,
+            is_dead_host_alive: false,
             unfit_hosts: Box::default(),
         }
     }

@@ -7,6 +7,7 @@ use crate::cluster::host::ClusterConfig;
 use crate::engine::plan::request::Refusal;
 use crate::engine::registry::list_acceptable_checks;
 use crate::engine::runbook::embedded::is_built_in;
+use crate::procedures::recovery::checks::dead;
 
 /// Refuses hosts and guards that do not exist.
 pub(crate) fn check_names(options: &ActOptions, cluster: &ClusterConfig) -> Result<(), Failure> {
@@ -51,6 +52,8 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
         failure = failure.cause("nothing was changed");
     }
     failure.unfit_hosts = refusals.iter().flat_map(|refusal| refusal.detail.unfit_hosts.clone()).collect();
+    let mut failed_checks = refusals.iter().filter_map(|refusal| refusal.detail.check.as_ref());
+    failure.is_dead_host_alive = failed_checks.any(|check| check.name == dead::KIND.name);
     let hints = refusals.iter().filter_map(|refusal| refusal.hint.as_deref());
     let mut hints = deduplicate(hints.flat_map(str::lines).map(str::to_owned));
     let flags =

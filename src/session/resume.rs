@@ -172,7 +172,9 @@ async fn show_remaining(
             .warn(&format!("repeating a step that was undone: {} ({saw})", left_behind::describe_with_host(call)));
     }
     let paths = stored.plan.steps.iter().map(|step| &step.path);
-    let done: Vec<String> = paths.filter(|path| state.is_done(path)).cloned().collect();
+    let mut done: Vec<String> = paths.filter(|path| state.is_done(path)).cloned().collect();
+    // A paused run only gets here once its manual step has been acknowledged.
+    done.extend(stored.state.paused.iter().map(|(step, _)| step.clone()));
     act::show_before_confirmation(context, &stored.plan, (&done, now), confirm == ConfirmMode::AssumeYes);
     state
 }

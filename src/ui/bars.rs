@@ -82,6 +82,11 @@ impl Bars {
         }
     }
 
+    #[cfg(test)]
+    pub(super) fn has_line(&self, host: &str) -> bool {
+        lock(&self.open).contains_key(host)
+    }
+
     /// Prints above the lines.
     pub(super) fn above<T>(&self, print: impl FnOnce() -> T) -> T {
         self.all.suspend(print)

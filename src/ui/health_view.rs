@@ -28,13 +28,12 @@ const WIDE: usize = 140;
 
 fn status(state: &MemberState) -> Cell {
     match state.standing {
-        MemberHealth::Healthy => Cell::toned("healthy", Tone::Good),
+        MemberHealth::Healthy => Cell::toned(state.status_label(), Tone::Good),
         MemberHealth::Unhealthy if state.raft_term.is_some() && state.leader.is_none() => {
             Cell::toned("no leader", Tone::Bad)
         }
-        MemberHealth::Unhealthy => Cell::toned("unhealthy", Tone::Bad),
-        MemberHealth::Unreachable if state.is_out_of_reach => Cell::toned("out of reach", Tone::Warning),
-        MemberHealth::Unreachable => Cell::toned("unreachable", Tone::Bad),
+        MemberHealth::Unreachable if state.is_out_of_reach => Cell::toned(state.status_label(), Tone::Warning),
+        MemberHealth::Unhealthy | MemberHealth::Unreachable => Cell::toned(state.status_label(), Tone::Bad),
     }
 }
 

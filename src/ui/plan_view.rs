@@ -1,6 +1,7 @@
 //! A plan for people. Host names come first and are never cut; everything reads without colour, at any width.
 
 mod brief;
+pub mod chain;
 mod impact;
 mod outline;
 mod scripts;

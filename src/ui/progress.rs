@@ -274,6 +274,8 @@ impl Renderer for Progress {
                     self.step_started(event.at, &plan, index);
                 }
             }
+            // The wait before the call is over, and the call may report nothing for minutes.
+            EventKind::CallStarted { host, .. } => self.ui.bars.end(host.as_deref().unwrap_or_default()),
             EventKind::CallEnded { step, host, end } => {
                 self.ui.bars.end(host.as_deref().unwrap_or_default());
                 if let (Some(index), CallEnd::Done { output, .. }) = (index_of(step), end) {
@@ -314,5 +316,26 @@ impl Renderer for Progress {
 impl Drop for Progress {
     fn drop(&mut self) {
         self.ui.status(None);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ui::screen::Screen;
+    use crate::ui::{OutputOptions, sample};
+
+    #[test]
+    fn the_reason_of_a_wait_disappears_when_the_call_is_made() {
+        let (ui, _) = Ui::captured(OutputOptions::default(), Screen { live: true, ..Screen::plain(80) });
+        let events = sample::events();
+        let find = |test: fn(&EventKind) -> bool| events.iter().find(|event| test(&event.kind)).unwrap();
+        let mut progress = Progress::new(&ui).after(&events[..1]);
+
+        progress.show(find(|kind| matches!(kind, EventKind::Waiting { .. })));
+        assert!(ui.bars.has_line("etcd-2"));
+
+        progress.show(find(|kind| matches!(kind, EventKind::CallStarted { .. })));
+        assert!(!ui.bars.has_line("etcd-2"));
     }
 }

@@ -210,7 +210,7 @@ mod tests {
         assert_eq!(row.state, RunStanding::Failed);
         assert!(row.resumable);
         assert_eq!((row.steps_done, row.steps), (Some(1), Some(4)));
-        assert_eq!(row.left, ["etcd-2: stop etcd"]);
+        assert_eq!(row.left, ["etcd is stopped on etcd-2"]);
         assert_eq!(
             table(&[row, unreadable("2026-11-19-0900-aaaa", "line 3 is damaged")]).render(Paint::PLAIN, Some(100)),
             "\

@@ -194,7 +194,7 @@ fn a_digit_selects_the_member_whose_name_ends_with_it(world: &World) {
     for digit in ["1", "2", "3"] {
         let mut menu = world.terminal("replace-member --no-backup");
         menu.sees(MENU);
-        let first = menu.sees("etcd-3  unreachable");
+        let first = menu.sees("etcd-3  not listening");
         assert_eq!(first.trim(), ">", "a row starts with its name");
         menu.types(&format!("{digit}\r"));
         menu.sees(&format!("{digit}|"));

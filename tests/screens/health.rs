@@ -129,7 +129,7 @@ fn nospace() {
     prod.world.grow_history(2 << 30);
     prod.world.raise_alarm("etcd-2", "NOSPACE");
     screen("nospace", &prod.health());
-    screen("alarms", &health_view::alarms_text(&prod.ui, false, &of_alarms(&prod.examine().0, &prod.cluster)));
+    screen("alarms", &health_view::alarms_text(&prod.ui, false, &of_alarms(&prod.examine().0)));
 }
 
 #[test]

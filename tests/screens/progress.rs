@@ -44,6 +44,21 @@ steps:
   - {id: healthy, do: {wait: {}}, expect: [{cluster: {healthy: true}}], within: 20s}
 ";
 
+const FROZEN: &str = r"
+title: Stop etcd-2 for a moment
+steps:
+  - id: frozen
+    hosts: [etcd-1, etcd-2, etcd-3]
+    hold: {config.freeze: {at_most: 8h}}
+    steps:
+      - {id: hand_over, do: {leader.move: {away_from: etcd-2}}}
+      - id: stopped
+        hosts: [etcd-2]
+        hold: {service.stop: {start_again_after: 2h}}
+        steps:
+          - {id: quorum, do: {wait: {}}, expect: [{cluster: {quorum: true}}], within: 20s}
+";
+
 #[derive(Clone, Default)]
 struct Records(Arc<Mutex<Vec<Record>>>);
 
@@ -82,9 +97,11 @@ impl Run {
     }
 
     fn of(name: &str, parameters: &BTreeMap<String, serde_json::Value>) -> Self {
-        let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
+        let builder = World::of("3.5.30".parse().unwrap(), 3);
+        let (world, cluster) = if name == "frozen" { builder.agent() } else { builder }.build();
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("service.yaml"), MAINTENANCE).unwrap();
+        std::fs::write(directory.path().join("frozen.yaml"), FROZEN).unwrap();
         let catalogue = Catalogue::open(directory.path()).unwrap();
         let document = catalogue.load(name).unwrap();
         let request = Request {
@@ -93,7 +110,7 @@ impl Run {
             includes: &|name: &str| Ok(catalogue.load(name).unwrap().runbook.clone()),
             cluster: &cluster,
             parameters,
-            run: &RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 7),
+            run: &RunId::from_parts("2026-11-20T12:00:00Z".parse().unwrap(), 7),
             dead: &[],
             remembered: &LastKnownState::default(),
             accept: &[],
@@ -210,6 +227,16 @@ fn a_failed_run() {
     insta::assert_snapshot!("failed_runs_show", run.shown());
     let page = report::render(&run.stored(), ReportForm::Markdown);
     assert!(!page.split("## Plan").next().unwrap().contains("Take a backup"), "{page}");
+}
+
+#[test]
+fn a_change_that_fails_before_it_is_made() {
+    let run = Run::of("frozen", &BTreeMap::new());
+    insta::assert_snapshot!(run.screen(&|step, _| {
+        if step.starts_with("frozen/stopped") {
+            run.world.allow_sudo("etcd-2", false);
+        }
+    }));
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod advice;
 mod busy;
 mod cases;
 mod rare_states;
+mod screens;
 mod testbed;
 
 use std::path::Path;
@@ -22,8 +23,8 @@ const DATA_COMMANDS: [&str; 17] = [
     "recover --from-backup OLDEST --revision",
     "recover --from-backup --old-data-to",
     "recover --from-copy",
-    "recover --from-survivor",
-    "recover --from-survivor --then-restore",
+    "recover --force-new-cluster",
+    "recover --force-new-cluster --then-restore",
     "replace-member",
     "remove-member",
     "converge",

@@ -15,6 +15,7 @@ use crate::session::act::{confirm_plan, make_plan, plan_and_run_on, run_plan, sh
 use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::backups::backup_list_of;
 use crate::session::{Exit, Failure};
+use crate::ui::plan_view::chain::{Sequel, prepend_run};
 
 /// How far the operator has agreed to the restore.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -86,21 +87,34 @@ impl<'a> Restore<'a> {
         planned
     }
 
-    /// Shows the first run, asks, and runs it. With a `preview` of the restore, the question is about that plan.
-    pub(super) async fn begin(&self, first: (&str, &Parameters), preview: Option<&Plan>) -> Result<Box<Plan>, Failure> {
+    /// Shows the first run with the work that follows it, asks, and runs it.
+    pub(super) async fn begin(&self, first: (&str, &Parameters), sequel: Option<Sequel>) -> Result<Box<Plan>, Failure> {
+        let Restorer { context, options, settings, transport, .. } = *self.restorer;
+        let options = &ActOptions { is_followed: true, sequel: sequel.map(Box::new), ..options.clone() };
+        plan_and_run_on(context, options, settings, transport, first).await
+    }
+
+    /// Shows the first run and the `preview` of the restore as one plan, asks about the restore, and runs the first run.
+    pub(super) async fn begin_with_preview(
+        &self,
+        first: (&str, &Parameters),
+        preview: &Plan,
+    ) -> Result<Box<Plan>, Failure> {
         let Restorer { context, options, settings, transport, .. } = *self.restorer;
         let options = &ActOptions { is_followed: true, ..options.clone() };
-        let Some(preview) = preview.filter(|_| !self.is_left_out()) else {
-            return plan_and_run_on(context, options, settings, transport, first).await;
-        };
         context.ui.status(Some("Checking the cluster and planning"));
         let plan = make_plan(context, options, settings, transport, first).await?;
         context.ui.status(None);
-        show_plan(context, options, &plan, transport).await?;
-        if !options.yes || options.plan {
+
+        // The full form lists the steps of each run.
+        if context.ui.options.verbose > 0 {
+            show_plan(context, options, &plan, transport).await?;
             context.ui.info("");
+            show_plan(context, options, preview, transport).await?;
+        } else {
+            show_plan(context, options, &prepend_run(&plan, preview), transport).await?;
         }
-        show_plan(context, options, preview, transport).await?;
+
         if !options.is_dry_run() {
             confirm_plan(context, options.yes, preview).await?;
             run_plan(context, &options.confirmed(), settings, transport, &plan).await?;

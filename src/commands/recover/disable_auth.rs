@@ -11,6 +11,7 @@ use super::{RecoverArgs, Restorer, survey};
 use crate::base::quote::join;
 use crate::session::act::non_empty_parameters;
 use crate::session::{Exit, Failure};
+use crate::ui::plan_view::chain::Sequel;
 
 /// The state after the first run.
 pub(super) const STOPPED: &str = "etcd is stopped and fenced (to start it unchanged: etcdops recover --start)";
@@ -36,7 +37,12 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
         ("backup_size", json!(before.data_dir.db_size.saturating_mul(2).saturating_add(WAL_SIZE))),
         ("notice", json!(notice(host))),
     ]);
-    restore.begin(("fence-members", &stop), None).await?;
+    let sequel = Sequel {
+        title: format!("Restore {} with authentication disabled", settings.cluster.name),
+        phases: vec![format!("Back up {}", describe_source(host)), "Restore all members from that backup".to_owned()],
+        ..Sequel::default()
+    };
+    restore.begin(("fence-members", &stop), Some(sequel)).await?;
     let command_line = ["etcdops", "recover", "--from-copy"].into_iter().chain(host).map(str::to_owned);
     let named: &[String] = if restore.hosts == before.members { &[] } else { &restore.hosts };
     let again = join(command_line.chain(args.repeated_flags(named)));
@@ -56,9 +62,13 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     chosen.finish(&restore, &plan, (agreement, found.loss_limit())).await
 }
 
+fn describe_source(host: Option<&str>) -> String {
+    host.map_or("the newest database".to_owned(), |host| format!("the database of {host}"))
+}
+
 /// The warning in the first plan.
 fn notice(host: Option<&str>) -> String {
-    let database = host.map_or("the newest database".to_owned(), |host| format!("the database of {host}"));
+    let database = describe_source(host);
     format!(
         "Then {database} is backed up and restored on all members with authentication disabled. The cluster accepts any client until \
          you enable authentication again. If etcd has client-cert-auth, a client certificate with the common name root resets the \

@@ -134,20 +134,22 @@ impl ChosenDataDir {
     /// Runs the backup and the restore.
     pub(super) async fn recover(&self, mut restore: Restore<'_>) -> Result<Exit, Failure> {
         restore.parameters.insert("copy_of".to_owned(), json!(self.host));
-        let (preview, notice) = if restore.is_left_out() {
+        if restore.is_left_out() {
             let lost =
                 if self.loss.is_nothing() { String::new() } else { format!(" It loses {}.", self.loss.summary()) };
-            (None, format!("This run only takes a backup. The restore of all members has its own plan.{lost}"))
-        } else {
-            (Some(self.preview(&restore).await?), String::new())
-        };
-        let (runbook, parameters) = self.backup(&notice);
-        let plan = restore.begin((runbook, &parameters), preview.as_deref()).await?;
-        match preview {
-            None => Ok(restore.name_rest(&restore.command(None))),
-            Some(_) if restore.args.act.is_dry_run() => Ok(Exit::Done),
-            Some(preview) => self.finish(&restore, &plan, (Agreement::ToPreview, preview.loss)).await,
+            let notice = format!("This run only takes a backup. The restore of all members has its own plan.{lost}");
+            let (runbook, parameters) = self.backup(&notice);
+            restore.begin((runbook, &parameters), None).await?;
+            return Ok(restore.name_rest(&restore.command(None)));
         }
+
+        let preview = self.preview(&restore).await?;
+        let (runbook, parameters) = self.backup("");
+        let plan = restore.begin_with_preview((runbook, &parameters), &preview).await?;
+        if restore.args.act.is_dry_run() {
+            return Ok(Exit::Done);
+        }
+        self.finish(&restore, &plan, (Agreement::ToPreview, preview.loss)).await
     }
 
     pub(super) async fn preview(&self, restore: &Restore<'_>) -> Result<Box<Plan>, Failure> {

@@ -20,6 +20,7 @@ use crate::session::act_options::{ActOptions, Parameters};
 use crate::session::refusal::check_names;
 use crate::session::{Exit, Failure, new_host, other_stores};
 use crate::transport::Transport;
+use crate::ui::plan_view::chain::Sequel;
 use crate::ui::recover_view;
 
 /// `earlier`: the survey of the menu.
@@ -166,7 +167,13 @@ async fn fence(
     };
     restorer.context.ui.warn(&format!("etcd on {} {state}", list(hosts)));
     let (runbook, parameters) = select_fence_runbook(survey, hosts, notice);
-    let options = &ActOptions { is_followed: true, ..restorer.options.clone() };
+    let sequel = Sequel {
+        title: format!("Fence {}, then recover {}", list(hosts), restorer.settings.cluster.name),
+        phases: vec!["Examine the hosts again, show the rest of the plan, and recover".to_owned()],
+        downtime: None,
+        data_loss: Some("not known before the hosts are examined again"),
+    };
+    let options = &ActOptions { is_followed: true, sequel: Some(Box::new(sequel)), ..restorer.options.clone() };
     Restorer { options, ..*restorer }.act(runbook, &parameters).await
 }
 

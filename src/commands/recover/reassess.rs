@@ -16,6 +16,11 @@ pub(super) async fn advise(restorer: &Restorer<'_>, method: &Method, failure: Fa
         return failure;
     }
     let Ok(survey) = survey_again(restorer).await else { return failure };
+    // The survey cannot tell which host has responded, so its advice would repeat the refused flags.
+    if failure.is_dead_host_alive && survey.goal.dead == restorer.options.dead {
+        return failure;
+    }
+
     let choices = survey.planner(restorer).list_choices();
     let own: Vec<Hint> = failure.hint.iter().flat_map(Hint::lines).collect();
     let lines: Vec<String> = if has_failed {
@@ -46,8 +51,12 @@ fn is_superseded(command: &Command) -> bool {
 /// A host that has come back no longer counts as dead.
 async fn survey_again(restorer: &Restorer<'_>) -> Result<Survey, Failure> {
     let declared = &restorer.options.dead;
-    let survey = Survey::take_quietly(restorer, declared).await?;
-    let responds = |host: &str| survey.found.evidence.observed.on_host(host).is_some_and(|row| row.revision.is_some());
+    // Hosts that are declared dead are examined too, because a stopped etcd does not show that its host is back.
+    let survey = Survey::take_quietly(restorer, &[]).await?;
+    let responds = |host: &str| {
+        let row = survey.found.evidence.observed.on_host(host);
+        survey.found.services.contains_key(host) || row.is_some_and(|row| row.revision.is_some())
+    };
     let dead: Vec<String> = declared.iter().filter(|host| !responds(host)).cloned().collect();
     if dead == *declared {
         return Ok(survey);

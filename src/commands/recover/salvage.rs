@@ -14,6 +14,7 @@ use crate::session::act::non_empty_parameters;
 use crate::session::hosts::select_hosts;
 use crate::session::{Exit, Failure};
 use crate::ui::backups_view;
+use crate::ui::plan_view::chain::Sequel;
 
 /// The loss is known only after the first run, so the operator is asked again unless there is none.
 pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[String]) -> Result<Exit, Failure> {
@@ -29,13 +30,19 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, from: &[Str
     let chosen = choose(restorer, &named).await?;
     let restore = Restore::new(restorer, args, &chosen.members)?;
     let question = if args.act.yes { "" } else { " If data may be missing, you confirm it separately." };
-    let notice = format!("This run only takes a backup. The restore of all members follows.{question}");
+    let notice = format!("The restore of all members follows the backup.{question}");
     let from = non_empty_parameters([
         ("hosts", json!(chosen.hosts)),
         ("notice", json!(notice)),
         ("keep_stopped", json!(true)),
     ]);
-    let plan = restore.begin(("salvage", &from), None).await?;
+    let sequel = Sequel {
+        title: format!("Restore {} from its salvaged data", settings.cluster.name),
+        phases: vec!["Restore all members from the salvaged data".to_owned()],
+        downtime: Some("until the members are restored"),
+        data_loss: Some("unknown until the data is salvaged"),
+    };
+    let plan = restore.begin(("salvage", &from), Some(sequel)).await?;
     if args.act.is_dry_run() {
         return Ok(restore.name_rest(&restore.command(None)));
     }

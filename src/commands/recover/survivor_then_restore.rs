@@ -1,4 +1,4 @@
-//! `recover --from-survivor --then-restore`: rebuilds the survivor alone, backs it up, and restores all members from that backup.
+//! `recover --force-new-cluster --then-restore`: rebuilds the survivor alone, backs it up, and restores all members from that backup.
 
 use serde_json::json;
 
@@ -7,6 +7,7 @@ use super::{RecoverArgs, Restorer, survey};
 use crate::procedures::recovery::assess::{Assessment, UpTo};
 use crate::session::act::non_empty_parameters;
 use crate::session::{Exit, Failure};
+use crate::ui::plan_view::chain::Sequel;
 
 /// What the first run has done.
 const SURVIVES: &str = "the survivor is the only member, and is serving";
@@ -24,7 +25,13 @@ pub(super) async fn run(restorer: &Restorer<'_>, args: &RecoverArgs, host: Optio
     let then = format!("etcdops backup && {last}");
     let mut alone = non_empty_parameters([("survivor", json!(host)), ("grow", json!(false)), ("then", json!(then))]);
     alone.extend(args.lease_parameters());
-    let rebuild = restore.begin(("recover-from-survivor", &alone), None).await?;
+    let sequel = Sequel {
+        title: format!("Rebuild {} from a survivor, then restore all members", settings.cluster.name),
+        phases: vec!["Back up the survivor".to_owned(), "Restore all members from that backup".to_owned()],
+        downtime: Some("until the survivor is rebuilt, and again during the restore"),
+        data_loss: None,
+    };
+    let rebuild = restore.begin(("recover-from-survivor", &alone), Some(sequel)).await?;
     if args.act.is_dry_run() {
         return Ok(restore.name_rest(&then));
     }
@@ -57,7 +64,7 @@ fn surviving_hosts(
     {
         return Err(Failure::refused("refused; nothing was changed")
             .cause("the survivor has data of the v2 API, which a snapshot does not contain. To discard that data, add --accept v2_data")
-            .hint("to keep it, omit --then-restore: etcdops recover --from-survivor"));
+            .hint("to keep it, omit --then-restore: etcdops recover --force-new-cluster"));
     }
 
     let Some(data_dir) = data_dir else { return Ok(Vec::new()) };

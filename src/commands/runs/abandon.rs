@@ -93,7 +93,7 @@ async fn confirm_abandon(context: &Context, stored: &StoredRun, restarts: &Resta
     for left in left_behind::find_leftovers(&stored.plan, &stored.state) {
         let is_started = left.call.host.as_ref().is_some_and(|host| stopped.contains(&host.as_str())) && left.is_hold;
         let what = if is_started || control_plane::is_start(left.probe_call) {
-            "Will be started again"
+            "Will be reverted"
         } else {
             "Will not be reverted"
         };

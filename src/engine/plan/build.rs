@@ -31,6 +31,7 @@ use super::phases::{PhaseStart, build_phases};
 use super::request::{Refusal, Request};
 use super::summary::Summary;
 use super::targets::Targets;
+use crate::base::humanize::and_list;
 use crate::cluster::host::Host;
 use crate::cluster::member::Id;
 use crate::cluster::member_lookup;
@@ -73,10 +74,15 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
     let inventory = request.cluster;
     let request = &Request { cluster: &cluster, ..*request };
     let mut notes = Vec::new();
-    for host in gone {
-        notes.push(format!(
+    match gone.as_slice() {
+        [] => {}
+        [host] => notes.push(format!(
             "{host} is unreachable and has no member, so it is skipped. If it is gone for good, remove it from the inventory."
-        ));
+        )),
+        hosts => notes.push(format!(
+            "{} are unreachable and have no member, so they are skipped. If they are gone for good, remove them from the inventory.",
+            and_list(hosts)
+        )),
     }
     for host in foreign_hosts {
         notes.push(format!("{host} has the data of another cluster, so it is skipped."));

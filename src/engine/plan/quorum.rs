@@ -20,7 +20,45 @@ pub enum SimulationError {
     /// The action cannot be applied to the model.
     Effect(String),
     /// The quorum would be lost, and this is not allowed.
-    Outage(String),
+    Outage(Outage),
+}
+
+/// A loss of quorum that the step does not allow.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Outage {
+    /// The model before the step.
+    before: Box<Model>,
+    /// For example, `1 of 3 voters up, 2 needed`.
+    counts: String,
+}
+
+impl Outage {
+    /// `observed` is the model before the first step. It tells the voters that are down from those that the plan stops.
+    pub fn describe(&self, observed: &Model) -> String {
+        let mut already_down = Vec::new();
+        let mut stopped_by_plan = Vec::new();
+        for voter in self.before.voters().filter(|voter| !voter.up) {
+            let label = member_label(voter);
+            if observed.voters().any(|found| found.up && member_label(found) == label) {
+                stopped_by_plan.push(label);
+            } else {
+                already_down.push(label);
+            }
+        }
+
+        let mut reasons = Vec::new();
+        match already_down.as_slice() {
+            [] => {}
+            [only] => reasons.push(format!("{only} is also down")),
+            several => reasons.push(format!("{} are also down", and_list(several))),
+        }
+        if !stopped_by_plan.is_empty() {
+            reasons.push(format!("this plan also stops {}", and_list(&stopped_by_plan)));
+        }
+
+        let because = if reasons.is_empty() { String::new() } else { format!(", because {}", reasons.join(" and ")) };
+        format!("quorum would be lost ({}){because}", self.counts)
+    }
 }
 
 /// Applies a step's calls to the model.
@@ -46,14 +84,9 @@ pub fn simulate_step(
     if model.voter_count() == 1 || allow.contains(&Allow::QuorumLoss) {
         return Ok(Simulation { after, outage: Some(text) });
     }
-    let down: Vec<String> = model.voters().filter(|member| !member.up).map(member_label).collect();
-    let already = match down.as_slice() {
-        [] => String::new(),
-        [only] => format!(", because {only} is also down"),
-        several => format!(", because {} are also down", and_list(several)),
-    };
-    let (up, voters, needed) = (lost.healthy_voters(), lost.voter_count(), lost.quorum_size());
-    Err(SimulationError::Outage(format!("quorum would be lost ({up} of {voters} voters up, {needed} needed){already}")))
+    let counts =
+        format!("{} of {} voters up, {} needed", lost.healthy_voters(), lost.voter_count(), lost.quorum_size());
+    Err(SimulationError::Outage(Outage { before: Box::new(model.clone()), counts }))
 }
 
 /// The model while the calls run. The members of all calls that run in parallel are down together.

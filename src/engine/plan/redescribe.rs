@@ -41,8 +41,9 @@ impl Plan {
             // The loss of the quorum is always allowed here, so that the operator is asked about it.
             let simulated = match quorum::simulate_step(&model, &calls, step.at_once, &[Allow::QuorumLoss]) {
                 Ok(simulated) => simulated,
-                Err(SimulationError::Effect(reason) | SimulationError::Outage(reason)) => {
-                    return Err(format!("{}: {reason}", step.path));
+                Err(SimulationError::Effect(reason)) => return Err(format!("{}: {reason}", step.path)),
+                Err(SimulationError::Outage(outage)) => {
+                    return Err(format!("{}: {}", step.path, outage.describe(&self.baseline.model)));
                 }
             };
             new.outage = simulated.outage;

@@ -86,6 +86,8 @@ pub struct RefusalDetail {
 /// A condition that does not hold.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedCheck {
+    /// The name of the condition.
+    pub name: String,
     pub required: String,
     pub found: String,
 }

@@ -7,9 +7,10 @@ use serde_json::Value;
 use super::pause;
 use super::state::{CallState, State};
 use super::store::StoredRun;
+use crate::base::humanize::and_list;
 use crate::engine::event::RunOutcome;
 use crate::engine::plan::types::{Plan, PlannedCall, PlannedStep, StepCall};
-use crate::step::effects::{DataEffect, FileEffect, ServiceEffect, SettingsEffect};
+use crate::step::effects::{DataEffect, DependentEffect, FileEffect, ServiceEffect, SettingsEffect};
 
 /// A hold or a fence that may still be in effect.
 pub struct Leftover<'a> {
@@ -21,38 +22,75 @@ pub struct Leftover<'a> {
     /// For a hold, `probe_call` is the release, so "done" means that nothing is left. For a fence, "done" means that it
     /// remains.
     pub is_hold: bool,
+    /// The call is known to have taken effect.
+    is_certain: bool,
 }
 
 impl Leftover<'_> {
+    /// For example, `etcd is stopped on etcd-2`.
     pub fn text(&self) -> String {
-        if self.is_hold {
-            return describe_with_host(self.call);
+        append_hosts(&self.describe_state(), self.call.host.as_slice())
+    }
+
+    fn describe_state(&self) -> String {
+        let effects = self.call.effects();
+        let (is, are) = if self.is_certain { ("is", "are") } else { ("may be", "may be") };
+        match (effects.service, &effects.settings, effects.dependents) {
+            (Some(ServiceEffect::Stops { fence: true, .. }), ..) => format!("etcd {is} stopped and fenced"),
+            (Some(ServiceEffect::Stops { .. }), ..) => format!("etcd {is} stopped"),
+            (_, Some(SettingsEffect::Overrides(temporary)), _) => {
+                format!("the {} override {is} in effect", temporary.name)
+            }
+            (.., Some(DependentEffect::Freezes { .. })) => format!("configuration management {is} frozen"),
+            (.., Some(DependentEffect::StopsClients)) => format!("clients {are} stopped"),
+            (.., Some(DependentEffect::StopsControlPlane)) => format!("the control plane {is} stopped"),
+            _ => format!("a temporary change ({}) {is} in effect", self.call.describe),
         }
-        prefix_host(self.call.host.as_deref(), "etcd is stopped and fenced")
     }
 }
 
+fn append_hosts(state: &str, hosts: &[String]) -> String {
+    if hosts.is_empty() { state.to_owned() } else { format!("{state} on {}", and_list(hosts)) }
+}
+
+/// One sentence for each state, with all hosts that are in it.
+pub fn describe_together<'l>(leftovers: impl IntoIterator<Item = &'l Leftover<'l>>) -> Vec<String> {
+    let mut hosts_by_state: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for leftover in leftovers {
+        hosts_by_state.entry(leftover.describe_state()).or_default().extend(leftover.call.host.clone());
+    }
+    hosts_by_state.into_iter().map(|(state, hosts)| append_hosts(&state, &Vec::from_iter(hosts))).collect()
+}
+
 pub fn describe_leftovers(plan: &Plan, state: &State) -> Vec<String> {
-    find_leftovers(plan, state).iter().map(Leftover::text).collect()
+    describe_together(&find_leftovers(plan, state))
 }
 
 pub fn find_leftovers<'a>(plan: &'a Plan, state: &'a State) -> Vec<Leftover<'a>> {
     let mut found = Vec::new();
     for (acquire, release) in find_unreleased_holds(plan, state) {
-        found.extend(acquire.calls.iter().map(|call| Leftover {
-            step: acquire,
-            call,
-            probe_call: release.calls.iter().find(|back| back.host == call.host).unwrap_or(call),
-            is_hold: true,
-        }));
+        for call in acquire.calls.iter().filter(|call| !is_skipped_freeze(plan, call)) {
+            found.push(Leftover {
+                step: acquire,
+                call,
+                probe_call: release.calls.iter().find(|back| back.host == call.host).unwrap_or(call),
+                is_hold: true,
+                is_certain: state.is_call_done(&acquire.path, call),
+            });
+        }
     }
-    found.extend(find_active_fences(plan, state).into_iter().map(|(step, call)| Leftover {
-        step,
-        call,
-        probe_call: call,
-        is_hold: false,
-    }));
+
+    for (step, call) in find_active_fences(plan, state) {
+        let is_certain = state.is_call_done(&step.path, call);
+        found.push(Leftover { step, call, probe_call: call, is_hold: false, is_certain });
+    }
     found
+}
+
+/// A freeze does nothing on a host without `freeze` commands.
+fn is_skipped_freeze(plan: &Plan, call: &PlannedCall) -> bool {
+    let host = call.host.as_deref().and_then(|name| plan.cluster.host(name));
+    call.effects().freezes() && host.is_some_and(|host| host.freeze.is_none())
 }
 
 /// The fencing calls that an unfinished run has started, on hosts where it has not started etcd since.
@@ -108,8 +146,11 @@ pub fn list_blockers(plan: &Plan, state: &State) -> Vec<String> {
     if !state.changes_began || state.abandoned || state.ended == Some(RunOutcome::Done) {
         return Vec::new();
     }
-    let mut found: Vec<String> =
-        describe_leftovers(plan, state).into_iter().map(|text| format!("not reverted: {text}")).collect();
+    // Other holds may end earlier, because their hosts have a timer.
+    let (freezes, others): (Vec<_>, Vec<_>) =
+        find_leftovers(plan, state).into_iter().partition(|leftover| leftover.call.effects().freezes());
+    let mut found = describe_together(&others);
+    found.extend(describe_together(&freezes).into_iter().map(|text| format!("{text} until the run is resumed")));
     found.extend(describe_calls_in_doubt(plan, state).into_iter().map(|call| format!("outcome unknown: {call}")));
     found.extend(pause::find_instruction(plan, state).map(|text| format!("waiting for a manual step: {text}")));
     if found.is_empty() && has_replaced_cluster(plan, state) {

@@ -47,7 +47,11 @@ impl Renderer for ProgressWriter<'_> {
                     self.write(event.at);
                 }
             }
-            EventKind::CallEnded { host, .. } if self.latest.remove(host).is_some() => self.write(event.at),
+            EventKind::CallStarted { host, .. } | EventKind::CallEnded { host, .. }
+                if self.latest.remove(host).is_some() =>
+            {
+                self.write(event.at);
+            }
             EventKind::StepEnded { .. } if !self.latest.is_empty() => {
                 self.latest.clear();
                 self.write(event.at);

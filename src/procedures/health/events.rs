@@ -61,6 +61,7 @@ fn member_changes(before: &Observed, now: &Observed) -> Vec<String> {
         Some(_) => Some(match state.standing {
             MemberHealth::Healthy => "is up",
             MemberHealth::Unhealthy => "is unhealthy",
+            MemberHealth::Unreachable if state.process_down.is_some() => "is down",
             MemberHealth::Unreachable => "is unreachable",
         }),
     };

@@ -298,5 +298,6 @@ fn with_services(mut evidence: Evidence, hosts: &[(String, ServiceState)]) -> Ev
             known.peer_links.clone_from(&service.peer_links);
         }
     }
+    evidence.mark_processes_down();
     evidence
 }

@@ -69,9 +69,9 @@ pub(super) fn lag(evidence: &Evidence, state: &MemberState) -> Option<u64> {
 }
 
 /// Problems with alarms, and with members that do not report them.
-pub fn of_alarms(evidence: &Evidence, cluster: &ClusterConfig) -> Vec<Problem> {
+pub fn of_alarms(evidence: &Evidence) -> Vec<Problem> {
     let mut found = alarms::all(evidence);
-    found.extend(alarms::unreported(evidence, cluster));
+    found.extend(alarms::unreported(evidence));
     found
 }
 
@@ -114,7 +114,7 @@ pub(super) fn all(
         last.extend(unknown_to_inventory(cluster, members));
     }
     if matches!(verdict, ClusterVerdict::Healthy | ClusterVerdict::Degraded) {
-        last.extend(alarms::unreported(evidence, cluster));
+        last.extend(alarms::unreported(evidence));
     }
     last.extend(versions(evidence));
     last.extend(stale_store(evidence));

@@ -81,9 +81,8 @@ pub(crate) async fn fetch_latest_record(context: &Context, stored: StoredRun) ->
 /// Describes the run's leftovers that still exist.
 async fn remaining_leftovers(stored: &StoredRun, cluster: &ClusterConfig, transport: &dyn Transport) -> Vec<String> {
     let all = left_behind::find_leftovers(&stored.plan, &stored.state);
-    let asked =
-        all.iter().map(async |left| is_still_present(stored, left, cluster, transport).await.then(|| left.text()));
-    join_all(asked).await.into_iter().flatten().collect()
+    let asked = all.iter().map(async |left| is_still_present(stored, left, cluster, transport).await.then_some(left));
+    left_behind::describe_together(join_all(asked).await.into_iter().flatten())
 }
 
 async fn is_still_present(

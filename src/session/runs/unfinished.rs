@@ -265,7 +265,7 @@ mod tests {
 
     #[test]
     fn unfinished_run_is_reported_before_blocked_hints() {
-        let holds = vec!["not reverted: etcd-3: etcd is stopped and fenced".to_owned()];
+        let holds = vec!["etcd is stopped and fenced on etcd-3".to_owned()];
         for severity in [Severity::Critical, Severity::Warning, Severity::Notice] {
             let hints = hints(severity, RunProgress::Unfinished(holds.clone()));
             assert_eq!(

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::chain::has_sequel;
 use super::short::{tone, voters};
 use super::{View, during};
 use crate::base::duration::Span;
@@ -33,7 +34,7 @@ pub(super) fn render(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, num
         DataLoss::Unknown(steps) => (Tone::Warning, Some(format!("unknown, depends on {}", numbers(&steps, number)))),
         DataLoss::Lost(writes) => (Tone::Bad, Some(escape_line(&writes))),
     };
-    let quorum = touches_cluster.then(|| quorum(now, open, view.paint)).flatten();
+    let quorum = (touches_cluster && !has_sequel(plan)).then(|| quorum(now, open, view.paint)).flatten();
     let rows = [
         ("Downtime", Tone::Plain, downtime),
         ("Data loss", loss_tone, loss),
@@ -67,7 +68,7 @@ fn describe_freeze(plan: &Plan, open: &[PendingStep<'_>]) -> Option<String> {
     let afterwards = if thawed.is_empty() {
         "also after the run"
     } else if may_lift_earlier_freeze {
-        "then resumed even if it was paused before (set `freeze.check` to prevent that)"
+        "then thawed even if it was frozen before (set `freeze.check` to prevent that)"
     } else {
         "then left as it was found"
     };

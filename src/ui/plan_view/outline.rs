@@ -26,7 +26,7 @@ impl Outline {
             return Self { items: digest(plan, open) };
         }
         let items = plan.summary.phases.iter().map(|phase| {
-            let is_done = !open.iter().any(|(index, _)| phase.steps.contains(index));
+            let is_done = !phase.steps.is_empty() && !open.iter().any(|(index, _)| phase.steps.contains(index));
             let text = if is_done { &phase.done } else { &phase.title };
             Item { text: text.clone(), start: phase.steps.start, is_done }
         });

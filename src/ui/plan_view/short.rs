@@ -28,6 +28,11 @@ pub fn render(plan: &Plan, view: &View<'_>, asked: bool) -> String {
     parts.into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n\n")
 }
 
+/// Only the warnings, for a run whose phases an earlier plan has listed.
+pub fn render_warnings(plan: &Plan, view: &View<'_>) -> String {
+    warnings::lines(plan, &plan.pending_steps(|_| false), view, false).join("\n")
+}
+
 /// The title, with the name of the cluster unless that is one of its words.
 fn title(plan: &Plan) -> String {
     let name = &plan.cluster.name;

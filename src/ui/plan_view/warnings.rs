@@ -1,6 +1,7 @@
 //! The `!` lines of a plan: everything besides downtime, data loss and quorum that could change the operator's mind.
 
 use super::View;
+use super::chain::has_sequel;
 use super::short::is_worth_showing;
 use crate::base::humanize::and_list;
 use crate::engine::plan::impact::{DataLoss, PendingStep};
@@ -12,8 +13,8 @@ use crate::ui::text::{self, escape_line};
 /// Replaces the host's name where sentences are compared. No text contains this character.
 const HOST: &str = "\u{1}";
 
-/// The warnings, wrapped. `asked`: the questions of `confirm` steps follow, with their whole text.
-pub(super) fn lines(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, asked: bool) -> Vec<String> {
+/// The warnings. `asked`: the questions of `confirm` steps follow, with their whole text.
+pub(super) fn list(plan: &Plan, open: &[PendingStep<'_>], asked: bool) -> Vec<String> {
     let calls = || open.iter().flat_map(|(_, step)| &step.calls);
     let mut all: Vec<String> = dead(plan).into_iter().collect();
     let accepted = plan.requires.iter().filter(|check| check.accepted);
@@ -32,14 +33,18 @@ pub(super) fn lines(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, aske
     }
     let instructions = calls().filter_map(|call| call.effects().instruction());
     all.extend(instructions.map(|text| format!("The run waits for a manual step: {text}")));
-    all.extend(weaker_at_end(plan));
+    all.extend(weaker_at_end(plan).filter(|_| !has_sequel(plan)));
     all.extend(early_notes(open));
     let notes = plan.notes.iter().filter(|note| is_worth_showing(note) && !note.ends_with(DECLARED_DEAD_SUFFIX));
     all.extend(notes.cloned());
+    all
+}
 
+/// The warnings, wrapped and without duplicates.
+pub(super) fn lines(plan: &Plan, open: &[PendingStep<'_>], view: &View<'_>, asked: bool) -> Vec<String> {
     let head = format!("  {} ", view.paint.yellow("!"));
     let mut lines: Vec<String> = Vec::new();
-    for text in all {
+    for text in list(plan, open, asked) {
         let line = text::wrap(&head, &escape_line(&view.with_flags(&text).replace('\n', " ")), view.columns);
         if !lines.contains(&line) {
             lines.push(line);

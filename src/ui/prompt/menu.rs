@@ -17,6 +17,8 @@ pub(super) struct Menu {
     /// In lower case.
     names: Vec<String>,
     rows: Vec<String>,
+    /// The lines of each option while it is selected, with its whole description.
+    selected_rows: Vec<Vec<String>>,
     typed: String,
     /// The position of the selected option among those that match.
     selected: usize,
@@ -27,7 +29,10 @@ impl Menu {
     pub(super) fn new(question: &str, options: &[(String, String)], columns: usize) -> Self {
         let names = options.iter().map(|(name, _)| text::escape_line(name).to_lowercase()).collect();
         let rows = rows(options, columns.saturating_sub(MARKER));
-        Self { question: question.to_owned(), columns, names, rows, typed: String::new(), selected: 0 }
+        let in_full =
+            |(option, row): (&(String, String), &String)| expand_row(option, row, columns.saturating_sub(MARKER));
+        let selected_rows = options.iter().zip(&rows).map(in_full).collect();
+        Self { question: question.to_owned(), columns, names, rows, selected_rows, typed: String::new(), selected: 0 }
     }
 
     /// Returns the index of the chosen option. `None`: the menu was canceled.
@@ -94,18 +99,36 @@ impl Menu {
     /// The question and the rows that fit in `height` lines. The selected row is always among them.
     fn lines(&self, height: usize) -> Vec<String> {
         let mut lines = self.head();
-        let height = height.saturating_sub(lines.len()).max(1);
-        let hidden = (self.selected + 1).saturating_sub(height);
         let matches = self.matches();
-        if matches.is_empty() {
+        let Some(selected) = matches.get(self.selected).map(|index| &self.selected_rows[*index]) else {
             lines.push("  (no match)".to_owned());
+            return lines;
+        };
+
+        let shown = height.saturating_sub(lines.len() + selected.len() - 1).max(1);
+        let hidden = (self.selected + 1).saturating_sub(shown);
+        for (position, index) in matches.iter().enumerate().skip(hidden).take(shown) {
+            if position == self.selected {
+                lines.push(format!("> {}", selected[0]));
+                lines.extend(selected[1..].iter().map(|line| format!("  {line}")));
+            } else {
+                lines.push(format!("  {}", self.rows[*index]));
+            }
         }
-        lines.extend(matches.into_iter().enumerate().skip(hidden).take(height).map(|(position, index)| {
-            let marker = if position == self.selected { '>' } else { ' ' };
-            format!("{marker} {}", self.rows[index])
-        }));
         lines
     }
+}
+
+/// The row itself if it has the whole description. Otherwise the name, with the description below it.
+fn expand_row((name, description): &(String, String), row: &str, max_width: usize) -> Vec<String> {
+    let description = text::escape_line(description);
+    if row.ends_with(description.trim_end()) {
+        return vec![row.to_owned()];
+    }
+
+    let mut lines = vec![text::escape_line(name)];
+    lines.extend(text::wrap("  ", &description, max_width).lines().map(|line| text::cut(line, max_width)));
+    lines
 }
 
 /// The line that remains on the screen after a choice.
@@ -211,6 +234,18 @@ mod tests {
         assert_eq!(lines[2], format!("  {KEYS}"));
         assert_eq!(render_answer("Member to replace", "etcd-3", 80), "? Member to replace: etcd-3");
         assert_eq!(render_answer("Which host?", "etcd-3", 80), "? Which host? etcd-3");
+    }
+
+    #[test]
+    fn the_selected_option_is_never_cut() {
+        let loss = "may lose recent writes (recommended)";
+        let options = ["Rebuild from control-plane-1 (force-new-cluster)", "Start"]
+            .map(|name| (name.to_owned(), loss.to_owned()));
+
+        let lines = Menu::new("Recover how?", &options, 80).lines(24);
+        assert_eq!(lines[1..3], [format!("> {}", options[0].0), format!("    {loss}")]);
+        assert!(lines.len() == 4 && lines.iter().all(|line| text::width(line) < 80), "{lines:#?}");
+        assert_eq!(Menu::new("Recover how?", &options, 80).lines(3).len(), 3);
     }
 
     #[test]

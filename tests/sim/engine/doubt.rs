@@ -278,7 +278,8 @@ fn a_failed_run_blocks_others_only_while_it_holds_something() {
         ended(&world, &world, &format!("{stop}{}", VAIN.replace("etcd-3", "etcd-2").replace("RUNS", "true")), |_| 0);
     assert_eq!(ending.outcome, RunOutcome::Failed, "{ending:?}");
     assert_eq!(world.markers().len(), 3);
-    for part in ["etcdops resume ", "hosts stay locked", "etcdops runs abandon ", "etcd-2: etcd is stopped and fenced"]
+    for part in
+        ["etcdops resume ", "hosts stay locked", "etcdops runs abandon ", "etcd is stopped and fenced on etcd-2"]
     {
         assert!(ending.text().contains(part), "no `{part}` in: {ending:?}");
     }

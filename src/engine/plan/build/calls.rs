@@ -223,7 +223,7 @@ impl Builder<'_> {
             // This only follows from an earlier refusal, which is reported.
             Err(_) if self.is_model_invalid => return Ok(()),
             Err(SimulationError::Effect(reason)) => (reason, false),
-            Err(SimulationError::Outage(reason)) => (reason, true),
+            Err(SimulationError::Outage(outage)) => (outage.describe(&self.observed.model()), true),
         };
         let is_too_parallel = loses_quorum && quorum::simulate_step(&self.model, &calls, Some(1), &allow).is_ok();
         let accept = (loses_quorum && may_be_accepted && !is_too_parallel).then(|| QUORUM.to_owned());

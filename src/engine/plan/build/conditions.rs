@@ -100,6 +100,7 @@ impl Builder<'_> {
         }
         let reason = self.replace_member_ids(&format!("needed: {}; found: {}", found.text, found.saw));
         let check = Some(FailedCheck {
+            name: name.clone(),
             required: self.replace_member_ids(&found.text),
             found: self.replace_member_ids(&found.saw),
         });

@@ -7,12 +7,14 @@ use crate::base::id::RunId;
 use crate::engine::event::{CallEnd, EventKind, Outcome, RunOutcome};
 use crate::engine::plan::promises::{Promise, UnmetPromise};
 use crate::engine::plan::types::{PlannedCall, PlannedStep};
+use crate::engine::registry;
 use crate::engine::run::executor;
 use crate::engine::run::journal::JournalError;
 use crate::engine::run::lock::LockLost;
 use crate::engine::run::next::list_due_releases;
 use crate::engine::run::pause::Pause;
 use crate::engine::run::state::CallState;
+use crate::step::{Brief, Risk};
 
 /// Why a run stops in the middle of a step.
 #[derive(Debug)]
@@ -254,6 +256,7 @@ impl Driver<'_, '_> {
                     reason: reason.map(named),
                     hint: hint.map(named),
                     in_doubt: found.is_in_doubt(),
+                    is_unattempted_change: step.risk > Risk::ReadOnly && found.last_attempt() == 0,
                 })
             });
             failures.collect()
@@ -284,6 +287,10 @@ impl Driver<'_, '_> {
             }
             reason => RunResult::new(outcome, self.plan.replace_member_ids(&first.headline())).causes(reason.clone()),
         };
+        // A refused run says that nothing at all was changed.
+        let unchanged_host =
+            first.call.host.as_ref().filter(|_| first.is_unattempted_change && outcome != RunOutcome::Refused);
+        let ending = ending.causes(unchanged_host.map(|host| format!("This step changed nothing on {host}.")));
         let ending = ending.causes(describe_broken_promises(self.outage.take().as_slice()));
         ending
             .causes(others.iter().map(|other| self.plan.replace_member_ids(&other.line())))
@@ -315,6 +322,8 @@ struct FailedCall<'p> {
     reason: Option<String>,
     hint: Option<String>,
     in_doubt: bool,
+    /// The call would have changed something, and failed before it was made.
+    is_unattempted_change: bool,
 }
 
 impl FailedCall<'_> {
@@ -358,7 +367,16 @@ fn collect_hints(failures: &[FailedCall<'_>]) -> Vec<String> {
     hints
 }
 
-/// For example, `start etcd on etcd-2`.
+/// For example, `start etcd on etcd-2`. The host cannot follow a description of several clauses, so the action's brief
+/// replaces that.
 fn describe_call(call: &PlannedCall) -> String {
-    call.host.as_ref().map_or_else(|| call.describe.clone(), |host| format!("{} on {host}", call.describe))
+    let Some(host) = &call.host else { return call.describe.clone() };
+
+    let has_several_clauses = [", ", "; ", " ("].iter().any(|separator| call.describe.contains(separator));
+    let brief = registry::build_action(&call.action).map(|action| action.brief());
+    match brief {
+        Ok(Brief::Text(text)) if has_several_clauses => format!("{text} on {host}"),
+        Ok(Brief::Minor(text)) if has_several_clauses => format!("{text} on {host}"),
+        _ => format!("{} on {host}", call.describe),
+    }
 }

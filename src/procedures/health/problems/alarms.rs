@@ -1,9 +1,8 @@
 //! Alarms of etcd: one line for each kind, regardless of the member that raised it.
 
-use super::{Evidence, difference, etcdctl, name, space};
-use crate::base::hint::{Hint, etcdops};
+use super::{Evidence, difference, name, space};
+use crate::base::hint::etcdops;
 use crate::base::humanize::and_list;
-use crate::cluster::host::ClusterConfig;
 use crate::findings::problem::{Code, Problem, critical, notice};
 use crate::observe::alarms::Alarm;
 
@@ -49,8 +48,8 @@ pub(super) fn all(evidence: &Evidence) -> Vec<Problem> {
     found
 }
 
-/// Reports that no responding member says whether there are alarms.
-pub(super) fn unreported(evidence: &Evidence, cluster: &ClusterConfig) -> Option<Problem> {
+/// Reports that no responding member says whether there are alarms. etcd 3.3 cannot list them without writing to its WAL.
+pub(super) fn unreported(evidence: &Evidence) -> Option<Problem> {
     let members = &evidence.observed.members;
     let responding = || members.iter().filter(|state| state.raft_term.is_some());
     if space::is_full(evidence) || responding().next().is_none() || responding().any(|state| state.alarms.is_some()) {
@@ -58,11 +57,7 @@ pub(super) fn unreported(evidence: &Evidence, cluster: &ClusterConfig) -> Option
     }
     Some(notice(
         Code::AlarmsUnknown,
-        "Alarms were not checked, so the cluster may be refusing writes. This etcd version cannot list alarms without writing to its WAL.",
-        Hint::when("To list them anyway", etcdops("health").arg("--try-write")).line(etcdctl::command(
-            evidence,
-            cluster,
-            "alarm list",
-        )),
+        "Alarms were not checked, so the cluster may be refusing writes.",
+        etcdops("health").arg("--try-write"),
     ))
 }

@@ -23,6 +23,7 @@ fn row(number: u64) -> MemberState {
     MemberState {
         connected_peers: None,
         is_out_of_reach: false,
+        process_down: None,
         listed_as: None,
         member: Some(Member {
             id: Id(number),

@@ -177,7 +177,7 @@ impl Planner<'_> {
             ..SurvivorRequest::default()
         };
         let obstacle = assessment.survivor_obstacle(request);
-        let command = format!("etcdops recover --from-survivor {}{}", quote(host), dead_flags(&dead));
+        let command = format!("etcdops recover --force-new-cluster {}{}", quote(host), dead_flags(&dead));
         let label = format!("Rebuild from {host} (force-new-cluster)");
         Choice {
             loss: assessment.survivor_loss(data_dir),
@@ -226,12 +226,11 @@ fn is_ahead(assessment: &Assessment<'_>, data_dir: &DataDirState, survivor: &Dat
 fn list_absent_hosts(assessment: &Assessment<'_>, data_dir: &DataDirState) -> Vec<String> {
     let unread = assessment.data_dirs().unread();
     let responds = |host: &String| unread.iter().any(|unread| unread.host == *host && !unread.is_silent());
-    assessment
-        .absent_voters(data_dir)
-        .into_iter()
-        .filter_map(|voter| voter.host)
-        .filter(|host| !responds(host))
-        .collect()
+    let absent = assessment.absent_voters(data_dir).into_iter().filter_map(|voter| voter.host);
+
+    let mut hosts: Vec<String> = absent.filter(|host| !responds(host)).collect();
+    hosts.sort();
+    hosts
 }
 
 /// A restore that is better than any rebuild, with the reason.

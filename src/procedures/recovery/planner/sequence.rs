@@ -69,6 +69,8 @@ pub struct Sequence {
     /// The hosts on which a hung process is stopped. They are also in `start`.
     pub restart: Vec<String>,
     pub start: Vec<String>,
+    /// The hosts in `start` on which etcd already runs, and waits for quorum.
+    pub waiting: Vec<String>,
     pub remove: Vec<String>,
     /// The database has reached its quota.
     pub defragment: bool,
@@ -253,6 +255,7 @@ fn start(situation: &Situation, newest: &MemberCondition, voters: Vec<String>) -
             .names(|member| member.is_managed() && (is_lost(member) || member.votes() && !member.is_intact())),
         restart: situation.names(|member| voters.contains(&member.name) && member.process == Process::Hangs),
         start: voters.clone(),
+        waiting: situation.names(|member| voters.contains(&member.name) && member.process == Process::Waits),
         voters,
         ..Sequence::default()
     };

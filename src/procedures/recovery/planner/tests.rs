@@ -134,7 +134,7 @@ fn a_survivor_and_a_backup_show_what_they_lose() {
         choices.better.as_deref(),
         Some("Start etcd-1 or etcd-3 if you can. Either one restores quorum without data loss.")
     );
-    assert_eq!(choices.all[1].command, "etcdops recover --from-survivor etcd-2 --dead etcd-1 --dead etcd-3");
+    assert_eq!(choices.all[1].command, "etcdops recover --force-new-cluster etcd-2 --dead etcd-1 --dead etcd-3");
 }
 
 /// After a power cut their disks were not mounted: the hosts respond, and look empty.
@@ -262,7 +262,7 @@ fn json_has_losses_and_obstacles_as_text() {
             "way": "from-survivor",
             "what": "Rebuild from etcd-1 (force-new-cluster)",
             "loses": "writes that only etcd-3 had",
-            "command": "etcdops recover --from-survivor etcd-1 --dead etcd-3",
+            "command": "etcdops recover --force-new-cluster etcd-1 --dead etcd-3",
             "refused": "etcd-1 and etcd-2 still form a quorum",
         },
     ]);

@@ -65,7 +65,7 @@ impl Sequence {
                 let removed = without(&self.remove, &self.join);
                 let added = without(&self.join, &self.remove);
                 add("restart", &self.restart);
-                add("start", &without(&self.start, &self.restart));
+                add("start", &without(&without(&self.start, &self.restart), &self.waiting));
                 add("remove", &[removed, self.retire.clone()].concat());
                 add("promote", &self.promote);
                 add("replace", &[without(&self.join, &added), self.replace.clone()].concat());

@@ -23,7 +23,7 @@ fn a_rolled_back_leader_needs_a_recovery_and_a_follower_only_a_replacement() {
             comparison: Some(Comparison::from_stores(11, stores.collect())),
             ..Evidence::default()
         };
-        let problems = crate::procedures::health::problems::of_alarms(&evidence, &cluster());
+        let problems = crate::procedures::health::problems::of_alarms(&evidence);
         assert_eq!(problems[0].hint.to_string(), hint);
     }
 }

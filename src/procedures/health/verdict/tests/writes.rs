@@ -93,7 +93,7 @@ fn a_version_that_reports_no_alarms_leaves_it_open() {
     assert_eq!(health.writes.accepted, None);
     assert_eq!(health.problems()[0].severity, Severity::Notice, "{}", hints(&health));
     let hint = &health.problems()[0].hint.to_string();
-    assert!(hint.contains("--try-write\nETCDCTL_API=3 etcdctl ") && hint.ends_with(" alarm list"), "{hint}");
+    assert_eq!(hint, "etcdops health --try-write");
 }
 
 #[test]

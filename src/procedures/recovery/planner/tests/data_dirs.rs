@@ -169,7 +169,7 @@ fn members_that_never_started_are_counted_and_not_waited_for() {
     let choices = found(&[grown(1, 3), grown(2, 3), grown(3, 3)]).choices(&cluster(), &[], None);
     let start = choices.all[0].refusal().unwrap();
     assert!(start.starts_with("3 of 6 voters intact, 4 needed"), "{start}");
-    let wanted = ("from-survivor", "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
+    let wanted = ("from-survivor", "etcdops recover --force-new-cluster etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
     let choices = found(&[grown(1, 2), grown(2, 2), grown(3, 2)]).choices(&cluster(), &[], None);
     assert_eq!(recommended(&choices).map(|(method, ..)| method), Some("start"), "3 of 5 are enough");
@@ -212,7 +212,7 @@ fn a_majority_that_has_forgotten_is_not_started() {
     let choices = found(&data_dirs).choices(&cluster(), &[], None);
     let refused = choices.all[0].refusal().unwrap();
     assert!(refused.starts_with("etcd-2 and etcd-3 lack entries"), "{refused}");
-    let wanted = ("from-survivor", "etcdops recover --from-survivor etcd-1", "nothing".to_owned());
+    let wanted = ("from-survivor", "etcdops recover --force-new-cluster etcd-1", "nothing".to_owned());
     assert_eq!(recommended(&choices), Some(wanted));
 
     // One that lags needs the vote of another one that has all.
