@@ -18,6 +18,12 @@ pub fn closest_match<'a>(word: &str, candidates: impl IntoIterator<Item = &'a st
     near.min_by_key(|(distance, _)| *distance).map(|(_, candidate)| candidate)
 }
 
+/// Whether this name or help text belongs to something that deletes. A typo must never lead there.
+pub fn describes_deletion(text: &str) -> bool {
+    const VERBS: [&str; 7] = ["delete", "remove", "abandon", "revoke", "reset", "drops", "damage"];
+    text.to_lowercase().split(|letter: char| !letter.is_alphabetic()).any(|word| VERBS.contains(&word))
+}
+
 /// Like [`closest_match`], for hosts and members. A name with different digits is another machine and not a typo.
 pub fn closest_host<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let digits = |name: &str| -> Vec<String> {

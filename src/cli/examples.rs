@@ -86,7 +86,7 @@ Examples:
 pub(super) const CERTS: &str = "\
 Examples:
   etcdops certs                            # list certificates by expiry date
-  etcdops certs renew --ending-in 30d      # sign with the CA key on the hosts
+  etcdops certs renew --within 30d         # sign with the CA key on the hosts
   etcdops certs renew --ca-key ~/pki/ca.key --plan
   etcdops certs renew etcd-1 --command 'renew-etcd-certs'
   etcdops certs replace-ca --ca new-ca.crt --ca-key new-ca.key
@@ -102,13 +102,12 @@ Examples:
   etcdops create-cluster                   # use all hosts in the inventory
   etcdops create-cluster etcd-1 etcd-2 etcd-3
   etcdops create-cluster --tls             # also issue certificates
-  etcdops create-cluster --srv example.org";
+  etcdops create-cluster --discovery-srv example.org";
 
 pub(super) const RECOVER: &str = "\
 Examples:
   etcdops recover                          # compare the options and choose
   etcdops recover --force-new-cluster etcd-1
-  etcdops recover --from-backup            # restore the newest backup
   etcdops recover --from-backup snapshot.db --plan";
 
 pub(super) const BACKUP: &str = "\
@@ -117,7 +116,7 @@ Examples:
   etcdops backup --yes --quiet             # for cron; prints only the name
   etcdops backup --all                     # every cluster in the inventory
   etcdops backup --install-timer 6h
-  etcdops backup --offline etcd-3          # cold copy, including v2 data";
+  etcdops backup --offline etcd-3          # stop and back up, with v2 data";
 
 pub(super) const REHEARSE: &str = "\
 Examples:
@@ -140,7 +139,7 @@ pub(super) const TOP: &str = "\
 Examples:
   etcdops top
   etcdops top --prefix /registry/events    # also list the largest keys
-  etcdops top --since BACKUP               # show growth since a backup";
+  etcdops top --compare BACKUP             # show growth since a backup";
 
 pub(super) const HISTORY: &str = "\
 Examples:
@@ -193,7 +192,7 @@ Examples:
   etcdops runs list
   etcdops runs show --plan
   etcdops runs show --follow               # watch a run in another terminal
-  etcdops runs report k3f9 --to report.html
+  etcdops runs report k3f9 --save report.html
   etcdops runs abandon k3f9";
 
 pub(super) const CONFIG: &str = "\
@@ -211,8 +210,12 @@ Examples:
 
 pub(super) const PLAYGROUND: &str = "\
 Examples:
-  etcdops playground up
-  etcdops playground up --members 5 --spare 1 --etcd /opt/etcd-v3.6.0
+  etcdops playground tour
+  etcdops playground up --sample
+  etcdops playground up --members 5 --spares 1 --etcd /opt/etcd-v3.6.0
+  etcdops playground break dead-host etcd-2   # power off one host
+  etcdops playground break lost-quorum        # power off a majority
+  etcdops playground break lost-data          # delete all data directories
   etcdops playground down";
 
 pub(super) const HELP: &str = "\

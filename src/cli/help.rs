@@ -110,6 +110,22 @@ type Row = (String, String);
 /// A title and its rows.
 type Section<'a> = (&'a str, Vec<Row>);
 
+/// How much of a command's help is shown.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Length {
+    Short,
+    Long,
+}
+
+impl Length {
+    /// `-h` is short only for a command that hides some of its flags there.
+    fn of(scan: &Scan<'_>) -> Self {
+        let asks_for_short = scan.flags.iter().any(|flag| flag.name == "-h");
+        let has_short = scan.command.get_arguments().any(Arg::is_hide_short_help_set);
+        if asks_for_short && has_short { Self::Short } else { Self::Long }
+    }
+}
+
 /// The width and the colors of a help screen.
 #[derive(Clone, Copy)]
 pub(super) struct Style {
@@ -129,8 +145,11 @@ impl Style {
     /// The help of the scanned command.
     pub(super) fn page(self, root: &Command, scan: &Scan<'_>) -> String {
         let command = scan.command;
-        let about = command.get_long_about().or(command.get_about()).map(ToString::to_string).unwrap_or_default();
+        let length = Length::of(scan);
+        let about = command.get_long_about().filter(|_| length == Length::Long).or(command.get_about());
+        let about = about.map(ToString::to_string).unwrap_or_default();
         let mut blocks = vec![self.prose(&about), format!("{} {}", self.paint.bold("Usage:"), usage(scan))];
+
         if scan.path.is_empty() {
             let rows = |names: Vec<&str>| -> Vec<Row> {
                 names.into_iter().filter_map(|name| root.find_subcommand(name)).map(command_row).collect()
@@ -138,19 +157,23 @@ impl Style {
             let sections: Vec<Section<'_>> = groups().into_iter().map(|(title, names)| (title, rows(names))).collect();
             blocks.extend(self.sections(&sections));
             blocks.push(OVERVIEW_FOOTER.to_owned());
-        } else {
-            let commands = command.get_subcommands().filter(|inner| !inner.is_hide_set()).map(command_row).collect();
-            blocks.extend(self.sections(&[("Commands", commands)]));
-            blocks.extend(self.sections(&argument_sections(command, |arg| !arg.is_global_set())));
-            blocks.extend(examples(root, scan).map(|examples| self.preformatted(&examples)));
-            blocks.push(self.prose(COMMAND_FOOTER));
+            return blocks.join("\n\n");
         }
+
+        let commands = command.get_subcommands().filter(|inner| !inner.is_hide_set()).map(command_row).collect();
+        blocks.extend(self.sections(&[("Commands", commands)]));
+        blocks.extend(self.sections(&argument_sections(command, length, |arg| !arg.is_global_set())));
+        blocks.extend(examples(root, scan).map(|examples| self.preformatted(&examples)));
+        blocks.push(match length {
+            Length::Short => format!("Run 'etcdops {} --help' for all other flags.", scan.path.join(" ")),
+            Length::Long => self.prose(COMMAND_FOOTER),
+        });
         blocks.join("\n\n")
     }
 
     fn global_flags(self, root: &Command) -> String {
         let mut blocks = vec![self.prose("All commands accept these flags, before or after the command's name.")];
-        blocks.extend(self.sections(&argument_sections(root, Arg::is_global_set)));
+        blocks.extend(self.sections(&argument_sections(root, Length::Long, Arg::is_global_set)));
         blocks.push(self.preformatted(VARIABLES));
         blocks.join("\n\n")
     }
@@ -199,24 +222,31 @@ fn command_row(command: &Command) -> Row {
 }
 
 /// The selected arguments under their headings, positional ones first.
-fn argument_sections(command: &Command, select: fn(&Arg) -> bool) -> Vec<Section<'_>> {
+fn argument_sections(command: &Command, length: Length, select: fn(&Arg) -> bool) -> Vec<Section<'_>> {
     let mut sections: Vec<Section<'_>> = vec![("Arguments", Vec::new())];
     let is_built_in = |arg: &Arg| matches!(arg.get_long(), Some("help" | "version"));
     for arg in command.get_arguments().filter(|arg| select(arg) && !arg.is_hide_set() && !is_built_in(arg)) {
+        if length == Length::Short && arg.is_hide_short_help_set() {
+            continue;
+        }
+
         let title = arg.get_help_heading().unwrap_or(if arg.is_positional() { "Arguments" } else { "Flags" });
         match sections.iter_mut().find(|(known, _)| *known == title) {
-            Some((_, rows)) => rows.push(argument_row(arg)),
-            None => sections.push((title, vec![argument_row(arg)])),
+            Some((_, rows)) => rows.push(argument_row(arg, length)),
+            None => sections.push((title, vec![argument_row(arg, length)])),
         }
     }
     sections
 }
 
-fn argument_row(arg: &Arg) -> Row {
+fn argument_row(arg: &Arg, length: Length) -> Row {
     let label = arg.to_string();
     let label = label.strip_suffix("...").filter(|_| !arg.get_action().takes_values()).unwrap_or(&label);
     let label = arg.get_short().map_or_else(|| label.to_owned(), |short| format!("-{short}, {label}"));
     let mut help = arg.get_help().map(ToString::to_string).unwrap_or_default();
+    if let Some(long) = arg.get_long_help().filter(|_| length == Length::Long) {
+        help = long.to_string().replace("\n\n", ". ").trim_end_matches('.').to_owned();
+    }
     if arg.get_action().takes_values() {
         let values: Vec<String> = arg.get_possible_values().iter().map(|value| value.get_name().to_owned()).collect();
         if !values.is_empty() && !arg.is_hide_possible_values_set() {

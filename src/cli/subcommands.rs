@@ -78,13 +78,15 @@ pub(super) enum CliCommand {
     #[command(after_help = examples::CONVERGE)]
     Converge(commands::converge::ConvergeArgs),
     /// Bootstrap a new cluster on hosts that have etcd installed
+    ///
+    /// With --discovery-srv DOMAIN, the members find each other through DNS SRV records, which are checked first.
     #[command(after_help = examples::CREATE_CLUSTER)]
     CreateCluster(commands::create_cluster::CreateClusterArgs),
     /// Recover from quorum loss or data loss (force-new-cluster)
     ///
     /// Without a recovery method, this command checks all hosts and backups, shows how much data each option loses,
     /// and asks you to choose.
-    #[command(after_help = examples::RECOVER)]
+    #[command(after_help = examples::RECOVER, mut_args(keep_short_help_short))]
     Recover(commands::recover::RecoverArgs),
     /// Take and verify a backup
     ///
@@ -152,6 +154,12 @@ pub(super) enum CliCommand {
 /// `plan` has the arguments of `run`; those without an effect there are hidden.
 fn hide(argument: clap::Arg) -> clap::Arg {
     argument.hide(true)
+}
+
+/// `recover -h` must fit on one screen.
+fn keep_short_help_short(argument: clap::Arg) -> clap::Arg {
+    let is_main = commands::recover::MAIN_ARGUMENTS.contains(&argument.get_id().as_str());
+    argument.hide_short_help(!is_main)
 }
 
 pub(super) async fn dispatch(context: &Context, command: &CliCommand) -> Result<Exit, Failure> {

@@ -1,5 +1,7 @@
 //! Checks the definition of the command line.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crate::base::hint::SUBCOMMANDS;
 use crate::session::runs::locking_commands;
 use crate::ui::cluster_flags::ClusterFlags;
@@ -12,6 +14,30 @@ fn the_command_line_is_consistent() {
 #[test]
 fn status_is_an_alias_of_health() {
     assert!(super::validate_argv(&["etcdops", "status"]).is_ok());
+}
+
+/// The value name of each visible flag with a value, in this command and below it.
+fn collect_flag_values(command: &clap::Command, found: &mut BTreeMap<String, BTreeSet<String>>) {
+    for argument in command.get_arguments().filter(|argument| !argument.is_hide_set()) {
+        if let (Some(flag), Some([value, ..])) = (argument.get_long(), argument.get_value_names())
+            && argument.get_action().takes_values()
+        {
+            found.entry(flag.to_owned()).or_default().insert(value.to_string());
+        }
+    }
+    for inner in command.get_subcommands().filter(|inner| !inner.is_hide_set()) {
+        collect_flag_values(inner, found);
+    }
+}
+
+#[test]
+fn a_flag_takes_the_same_kind_of_value_in_every_command() {
+    let mut found = BTreeMap::new();
+    collect_flag_values(&super::command(), &mut found);
+
+    // `--from` names the source of whatever the command reads.
+    found.retain(|flag, values| values.len() > 1 && flag != "from");
+    assert!(found.is_empty(), "{found:?}");
 }
 
 /// The commands with the flags of a plan, in order.

@@ -1,13 +1,14 @@
-//! Usage errors. The hint for a typo is a help command, so pasting it never changes a cluster.
+//! Usage errors. The hint for a typo is a help command, and no suggestion names a command or flag that deletes something.
 
 use std::error::Error;
 
 use clap::Command;
+use clap::builder::StyledStr;
 use clap::error::{ContextKind, ErrorKind};
 
 use super::scan::{Scan, find_flag};
 use crate::base::printable::escape_line;
-use crate::base::suggest::closest_match;
+use crate::base::suggest::{closest_match, describes_deletion};
 use crate::session::Failure;
 
 /// `what` is "command" or "flag".
@@ -23,12 +24,34 @@ fn help_command(path: &[&str]) -> String {
     [&["etcdops", "help"][..], path].concat().join(" ")
 }
 
+fn deletes(help: Option<&StyledStr>) -> bool {
+    help.is_some_and(|help| describes_deletion(&help.to_string()))
+}
+
+/// The subcommand or topic that `typed` resembles most, unless it deletes something.
+fn suggest_command<'a>(command: &'a Command, typed: &str, topics: &[&'a str]) -> Option<&'a str> {
+    let visible = command.get_subcommands().filter(|inner| !inner.is_hide_set());
+    let near = closest_match(typed, visible.map(Command::get_name).chain(topics.iter().copied()))?;
+
+    // A command with subcommands does nothing by itself, although its help may list a deletion.
+    let is_deletion = |inner: &Command| !inner.has_subcommands() && deletes(inner.get_about());
+    if command.find_subcommand(near).is_some_and(is_deletion) { None } else { Some(near) }
+}
+
+/// The flag that `typed` resembles most, unless it deletes something.
+fn suggest_flag(command: &Command, typed: &str) -> Option<String> {
+    let visible = command.get_arguments().filter(|arg| !arg.is_hide_set());
+    let names = visible.flat_map(|arg| arg.get_long_and_visible_aliases().unwrap_or_default());
+    let near = format!("--{}", closest_match(typed.strip_prefix("--")?, names)?);
+
+    if deletes(find_flag(command, &near)?.get_help()) { None } else { Some(near) }
+}
+
 /// The error for a word that is not a subcommand of the scanned command. `topics` are other valid words.
 pub(super) fn unknown_command(scan: &Scan<'_>, typed: &str, topics: &[&str]) -> Failure {
     let below = |name: &str| [&scan.path[..], &[name]].concat().join(" ");
-    let visible = scan.command.get_subcommands().filter(|inner| !inner.is_hide_set());
     let failure = unknown("command", &below(typed));
-    match closest_match(typed, visible.map(Command::get_name).chain(topics.iter().copied())).map(below) {
+    match suggest_command(scan.command, typed, topics).map(below) {
         Some(near) => failure.cause(format!("Did you mean `{near}`?")).hint(help_command(&[&near])),
         None => failure.hint(help_command(&scan.path)),
     }
@@ -38,10 +61,8 @@ fn unknown_flag(scan: &Scan<'_>, typed: &str) -> Failure {
     if find_flag(scan.command, typed).is_some() {
         return Failure::usage(format!("{typed} must come after `{}`", scan.path.join(" ")));
     }
-    let visible = scan.command.get_arguments().filter(|arg| !arg.is_hide_set());
-    let names = visible.flat_map(|arg| arg.get_long_and_visible_aliases().unwrap_or_default());
-    match typed.strip_prefix("--").and_then(|name| closest_match(name, names)) {
-        Some(near) => unknown("flag", typed).cause(format!("Did you mean `--{near}`?")),
+    match suggest_flag(scan.command, typed) {
+        Some(near) => unknown("flag", typed).cause(format!("Did you mean `{near}`?")),
         None => unknown("flag", typed),
     }
 }
@@ -81,6 +102,36 @@ pub(super) fn explain(scan: &Scan<'_>, error: &clap::Error) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_typo_leads_to_a_deletion() {
+        let root = crate::cli::build_command();
+        let command =
+            |path: &str| path.split_whitespace().fold(&root, |outer, name| outer.find_subcommand(name).unwrap());
+
+        for (path, typed) in [
+            ("", "remove-membr"),
+            ("", "clear"),
+            ("backups", "remote"),
+            ("backups", "prun"),
+            ("runs", "abandn"),
+            ("playground", "own"),
+            ("playground", "bread"),
+            ("settings", "onset"),
+        ] {
+            assert_eq!(suggest_command(command(path), typed, &[]), None, "{path} {typed}");
+        }
+        for (path, typed) in [
+            ("migrate-v2", "--prop"),
+            ("restore-keys", "--delete-xtra"),
+            ("recover", "--remove-leases"),
+            ("backup", "--remote-timer"),
+        ] {
+            assert_eq!(suggest_flag(command(path), typed), None, "{path} {typed}");
+        }
+        assert_eq!(suggest_command(command("backups"), "lst", &[]), Some("list"));
+        assert_eq!(suggest_command(&root, "rns", &[]), Some("runs"));
+    }
 
     #[test]
     fn the_hint_for_a_typo_is_a_help_command() {

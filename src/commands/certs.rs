@@ -30,6 +30,12 @@ use crate::ui::certs_view;
 pub struct CertsArgs {
     #[command(subcommand)]
     pub command: Option<CertsCommand>,
+    #[command(flatten)]
+    pub list: ListArgs,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct ListArgs {
     /// Hosts to check, in addition to this machine (default: all)
     #[arg(value_name = "HOST")]
     pub hosts: Vec<String>,
@@ -43,6 +49,8 @@ pub struct CertsArgs {
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum CertsCommand {
+    /// List certificates by expiry date (default)
+    List(ListArgs),
     /// Renew certificates one host at a time, without a restart
     Renew(RenewArgs),
     /// Trust a new CA and reissue all certificates from it
@@ -72,7 +80,7 @@ pub struct RenewArgs {
     #[arg(long, value_name = "DURATION", default_value = DEFAULT_VALIDITY)]
     pub valid_for: Span,
     /// Renew only certificates that expire within DURATION
-    #[arg(long, value_name = "DURATION")]
+    #[arg(long = "within", alias = "ending-in", value_name = "DURATION")]
     pub ending_in: Option<Span>,
     #[command(flatten)]
     pub act: ActOptions,
@@ -95,11 +103,8 @@ pub struct ReplaceCaArgs {
 
 pub async fn run(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
     match &args.command {
-        None if args.all => {
-            let args = args.clone();
-            Fleet::load(context)?.run(async move |context| list(context, &args).await).await
-        }
-        None => list(context, args).await,
+        None => list_selected(context, &args.list).await,
+        Some(CertsCommand::List(args)) => list_selected(context, args).await,
         Some(CertsCommand::Renew(args)) if args.client => client::renew(context, args).await,
         Some(CertsCommand::Renew(args)) => {
             plan_and_run(context, &args.act, "renew-certificates", renewal_parameters(args)?).await
@@ -120,7 +125,16 @@ fn renewal_parameters(args: &RenewArgs) -> Result<Parameters, Failure> {
     ]))
 }
 
-async fn list(context: &Context, args: &CertsArgs) -> Result<Exit, Failure> {
+async fn list_selected(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
+    if !args.all {
+        return list(context, args).await;
+    }
+
+    let args = args.clone();
+    Fleet::load(context)?.run(async move |context| list(context, &args).await).await
+}
+
+async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;

@@ -2,20 +2,15 @@
 //! if there is none.
 
 mod ca;
+mod discovery;
 mod inventory;
-
-use std::time::Duration;
 
 use serde_json::json;
 
 use crate::base::duration::Span;
-use crate::cluster::discover::service_records;
 use crate::cluster::host::{Discovery, TlsFiles};
-use crate::procedures::membership::checks::dns::{differing, impossible_record, needed};
-use crate::procedures::membership::steps::members_tell::record;
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
-use crate::session::settings::Settings;
 use crate::session::{Context, Exit, Failure};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -32,30 +27,23 @@ pub struct CreateClusterArgs {
     /// Set the lifetime of the certificates
     #[arg(long, value_name = "DURATION", default_value = crate::session::cert_args::DEFAULT_VALIDITY, requires = "tls")]
     pub valid_for: Span,
-    /// Bootstrap with DNS discovery, after checking the SRV records of DOMAIN
-    #[arg(long, value_name = "DOMAIN")]
+    /// The earlier spelling of --discovery-srv
+    #[arg(long, hide = true, value_name = "DOMAIN")]
     pub srv: Option<String>,
-    /// Use this suffix in the SRV service name
-    #[arg(long, value_name = "NAME", requires = "srv")]
+    /// The earlier spelling of --discovery-srv-name
+    #[arg(long, hide = true, value_name = "NAME", requires = "srv")]
     pub srv_name: Option<String>,
     #[command(flatten)]
     pub act: ActOptions,
 }
 
-/// The time limit for DNS.
-const LONGEST: Duration = Duration::from_secs(5);
-
 pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Failure> {
-    let mut settings = Box::pin(inventory::load_or_create(context, args)).await?;
-    let mut parameters = non_empty_parameters([
-        ("hosts", json!(args.hosts)),
-        ("domain", json!(args.srv)),
-        ("domain_name", json!(args.srv_name)),
-    ]);
-    if let Some(domain) = &args.srv {
-        let discovery = Discovery { domain: domain.clone(), name: args.srv_name.clone() };
-        check_records(context, &settings, &args.hosts, &discovery).await?;
+    let (mut settings, discovery) = Box::pin(discovery::load_and_check(context, args)).await?;
+    let mut parameters = non_empty_parameters([("hosts", json!(args.hosts))]);
+    if let Some(Discovery { domain, name }) = discovery {
+        parameters.extend(non_empty_parameters([("domain", json!(domain)), ("domain_name", json!(name))]));
     }
+
     if args.tls {
         let ca = ca::prepare(context, &settings, args).await?;
         if !ca.written {
@@ -78,40 +66,4 @@ pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Fa
         context.ui.hint(&format!("to issue certificates for later members, set `tls.ca_key: {key}` in the inventory"));
     }
     Ok(Exit::Done)
-}
-
-/// Shows the records, and asks for them from this machine. The plan asks from the hosts.
-async fn check_records(
-    context: &Context,
-    settings: &Settings,
-    hosts: &[String],
-    discovery: &Discovery,
-) -> Result<(), Failure> {
-    let members = settings.cluster.hosts.iter();
-    let members = members.filter(|host| hosts.is_empty() || hosts.contains(&host.name));
-    let peer_urls: Vec<String> = members.clone().filter_map(|host| host.peer_url.clone()).collect();
-    if let Some(reason) = impossible_record(discovery, &peer_urls) {
-        return Err(Failure::usage(reason).hint("use DNS names instead of addresses in the hosts' `peer_url`"));
-    }
-    let lines = needed(discovery, &peer_urls);
-    context.ui.info(&format!("Required DNS records:\n  {}", lines.join("\n  ")));
-    let clients: Vec<String> =
-        members.filter_map(|host| record(discovery, "client", host.client_url.as_ref()?)).collect();
-    if !clients.is_empty() {
-        context.ui.info(&format!("Clients that use --discovery-srv also need:\n  {}", clients.join("\n  ")));
-    }
-    let records = discovery.record_name("server", peer_urls.iter().any(|url| url.starts_with("https:")));
-    let resolver = context.process_env().resolver()?;
-    let found = tokio::time::timeout(LONGEST, service_records(&records, resolver, LONGEST)).await;
-    let reason = match found {
-        Ok(Ok(found)) => differing(&records, &found, &peer_urls),
-        Ok(Err(error)) => Some(error),
-        Err(_) => Some(format!("the DNS lookup of {records} timed out after {}", Span(LONGEST))),
-    };
-    match reason {
-        None => Ok(()),
-        Some(reason) => Err(Failure::refused(reason)
-            .cause("looked up from this machine; nothing was changed")
-            .hint("create the records above, then run the same command again")),
-    }
 }

@@ -21,6 +21,7 @@ use serde_json::json;
 use self::survey::Survey;
 use crate::base::duration::Span;
 use crate::connect::RealTransport;
+use crate::playground::drill;
 use crate::procedures::recovery::method::{Flag, Method};
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::{ActOptions, Parameters};
@@ -31,9 +32,14 @@ use crate::ui::{Format, can_prompt};
 /// The time limit for reading and verifying a backup.
 const ADDING: Span = Span::seconds(3600);
 
+/// The arguments that `recover -h` shows. `--help` has all of them.
+pub const MAIN_ARGUMENTS: [&str; 6] = ["full", "from_backup", "from_survivor", "plan", "yes", "dead"];
+
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct RecoverArgs {
-    /// Regain quorum with the least loss, repair or replace the other members, and take a backup. May use spare hosts
+    /// Regain quorum with the least loss, and repair or replace the other members
+    ///
+    /// It may use spare hosts, and ends with a backup.
     #[arg(long, group = "method")]
     #[arg(help_heading = "Recovery methods")]
     pub full: bool,
@@ -41,7 +47,9 @@ pub struct RecoverArgs {
     #[arg(long, group = "method")]
     #[arg(help_heading = "Recovery methods")]
     pub start: bool,
-    /// Restore all members from a backup or snapshot file (default: the newest verified backup, local or off-site)
+    /// Restore all members from a backup or snapshot file
+    ///
+    /// The default is the newest verified backup, local or off-site.
     #[arg(long, value_name = "NAME|FILE", num_args = 0..=1, default_missing_value = "", group = "method")]
     #[arg(help_heading = "Recovery methods")]
     pub from_backup: Option<String>,
@@ -53,8 +61,8 @@ pub struct RecoverArgs {
     #[arg(long)]
     #[arg(help_heading = "Flags for restores")]
     pub logical: bool,
-    /// Restore only these hosts (comma-separated). Also for --from-survivor
-    #[arg(long, value_name = "HOST", value_delimiter = ',', num_args = 1..)]
+    /// Restore only these hosts (comma-separated). Also for --force-new-cluster
+    #[arg(long = "hosts", alias = "members", value_name = "HOST", value_delimiter = ',', num_args = 1..)]
     #[arg(help_heading = "Flags for restores")]
     pub members: Vec<String>,
     /// Restore on host NEW instead of OLD (repeatable)
@@ -67,17 +75,19 @@ pub struct RecoverArgs {
     pub old_data_to: Option<String>,
     /// Raise the revision so that watchers such as Kubernetes resync (default: 1000000000, or twice the highest known
     /// revision if greater). Automatic with keys under /registry/, and with --then-restore
-    #[arg(long, visible_alias = "bump", value_name = "N", num_args = 0..=1, default_missing_value = "0")]
+    #[arg(long, alias = "bump", value_name = "N", num_args = 0..=1, default_missing_value = "0")]
     #[arg(help_heading = "Flags for restores")]
     pub bump_revision: Option<u64>,
     /// Do not raise the revision of Kubernetes data. Every kube-apiserver must then be restarted. Also for
-    /// --from-survivor and --put-back
+    /// --force-new-cluster and --put-back
     #[arg(long, conflicts_with = "bump_revision")]
     #[arg(help_heading = "Flags for restores")]
     pub no_bump_revision: bool,
-    /// Rebuild from the surviving member on HOST, then rejoin the others (default: the member with the newest data)
-    #[arg(long, visible_alias = "force-new-cluster", value_name = "HOST", num_args = 0..=1, default_missing_value = "")]
-    #[arg(group = "method")]
+    /// Rebuild the cluster from a surviving member
+    ///
+    /// The others then rejoin it. The default is the member with the newest data.
+    #[arg(long = "force-new-cluster", alias = "from-survivor", value_name = "HOST", group = "method")]
+    #[arg(num_args = 0..=1, default_missing_value = "")]
     #[arg(help_heading = "Recovery methods")]
     pub from_survivor: Option<String>,
     /// Restore all members from the database on HOST (default: the newest). Use this if addresses changed or only the
@@ -99,7 +109,7 @@ pub struct RecoverArgs {
     pub put_back: Option<Vec<String>>,
     /// Back up the rebuilt survivor, then restore all members from that backup with a new cluster ID
     #[arg(long)]
-    #[arg(help_heading = "Flags for --from-survivor")]
+    #[arg(help_heading = "Flags for --force-new-cluster")]
     pub then_restore: bool,
     /// Revoke all leases before clients connect, which deletes their keys (default: only those of leader keys and locks)
     #[arg(long, conflicts_with = "keep_leases")]
@@ -126,7 +136,14 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
     }
     // `apply` runs a saved plan like any other.
     let takes_over = args.act.plan_out.is_none() && !args.act.manual;
-    let options = &ActOptions { write_inventory: args.write_inventory, takes_over, ..args.act.clone() };
+    // The temporary cluster is deleted afterwards, so no result or advice applies to it.
+    let is_rehearsal = context.process_env().environment.get(drill::VARIABLE).is_some();
+    let options = &ActOptions {
+        write_inventory: args.write_inventory,
+        takes_over,
+        is_followed: is_rehearsal,
+        ..args.act.clone()
+    };
     let without_password = args.disable_auth.then(|| context.without_password());
     let context = without_password.as_ref().unwrap_or(context);
     loop {
@@ -138,6 +155,7 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
                 context.ui.warn(&format!("{}. {}", failure.message, failure.causes.join(" ")));
                 context.ui.eprint("\nPlanning again from the present state.\n");
             }
+            Err(failure) if is_rehearsal => return Err(Failure { hint: None, ..failure }),
             Err(failure) => return Err(Box::pin(reassess::advise(restorer, &method, failure)).await),
             ended => return ended,
         }
@@ -173,9 +191,7 @@ async fn carry_out(
     {
         args.members = Survey::reuse(restorer, survey.take()).await?.planner(restorer).list_voter_hosts();
         if args.members.is_empty() {
-            return Err(
-                Failure::usage("--without leaves no host of a member").hint("name the new hosts with --members")
-            );
+            return Err(Failure::usage("--without leaves no host of a member").hint("name the new hosts with --hosts"));
         }
     }
     let mut parameters = args.shared_parameters();

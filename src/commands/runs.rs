@@ -50,7 +50,7 @@ pub enum RunsCommand {
         #[arg(long = "as", value_name = "FORMAT", value_enum, default_value_t, hide_possible_values = true)]
         form: ReportForm,
         /// Write to FILE (default: RUN.html or RUN.md, or stdout if it is not a terminal)
-        #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
+        #[arg(long = "save", alias = "to", value_name = "FILE", value_hint = clap::ValueHint::FilePath)]
         to: Option<PathBuf>,
     },
     /// Abandon a run for good and release its hosts
@@ -138,7 +138,7 @@ async fn report(context: &Context, run: Option<&str>, form: ReportForm, to: Opti
     let file = to.unwrap_or(own.as_path());
     if to.is_none() && file.exists() {
         return Err(Failure::refused(format!("cannot write the report: {} already exists", file.display()))
-            .hint(format!("etcdops runs report {} --to FILE", stored.id)));
+            .hint(format!("etcdops runs report {} --save FILE", stored.id)));
     }
     write_private(file, page.as_bytes()).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     context.ui.info(&format!("Wrote {}", file.display()));
@@ -185,7 +185,7 @@ fn show_leftovers(context: &Context, stored: &StoredRun) {
         ui.warn(&format!("outcome unknown: {call}"));
     }
     for left in left_behind::describe_leftovers(&stored.plan, &stored.state) {
-        ui.warn(&format!("not reverted: {left}"));
+        ui.warn(&left);
     }
     if runs_view::standing(&stored.state).resumable() {
         ui.hint(&format!("continue with: etcdops resume {}", stored.id));

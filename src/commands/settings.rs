@@ -23,6 +23,12 @@ use crate::ui::settings_view;
 pub struct SettingsArgs {
     #[command(subcommand)]
     pub command: Option<SettingsCommand>,
+    #[command(flatten)]
+    pub list: ListArgs,
+}
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct ListArgs {
     /// Show only these settings
     #[arg(value_name = "SETTING")]
     pub names: Vec<String>,
@@ -33,6 +39,8 @@ pub struct SettingsArgs {
 
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum SettingsCommand {
+    /// List the settings of all members (default)
+    List(ListArgs),
     /// Change settings on all members with a rolling restart
     Set {
         /// Settings by their flag names, such as quota-backend-bytes=8GiB
@@ -62,7 +70,8 @@ pub struct ChangeOptions {
 
 pub async fn run(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure> {
     match &args.command {
-        None => show(context, args).await,
+        None => show(context, &args.list).await,
+        Some(SettingsCommand::List(args)) => show(context, args).await,
         Some(SettingsCommand::Set { settings, options }) => change(context, settings, &[], options).await,
         Some(SettingsCommand::Unset { names, options }) => change(context, &[], names, options).await,
     }
@@ -78,7 +87,7 @@ async fn change(context: &Context, set: &[String], unset: &[String], options: &C
     plan_and_run(context, &options.act, "change-settings", non_empty_parameters(parameters)).await
 }
 
-async fn show(context: &Context, args: &SettingsArgs) -> Result<Exit, Failure> {
+async fn show(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     let (settings, transport, timeout) = context.load_and_connect_timed().await?;
     let hosts = select_hosts(&settings, &[])?;
     let ui = &context.ui;

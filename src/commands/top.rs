@@ -32,7 +32,7 @@ pub struct TopArgs {
     #[arg(long, alias = "from", value_name = "BACKUP|FILE")]
     pub backup: Option<String>,
     /// Also show growth since this backup or snapshot file
-    #[arg(long, value_name = "BACKUP|FILE")]
+    #[arg(long = "compare", alias = "since", value_name = "BACKUP|FILE")]
     pub since: Option<String>,
     /// Group keys by this many path segments (default: 2, or one more than --prefix has)
     #[arg(long, value_name = "N")]

@@ -23,15 +23,20 @@ pub(crate) fn backup_list_of(cluster: &ClusterConfig) -> Result<BackupList, Fail
 pub(crate) fn find<'s>(cluster: &str, backup_list: &'s BackupList, name: &str) -> Result<&'s StoredBackup, Failure> {
     let mut begin = backup_list.backups.iter().filter(|backup| backup.manifest.name.starts_with(name));
     let only = begin.next().filter(|_| begin.next().is_none());
-    backup_list.find(name).or(only).ok_or_else(|| unknown_backup_error(cluster, backup_list, name))
+    if let Some(found) = backup_list.find(name).or(only) {
+        return Ok(found);
+    }
+
+    let failure = unknown_backup_error(cluster, name);
+    Err(match closest_match(name, backup_list.backups.iter().map(|backup| backup.manifest.name.as_str())) {
+        Some(close) => failure.hint(format!("did you mean `{close}`?")),
+        None => failure,
+    })
 }
 
-pub(crate) fn unknown_backup_error(cluster: &str, backup_list: &BackupList, name: &str) -> Failure {
-    let failure = Failure::usage(format!("backup `{name}` not found in cluster {cluster}"));
-    match closest_match(name, backup_list.backups.iter().map(|backup| backup.manifest.name.as_str())) {
-        Some(close) => failure.hint(format!("did you mean `{close}`?")),
-        None => failure.hint("etcdops backups list"),
-    }
+/// Suggests no other backup, so that it can be the error of a deletion.
+pub(crate) fn unknown_backup_error(cluster: &str, name: &str) -> Failure {
+    Failure::usage(format!("backup `{name}` not found in cluster {cluster}")).hint("etcdops backups list")
 }
 
 /// The named backup, or the newest if none is named.

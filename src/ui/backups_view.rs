@@ -71,15 +71,15 @@ fn how(manifest: &Manifest) -> String {
         _ if manifest.has_auth_disabled() => "no auth",
         _ if manifest.is_logical() => "logical",
         _ if manifest.rewound().is_some() => "rewound",
-        (How::Live, _) => "live",
+        (How::Live, _) => "snapshot",
         (How::History, _) => "history",
         (How::Added, _) if manifest.is_v2_backup() => "added, v2",
         (How::Added, Form::Database) => "added, bare db",
         (How::Added, Form::DataDir | Form::V2Backup) => "added, data dir",
         (How::Added, Form::Snapshot) => "added",
-        (How::Cold, _) if manifest.is_v2_backup() => "cold, v2",
-        (How::Cold, Form::Database) => "cold, bare db",
-        (How::Cold, _) => "cold",
+        (How::Cold, _) if manifest.is_v2_backup() => "offline, v2",
+        (How::Cold, Form::Database) => "offline, bare db",
+        (How::Cold, _) => "offline",
     };
     description.to_owned()
 }

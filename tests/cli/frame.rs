@@ -40,10 +40,10 @@ fn the_version_is_one_line() {
 #[test]
 fn a_wrong_word_gets_the_nearest_right_one() {
     let _ = Cli::new()
-        .run(["completion", "bash"])
+        .run(["completons", "bash"])
         .code(2)
         .stdout("")
-        .stderr_contains(&["unknown command `completion`", "`completions`"]);
+        .stderr_contains(&["unknown command `completons`", "`completions`"]);
     let _ = Cli::new().run(["completions", "bash", "--timeout", "5"]).code(2).stderr_contains(&[
         "invalid value for --timeout",
         "`5` is not a duration",

@@ -120,7 +120,7 @@ fn a_backup_is_removed_by_its_name_alone() {
     let _ = cli
         .run(["backups", "remove", "their", "--yes"])
         .code(2)
-        .stderr_contains(&["backup `their` not found", "did you mean `theirs`?"]);
+        .stderr_contains(&["backup `their` not found", "etcdops backups list"]);
     let _ = cli.run(["backups", "remove", "theirs"]).code(3).stderr_contains(&["nothing was removed"]);
     assert_eq!(dirs(&cli), 2);
     let _ = cli.run(["backups", "remove", "theirs", "--yes"]).code(0).stderr_contains(&["Deleted 1 backup."]);

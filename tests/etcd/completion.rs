@@ -103,6 +103,7 @@ fn completes_everything(name: &str) {
     let expected = [
         ("etcdops comple", "etcdops completions"),
         ("etcdops completions ba", "etcdops completions bash"),
+        ("etcdops recover --fo", "etcdops recover --force-new-cluster"),
         ("etcdops --clu", "etcdops --cluster"),
         ("etcdops config show --cluster too", "etcdops config show --cluster tools-k8s"),
         ("etcdops config --cluster pa", "etcdops config --cluster paws"),

@@ -136,7 +136,7 @@ fn a_full_survivor_becomes_a_cluster_without_the_alarm() {
         fs::remove_dir_all(world.env(host).with_file_name("data")).unwrap();
     }
     wait_until("the survivor knows that it is alone", || world.health().0 == 11);
-    let recover = ["recover", "--from-survivor", "etcd-1", "--yes"];
+    let recover = ["recover", "--force-new-cluster", "etcd-1", "--yes"];
     world.set_quota(TOO_SMALL);
     let _ = cli.run(recover).code(3).stderr_contains(&["NOSPACE", "quota-backend-bytes"]);
     world.set_quota(64 << 20);

@@ -274,7 +274,7 @@ fn a_cold_copy_and_a_file_of_others_bring_their_keys_back() {
     let _ = play.run(&["backup", "--offline"]).code(2).stderr_contains(&["etcdops backup --offline etcd-1"]);
     play.answering("backup --offline", &[(MENU, "etcd-2"), (PLAN, "y")], 0);
     let cold = play.backups().remove(0);
-    assert!(cold.ends_with("-cold-etcd-2"), "{cold}");
+    assert!(cold.ends_with("-offline-etcd-2"), "{cold}");
     play.control(&["put", "second", "2"]);
     // etcd writes its database for it.
     let saved = play.0.work().join("saved.db").to_string_lossy().into_owned();

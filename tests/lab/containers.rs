@@ -58,8 +58,8 @@ fn recoveries(lab: &Lab) {
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "later"]), "");
     lose(lab, "etcd-2");
     lose(lab, "etcd-3");
-    wait_until("the quorum is lost", || lab.etcdops(&["recover", "--from-survivor", "--plan"]).code == Some(0));
-    ends(lab, &["recover", "--from-survivor", "etcd-1", "--yes"], 0);
+    wait_until("the quorum is lost", || lab.etcdops(&["recover", "--force-new-cluster", "--plan"]).code == Some(0));
+    ends(lab, &["recover", "--force-new-cluster", "etcd-1", "--yes"], 0);
     healthy_with(lab, &HOSTS);
     assert_eq!(lab.etcdctl(&["get", "--print-value-only", "kept"]), "yes\n");
     assert!(!process(lab, "etcd-1").to_ascii_lowercase().contains("force"));

@@ -126,10 +126,10 @@ fn members_find_each_other_through_dns() {
     }
     let create = |more: &[&str]| -> Finished {
         let words = ["ETCDOPS_RESOLVER=127.0.0.1:53", env!("CARGO_BIN_EXE_etcdops"), "create-cluster"];
-        let srv = ["--srv", "example.org", "--srv-name", "tools"];
-        lab.bastion().command("env", &[&words, &srv[..], more].concat()).output().unwrap().into()
+        lab.bastion().command("env", &[&words, more, &["--yes"]].concat()).output().unwrap().into()
     };
-    create(&["--yes"]).shows(
+    let srv = ["--discovery-srv", "example.org", "--discovery-srv-name", "tools"];
+    create(&srv).shows(
         3,
         &[
             "does not name etcd-3:2380",
@@ -140,11 +140,12 @@ fn members_find_each_other_through_dns() {
 
     server.set_records(&records);
     lab.exec("etcd-2", "echo nameserver 127.0.0.1 >/etc/resolv.conf");
-    let blind = create(&["--yes"]);
+    let blind = create(&["--srv", "example.org", "--srv-name", "tools"]);
     assert!(blind.code == Some(3) && blind.stderr.contains("etcd-2"), "{blind:#?}");
     lab.use_name_server("etcd-2");
-    let created = create(&["--yes"]);
+    let created = create(&srv);
     assert_eq!(created.code, Some(0), "{created:#?}");
+    assert!(!created.stdout.contains("etcdops --discovery-srv"), "no client records exist: {created:#?}");
     lab.etcdops(&["health"]).good();
     settled(&lab);
     lab.exec("etcd-1", "grep -x 'ETCD_DISCOVERY_SRV=.*example.org.*' /etc/default/etcd && ! grep '^ETCD_INITIAL_CLUSTER=' /etc/default/etcd");

@@ -38,8 +38,8 @@ fn a_lost_quorum_ends_a_join_and_names_the_dead_member() {
     for host in ["etcd-2", "etcd-3"] {
         lab.exec(host, "systemctl stop etcd; rm -r /var/lib/etcd/default");
     }
-    wait_until("quorum is lost", || lab.etcdops(&["recover", "--from-survivor", "--plan"]).code == Some(0));
-    let recover = ["recover", "--from-survivor", "etcd-1", "--yes"];
+    wait_until("quorum is lost", || lab.etcdops(&["recover", "--force-new-cluster", "--plan"]).code == Some(0));
+    let recover = ["recover", "--force-new-cluster", "etcd-1", "--yes"];
     let end = kill_during(&lab, &recover, "[etcd-3]/join/joined/add", "etcd-2");
     assert!(end.contains("no quorum because etcd-2 is down") && !end.contains("remove-member etcd-3"), "{end}");
     let kept = lab.etcdctl_at(&["etcd-1"], &["get", "key", "--consistency=s", "--print-value-only"]).good();

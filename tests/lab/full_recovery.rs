@@ -96,7 +96,7 @@ fn a_corrupt_survivor_is_found_where_the_reader_cannot_run() {
     let zero = format!("dd if=/dev/zero of={database} bs=4096 count=1 seek=$((at / 4096)) conv=notrunc status=none");
     lab.exec("etcd-1", &format!("for at in $({pages}); do {zero}; done"));
 
-    let refusal = ends(&lab, &["recover", "--from-survivor", "10.77.0.11", "--yes"], 3);
+    let refusal = ends(&lab, &["recover", "--force-new-cluster", "10.77.0.11", "--yes"], 3);
     assert!(refusal.contains("corrupt"), "{refusal}");
     ends(&lab, &FULL, 0);
     assert_eq!(lab.keys_of_voters(&ADDRESSES), keys);

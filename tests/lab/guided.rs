@@ -72,16 +72,13 @@ fn what_recover_offers_works_and_loses_what_it_says() {
         lab.exec(host, &format!("systemctl stop etcd; mv {DATA} {DATA}.lost"));
     }
     lost(&lab);
-    let shown = lab.etcdops(&["recover", "--from-survivor", "--then-restore", "--plan"]);
-    assert!(
-        shown.code == Some(0) && flat(&shown).contains("etcdops recover --from-backup --members etcd-"),
-        "{shown:?}"
-    );
-    let went = lab.etcdops(&["recover", "--from-survivor", "--then-restore", "--yes"]);
+    let shown = lab.etcdops(&["recover", "--force-new-cluster", "--then-restore", "--plan"]);
+    assert!(shown.code == Some(0) && flat(&shown).contains("etcdops recover --from-backup --hosts etcd-"), "{shown:?}");
+    let went = lab.etcdops(&["recover", "--force-new-cluster", "--then-restore", "--yes"]);
     done(&went);
     let message = flat(&went);
     for left in [
-        "etcdops backup && etcdops recover --from-backup --members etcd-",
+        "etcdops backup && etcdops recover --from-backup --hosts etcd-",
         "If it is interrupted, continue with: etcdops recover --from-backup 20",
     ] {
         assert!(message.contains(left), "no `{left}` in {message}");

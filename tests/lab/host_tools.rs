@@ -96,7 +96,7 @@ fn a_host_that_accepts_the_connection_is_not_offered_as_dead() {
         lab.exec("etcd-2", &fault);
         let plan = said(&station.run("root", "etcdops recover --plan"));
         assert!(plan.contains(cause) && !plan.contains("--dead"), "{plan}");
-        assert_eq!(station.run("root", "etcdops recover --from-survivor etcd-1 --dead etcd-2 --yes").code, Some(3));
+        assert_eq!(station.run("root", "etcdops recover --force-new-cluster etcd-1 --dead etcd-2 --yes").code, Some(3));
     }
 }
 

@@ -186,13 +186,13 @@ fn both_recoveries_of_a_control_plane_survive_kills_and_a_power_cut() {
         assert_eq!((keys(&lab, "before"), keys(&lab, "after")), (10, 0), "killed at {at}");
         nothing_is_left(&lab, &HOSTS);
     }
-    let survivor = ["recover", "--from-survivor", "etcd-1", "--yes"];
+    let survivor = ["recover", "--force-new-cluster", "etcd-1", "--yes"];
     let lose_two = || {
         for host in ["etcd-2", "etcd-3"] {
             taken_out(&lab, host);
             lab.exec(host, "rm -r /var/lib/etcd/member");
         }
-        wait_until("the quorum is lost", || lab.etcdops(&["recover", "--from-survivor", "--plan"]).code == Some(0));
+        wait_until("the quorum is lost", || lab.etcdops(&["recover", "--force-new-cluster", "--plan"]).code == Some(0));
     };
     for &at in sample(&[14, 29, 44], &[29]) {
         lose_two();

@@ -59,7 +59,7 @@ fn a_user_without_the_root_role_is_refused_before_any_change() {
     lab.exec("etcd-2", "systemctl stop etcd; mv /var/lib/etcd/default /root/data");
     wait_until("quorum is lost", || lab.try_etcdctl(&["get", "key"]).code != Some(0));
     expect(
-        &format!("recover --from-survivor etcd-1 --plan {user}"),
+        &format!("recover --force-new-cluster etcd-1 --plan {user}"),
         0,
         "Not checked: the role of the etcd user client",
     );
@@ -68,7 +68,7 @@ fn a_user_without_the_root_role_is_refused_before_any_change() {
     let inventory = std::fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap();
     let lines: Vec<&str> = inventory.lines().filter(|line| !line.contains("auth:")).collect();
     std::fs::write(lab.dir().join("etcdops.yaml"), lines.join("\n")).unwrap();
-    expect("recover --from-survivor etcd-1 --yes", 3, "root role is required");
+    expect("recover --force-new-cluster etcd-1 --yes", 3, "root role is required");
 
     assert_eq!(lab.exec("etcd-1", "pidof etcd"), pid);
     lab.exec("etcd-2", "mv /root/data /var/lib/etcd/default; systemctl start etcd");

@@ -88,8 +88,8 @@ fn two_disks_that_were_rolled_back_do_not_outvote_the_third() {
     assert!(flat(&refused.stderr).contains("etcd-2 and etcd-3 lack entries"), "{refused:#?}");
     let observed = lab.etcdops(&["recover", "--plan", "--timeout", "30s"]);
     let text = flat(&observed.stdout);
-    assert!(text.contains("(recommended)") && text.contains("etcdops recover --from-survivor etcd-1"), "{text}");
-    let done = lab.etcdops(&["recover", "--from-survivor", "etcd-1", "--yes", "--timeout", "30s"]);
+    assert!(text.contains("(recommended)") && text.contains("etcdops recover --force-new-cluster etcd-1"), "{text}");
+    let done = lab.etcdops(&["recover", "--force-new-cluster", "etcd-1", "--yes", "--timeout", "30s"]);
     assert_eq!(done.code, Some(0), "{done:#?}");
     let keys = lab.etcdctl(&["get", "--prefix", "key", "--keys-only"]);
     assert_eq!(keys.lines().filter(|line| !line.is_empty()).count(), 40);

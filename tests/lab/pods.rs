@@ -162,7 +162,7 @@ fn static_pods_are_recovered_and_log_more_for_a_while() {
             ),
         );
     }
-    ends(&lab, &["recover", "--from-survivor", "etcd-1", "--yes"], 0);
+    ends(&lab, &["recover", "--force-new-cluster", "etcd-1", "--yes"], 0);
     assert_eq!(count("before"), 20);
     assert!(ends(&lab, &["health"], 0).contains("3 of 3 members up"));
     assert!(HOSTS.iter().all(|host| !command(host).contains("--force-new-cluster")));

@@ -80,7 +80,7 @@ fn a_restore_and_a_reboot_that_start_other_data_fail() {
 
 #[test]
 fn a_start_and_a_survivor_recovery_that_serve_older_data_fail() {
-    let survivor = ["recover", "--from-survivor", "etcd-1", "--dead", "etcd-2"];
+    let survivor = ["recover", "--force-new-cluster", "etcd-1", "--dead", "etcd-2"];
     for (members, command) in [("1", &["start", "etcd-1"][..]), ("2", &survivor)] {
         let lab = Lab::up(&["--members", members, "--inventory", "smallest"]);
         if command == survivor {

@@ -63,7 +63,7 @@ fn members(lab: &Lab, through: &str) -> Vec<String> {
 /// Recovers from the newest copy, without these hosts.
 #[track_caller]
 fn recover_without(lab: &Lab, dead: &[&str]) -> String {
-    let mut arguments = vec!["recover", "--from-survivor", "--yes"];
+    let mut arguments = vec!["recover", "--force-new-cluster", "--yes"];
     arguments.extend(dead.iter().flat_map(|host| ["--dead", host]));
     done(&lab.etcdops(&arguments))
 }
@@ -166,7 +166,7 @@ fn the_newer_of_two_survivors_is_taken_and_old_members_stay_out(lab: &Lab) {
     let gone = ["--dead", "etcd-3", "--dead", "etcd-4", "--dead", "etcd-5"];
     let from = |host: &'static str, dead: &[&'static str]| {
         let survivor: &[&str] = if host.is_empty() { &[] } else { &[host] };
-        [&["recover", "--from-survivor"], survivor, &["--yes"], dead].concat()
+        [&["recover", "--force-new-cluster"], survivor, &["--yes"], dead].concat()
     };
     // The copy that is behind, whatever its term; without a word on the dead; one of them being alive.
     refused(&lab.etcdops(&from("etcd-1", &gone)), &["the data on etcd-2 is newer"]);
@@ -261,10 +261,10 @@ fn a_killed_recovery_is_resumed_to_the_same_end(lab: &Lab, points: &[usize]) {
         }
         // The one that is left notices after an election time-out.
         wait_until("quorum is lost", || {
-            let plan = lab.etcdops(&["recover", "--from-survivor", "--plan"]);
+            let plan = lab.etcdops(&["recover", "--force-new-cluster", "--plan"]);
             plan.code == Some(0)
         });
-        killed_at(lab.bastion(), &["recover", "--from-survivor", "--yes"], *at);
+        killed_at(lab.bastion(), &["recover", "--force-new-cluster", "--yes"], *at);
         let resumed = lab.etcdops(&["resume", &run_id(lab.bastion()), "--yes"]);
         assert_eq!(resumed.code, Some(0), "killed at {at}\n{}{}", resumed.stdout, resumed.stderr);
         healthy(lab, &THREE);

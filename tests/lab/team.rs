@@ -146,7 +146,7 @@ fn a_recovery_by_one_account_is_no_accident_for_the_others() {
     assert!(message.contains("note: operator-b@") && message.contains("restored backup"), "{message}");
 
     team.lose_all_but_etcd_3();
-    team.b_finishes("/stop", "recover --from-survivor etcd-3 --dead etcd-1 --dead etcd-2");
+    team.b_finishes("/stop", "recover --force-new-cluster etcd-3 --dead etcd-1 --dead etcd-2");
     team.all_report(&["warning dead-host-unfenced"; 2]);
     a.etcdops("remove-member etcd-1 --dead etcd-1 --yes").good();
     team.agree(|found| found.iter().filter(|problem| problem.ends_with("dead-host-unfenced")).count() == 1);
@@ -158,7 +158,7 @@ fn a_split_with_one_cluster_id_is_critical_for_all_and_one_command_ends_it() {
     let team = Team::new(&[]);
     let Team { lab, a, b, monitor } = &team;
     team.lose_all_but_etcd_3();
-    a.etcdops("recover --from-survivor etcd-3 --dead etcd-1 --dead etcd-2 --yes").good();
+    a.etcdops("recover --force-new-cluster etcd-3 --dead etcd-1 --dead etcd-2 --yes").good();
     lab.etcdctl_at(&["etcd-3"], &["put", "recovered", "v"]).good();
     for host in ["etcd-1", "etcd-2"] {
         lab.cut("etcd-3", &["--from", host]);

@@ -93,8 +93,10 @@ fn both_recoveries_work_with_the_default_data_directory() {
         assert_eq!(lab.exec(host, "stat -c '%U %a' /var/lib/etcd"), "etcd 700\n");
         lab.exec(host, "systemctl stop etcd; rm -r /var/lib/etcd; systemctl start --no-block etcd");
     }
-    wait_until("the leader is forgotten", || lab.etcdops(&["recover", "--from-survivor", "--plan"]).code == Some(0));
-    lab.etcdops(&["recover", "--from-survivor", "--yes"]).good();
+    wait_until("the leader is forgotten", || {
+        lab.etcdops(&["recover", "--force-new-cluster", "--plan"]).code == Some(0)
+    });
+    lab.etcdops(&["recover", "--force-new-cluster", "--yes"]).good();
     assert_key_is_on_all_members(&lab);
     assert_eq!(lab.exec("etcd-3", "stat -c '%U %a' /var/lib/etcd /var/lib/etcd/etcd-3.etcd"), "etcd 700\netcd 700\n");
 }

@@ -90,7 +90,7 @@ fn v2_data_comes_back_from_a_cold_copy_after_the_loss_of_everything() {
 fn no_snapshot_in_its_place(lab: &Lab, snapshot: &str) {
     for words in [
         &["recover", "--from-backup", snapshot, "--yes"][..],
-        &["recover", "--from-survivor", "--then-restore", "--yes"],
+        &["recover", "--force-new-cluster", "--then-restore", "--yes"],
     ] {
         let refused = lab.etcdops(words);
         let message = refused.stderr.split_whitespace().collect::<Vec<_>>().join(" ");

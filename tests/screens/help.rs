@@ -58,6 +58,13 @@ fn commands() {
     insta::assert_snapshot!(screens.join("\n"));
 }
 
+#[test]
+fn the_short_help_of_recover_fits_on_one_screen() {
+    let screen = help(&terminal(), "recover -h");
+    assert!(screen.lines().count() < 24, "{screen}");
+    insta::assert_snapshot!("recover_short", screen);
+}
+
 /// Each command line with its error.
 fn errors(cli: &Cli, lines: &[&str]) -> String {
     let screen = |line: &&str| format!("$ etcdops {line}\n{}", cli.run(line.split(' ')).code(2).stdout("").stderr);
@@ -71,6 +78,7 @@ fn usage_errors() {
         "backu",
         "frobnicate",
         "backups lst",
+        "backups remote",
         "help exitcodes",
         "help recover now",
         "health --timout 3s",
@@ -101,14 +109,12 @@ fn etcdctl_spellings() {
         "snapshot save backup.db",
         "snapshot restore backup.db",
         "snapshot status backup.db",
-        "member add etcd-4",
-        "member remove 8211f1d0f64f3269",
-        "member update 8211f1d0f64f3269",
-        "member promote 8211f1d0f64f3269",
+        "member add etcd-4 --peer-urls=https://etcd-4:2380",
         "member",
         "endpoint hashkv",
         "replace",
         "restore",
+        "backups restore",
         "recovery",
         "debug",
         "compact 42",

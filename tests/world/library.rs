@@ -18,7 +18,7 @@ use etcdops::op::{BackupStoreOp, BackupStoreResponse, CallError, EtcdOp, Fault};
 use etcdops::procedures::recovery::source::Conversion;
 
 /// The path of this backup store.
-const DIR: &str = "/library";
+const DIR: &str = "/srv/backups/sim";
 
 /// The place with copies, if the inventory names one.
 pub const OFF_SITE: &str = "s3://copies/etcd";

@@ -76,15 +76,15 @@ pub(super) const SHARED: &[Key] = &[
         "How etcd's own ports are reached; `auto` uses ssh if `direct` fails.",
     ),
     Key("tls", Mapping(&[TLS]), "Files on this machine; paths are relative to the inventory."),
-    Key("service", Mapping(&[SERVICE]), "What keeps etcd running."),
+    Key("service", Mapping(&[SERVICE]), "The service manager that runs etcd."),
     Key("data_dir", Text, "etcd's data directory (default: found in the unit)."),
-    Key("wal_dir", Text, "Its separate log directory (default: found in the unit)."),
-    Key("freeze", Mapping(&[FREEZE]), "Commands on the host that stop configuration management while etcdops works."),
+    Key("wal_dir", Text, "The WAL directory, if it is separate (default: found in the unit)."),
+    Key("freeze", Mapping(&[FREEZE]), "Commands on the host that freeze configuration management while etcdops works."),
 ];
 
 pub(super) const HOST_ONLY: &[Key] = &[
-    Key("peer_url", Text, "Where other members reach it; a new host needs it."),
-    Key("client_url", Text, "Where clients reach it."),
+    Key("peer_url", Text, "The URL at which other members reach this host. A new host needs it."),
+    Key("client_url", Text, "The URL at which clients reach this host."),
 ];
 
 pub(super) const CLUSTER_SSH: &[Key] =
@@ -98,7 +98,7 @@ pub(super) const DESTINATION: &[Key] = &[Key("destination", Text, "`user@address
 
 pub(super) const SSH: &[Key] = &[
     Key("local", Bool, "The host is this machine."),
-    Key("config", Text, "Another configuration file of ssh."),
+    Key("config", Text, "An ssh configuration file to use instead of your own."),
     Key("user", Text, "The user to log in as."),
     Key("port", Count, "The port of sshd."),
     Key("become", Choice(|| choice_names(&BECOME)), "How commands become root (default: `sudo`; `none` for root)."),
@@ -107,14 +107,14 @@ pub(super) const SSH: &[Key] = &[
 pub(super) const TLS: &[Key] = &[
     Key("ca", Text, "The certificate authority of the members."),
     Key("cert", Text, "The client certificate."),
-    Key("key", Text, "Its private key."),
+    Key("key", Text, "The private key of the client certificate."),
     Key("ca_key", Text, "The CA's private key, for issuing certificates: a file or `HOST:FILE`."),
     Key("server_name", Text, "The name in the certificate of the endpoints (default: the host in the URL)."),
 ];
 
 pub(super) const SERVICE: &[Key] = &[
     Key("kind", Choice(|| choice_names(&ServiceKind::NAMES)), "How etcd runs (default: found on the host)."),
-    Key("unit", Text, "The unit of systemd (default: etcd)."),
+    Key("unit", Text, "The systemd unit (default: etcd)."),
     Key("container", Text, "The name of a container that no unit starts, as with docker compose."),
     Key(
         "engine",
@@ -126,16 +126,16 @@ pub(super) const SERVICE: &[Key] = &[
 ];
 
 pub(super) const FREEZE: &[Key] = &[
-    Key("on", Text, "Stops it."),
-    Key("off", Text, "Lets it run again."),
-    Key("check", Text, "Ends with 0 while the host is frozen."),
-    Key("busy", Text, "Ends with 0 while configuration management is running."),
+    Key("on", Text, "Freezes configuration management."),
+    Key("off", Text, "Thaws configuration management."),
+    Key("check", Text, "Exits with 0 while the host is frozen."),
+    Key("busy", Text, "Exits with 0 while configuration management is running."),
 ];
 
 pub(super) const CLIENTS: &[Key] = &[
     Key("stop", Text, "Stops the clients."),
-    Key("start", Text, "Starts them again."),
-    Key("check", Text, "Ends with 0 while they are stopped."),
+    Key("start", Text, "Starts the clients again."),
+    Key("check", Text, "Exits with 0 while the clients are stopped."),
 ];
 
 pub(super) const DISCOVERY: &[Key] =
@@ -151,12 +151,12 @@ pub(super) const KUBERNETES: &[Key] = &[
 
 pub(super) const AUTH: &[Key] = &[
     Key("user", Text, "A user of etcd."),
-    Key("password_file", Text, "The file with the password; only you may be able to read it."),
+    Key("password_file", Text, "The file with the password; its mode must be 600."),
 ];
 
 pub(super) const INSTALL: &[Key] = &[
     Key("binaries", Text, "A local directory with the etcd binaries, or with a subdirectory for each version."),
-    Key("package", Text, "The package of apt that has etcd."),
+    Key("package", Text, "The apt package that provides etcd."),
     Key("command", Text, "A shell command that installs etcd $VERSION on the host."),
 ];
 
@@ -178,11 +178,11 @@ pub(super) const BACKUPS: &[Key] = &[
 ];
 
 pub(super) const KEEP: &[Key] = &[
-    Key("last", Count, "The newest ones."),
-    Key("hourly", Count, "One for each of so many hours."),
-    Key("daily", Count, "One for each of so many days."),
-    Key("weekly", Count, "One for each of so many weeks."),
-    Key("monthly", Count, "One for each of so many months."),
+    Key("last", Count, "The number of newest backups to keep."),
+    Key("hourly", Count, "The number of hours for which one backup each is kept."),
+    Key("daily", Count, "The number of days for which one backup each is kept."),
+    Key("weekly", Count, "The number of weeks for which one backup each is kept."),
+    Key("monthly", Count, "The number of months for which one backup each is kept."),
 ];
 
 pub(super) const ENCRYPT: &[Key] = &[

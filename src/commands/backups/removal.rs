@@ -46,7 +46,7 @@ impl BackupCommands<'_> {
         let mut leaving: Vec<String> = Vec::new();
         for name in names {
             if found.find(name).is_none() && !found.broken.iter().any(|(broken, _)| broken == name) {
-                return Err(unknown_backup_error(&self.settings.cluster.name, &found, name));
+                return Err(unknown_backup_error(&self.settings.cluster.name, name));
             }
             self.check_ownership(name)?;
             if let Some(run) = self.transport.backup_store().and_then(|store| store.pinned_by(name)) {

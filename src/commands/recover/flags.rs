@@ -41,7 +41,7 @@ impl RecoverArgs {
         check_hosts(Flag::Without.name(), &self.without, cluster)?;
         let survivor = self.from_survivor.as_slice();
         for (flag, hosts) in
-            [("--dead", &self.act.dead[..]), ("--members", &self.members), ("--from-survivor", survivor)]
+            [("--dead", &self.act.dead[..]), ("--hosts", &self.members), ("--force-new-cluster", survivor)]
         {
             if let Some(host) = hosts.iter().find(|host| self.without.contains(host)) {
                 return Err(Failure::usage(format!("{host} cannot be in both --without and {flag}"))
@@ -96,11 +96,11 @@ impl RecoverArgs {
         argv
     }
 
-    /// The hosts of the new cluster, by `--members` or `--host-map`, or else `usual`. Empty: the runbook chooses.
+    /// The hosts of the new cluster, by `--hosts` or `--host-map`, or else `usual`. Empty: the runbook chooses.
     pub(super) fn hosts(&self, cluster: &ClusterConfig, usual: &[String]) -> Result<Vec<String>, Failure> {
         let dead = &self.act.dead;
         if let Some(host) = self.members.iter().find(|host| dead.contains(host)) {
-            return Err(Failure::usage(format!("{host} cannot be in both --members and --dead")));
+            return Err(Failure::usage(format!("{host} cannot be in both --hosts and --dead")));
         }
         let mut hosts = match (self.members.as_slice(), self.host_map.as_slice()) {
             ([], []) => usual.to_vec(),
@@ -139,7 +139,9 @@ impl RecoverArgs {
             return Err(Failure::usage(
                 "unsupported flag: a backup with v2 data is restored on one host, and the others join it",
             )
-            .hint("omit --host-map, --without, --bump-revision and --old-data-to, and name at most one host with --members"));
+            .hint(
+                "omit --host-map, --without, --bump-revision and --old-data-to, and name at most one host with --hosts",
+            ));
         }
         let mut parameters = self.lease_parameters();
         parameters.extend(non_empty_parameters([("host", json!(self.members.first()))]));
@@ -200,7 +202,7 @@ mod tests {
         );
         for args in [RecoverArgs { start: true, ..members.clone() }, RecoverArgs { full: true, ..members }] {
             let error = args.method().unwrap_err().message;
-            assert_eq!(error, "--members needs --from-backup, --from-copy, --salvage or --from-survivor");
+            assert_eq!(error, "--hosts needs --from-backup, --from-copy, --salvage or --force-new-cluster");
         }
     }
 

@@ -12,7 +12,7 @@ use super::embedded::{EMBEDDED, PARTS};
 use super::lint::find_unevaluated_expressions;
 use super::parse::parse_runbook;
 use super::types::{Source, SourceKind};
-use crate::base::suggest::closest_match;
+use crate::base::suggest::{closest_match, describes_deletion};
 use crate::base::text::decode_with_bom;
 use crate::base::yaml::{Diagnostic, SourceFile, render};
 
@@ -154,6 +154,7 @@ impl Catalogue {
         found.ok_or_else(|| CatalogueError::Unknown {
             name: name.to_owned(),
             suggestion: closest_match(name, self.names().chain(self.parts.keys().map(String::as_str)))
+                .filter(|near| !describes_deletion(near))
                 .map(str::to_owned),
         })
     }

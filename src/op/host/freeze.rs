@@ -27,7 +27,7 @@ impl Op for Freeze {
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         let on = commands(prompt.host).ok()?.on.clone();
-        Some(vec!["# Skip this if configuration management is already paused.".to_owned(), on])
+        Some(vec!["# Skip this if configuration management is already frozen.".to_owned(), on])
     }
 }
 

@@ -22,6 +22,6 @@ impl Op for Thaw {
 
     fn manual_commands(&self, prompt: &ManualContext<'_>) -> Option<Vec<String>> {
         let off = freeze::commands(prompt.host).ok()?.off.clone();
-        Some(vec!["# Skip this if configuration management was paused before you began.".to_owned(), off])
+        Some(vec!["# Skip this if configuration management was frozen before you began.".to_owned(), off])
     }
 }

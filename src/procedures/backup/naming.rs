@@ -16,7 +16,7 @@ pub(super) fn name(context: &StepContext<'_>, purpose: Option<&str>) -> String {
 
 /// The name of the first backup that `backup-offline` takes of a host in this run.
 pub(crate) fn name_offline_backup(context: &StepContext<'_>, host: &str) -> String {
-    name(context, Some(&unique_purpose("", &format!("cold-{host}"), &[])))
+    name(context, Some(&unique_purpose("", &format!("offline-{host}"), &[])))
 }
 
 /// The purpose of a backup if the runbook gives none. `None`: the action creates no backup.
@@ -27,7 +27,7 @@ fn default_purpose(action: &Invocation, host: Option<&str>) -> Option<String> {
         name if name == backup_take::KIND.name => "snapshot".to_owned(),
         name if name == backup_salvage::KIND.name => "salvaged".to_owned(),
         name if name == backup_fetch::KIND.name && is_database => format!("database-{host}"),
-        name if name == backup_fetch::KIND.name || name == backup_copy::KIND.name => format!("cold-{host}"),
+        name if name == backup_fetch::KIND.name || name == backup_copy::KIND.name => format!("offline-{host}"),
         _ => return None,
     })
 }
@@ -92,7 +92,7 @@ mod tests {
     fn the_default_purpose_depends_on_the_kind_of_backup() {
         let purpose = |name: &str, with| default_purpose(&Invocation { name: name.to_owned(), with }, Some("etcd-3"));
         assert_eq!(purpose("backup.take", json!({})).as_deref(), Some("snapshot"));
-        assert_eq!(purpose("backup.fetch", json!({ "database_of": null })).as_deref(), Some("cold-etcd-3"));
+        assert_eq!(purpose("backup.fetch", json!({ "database_of": null })).as_deref(), Some("offline-etcd-3"));
         assert_eq!(purpose("backup.fetch", json!({ "database_of": "1a" })).as_deref(), Some("database-etcd-3"));
         assert_eq!(purpose("backup.verify", json!({})), None);
     }
@@ -102,7 +102,7 @@ mod tests {
         with_host_context("etcd-1", |context| {
             let context = StepContext { step: "out/backup/take", ..*context };
             assert_eq!(name(&context, None), format!("{}-out_backup_take", context.run));
-            assert_eq!(name(&context, Some("cold-etcd-1")), format!("{}-cold-etcd-1", context.run));
+            assert_eq!(name(&context, Some("offline-etcd-1")), format!("{}-offline-etcd-1", context.run));
         });
     }
 }

@@ -193,7 +193,7 @@ impl Overview {
         let mut renew = etcdops("certs renew").args(hosts);
         // Renewing the other certificates too would need a CA key, which auto-TLS does not.
         if own.iter().all(|found| found.is_automatic) {
-            renew = renew.arg("--ending-in").arg(format!("{}d", within.as_hours() / 24 + 1));
+            renew = renew.arg("--within").arg(format!("{}d", within.as_hours() / 24 + 1));
         }
         let clients: Vec<&FoundCertificate> = ending().filter(|found| !found.is_ca && found.is_here()).collect();
         let cas: Vec<&FoundCertificate> = ending().filter(|found| found.is_ca).collect();
@@ -293,7 +293,7 @@ mod tests {
         let overview =
             Overview::of(&[("etcd-1".to_owned(), Ok(CertificatesState { files, ..CertificatesState::default() }))]);
         let due = overview.due("2025-12-20T00:00:00Z".parse().unwrap(), SignedDuration::from_hours(24 * 30));
-        assert_eq!(due[0].hint.to_string(), "etcdops certs renew etcd-1 --ending-in 31d");
+        assert_eq!(due[0].hint.to_string(), "etcdops certs renew etcd-1 --within 31d");
     }
 
     #[test]

@@ -33,9 +33,9 @@ pub(crate) fn suggest_freezes(found: &[FoundHost]) -> Vec<FreezeSuggestion> {
         };
         // The commands would fail on a host without the agent.
         let instruction = if hosts.len() == inspected().count() {
-            "To pause it during runs, uncomment this line:"
+            "To freeze it during runs, uncomment this line:"
         } else {
-            "To pause it during runs, add this key to each host that has it:"
+            "To freeze it during runs, add this key to each host that has it:"
         };
         let finding = format!("Found {name} on {}. It may restart etcd or revert its settings.", and_list(&hosts));
         FreezeSuggestion { finding, instruction, entry: format_entry(agent) }

@@ -47,7 +47,7 @@ impl Flag {
         match self {
             Self::Revision => "--revision",
             Self::Logical => "--logical",
-            Self::Members => "--members",
+            Self::Members => "--hosts",
             Self::Without => "--without",
             Self::HostMap => "--host-map",
             Self::OldDataTo => "--old-data-to",
@@ -66,14 +66,14 @@ impl Flag {
             ("--from-backup", Method::Backup(RestoreSource::Newest)),
             ("--from-copy", Method::DataDir(None)),
             ("--salvage", Method::Salvage(Vec::new())),
-            ("--from-survivor", Method::Survivor(None)),
+            ("--force-new-cluster", Method::Survivor(None)),
             ("--then-restore", Method::SurvivorThenRestore(None)),
             ("--put-back", Method::PutBack { hosts: Vec::new(), of_cluster: None }),
             ("--full", Method::Full),
         ];
         let mut names: Vec<&str> =
             methods.iter().filter(|(_, method)| method.accepts(self)).map(|(name, _)| *name).collect();
-        if names.contains(&"--from-survivor") {
+        if names.contains(&"--force-new-cluster") {
             names.retain(|name| *name != "--then-restore");
         }
         names

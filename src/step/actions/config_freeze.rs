@@ -20,7 +20,7 @@ use crate::step::{
 pub const NOT_CONFIGURED: &str =
     "configuration management is left alone: the inventory has no `freeze` commands for it";
 
-/// Pauses configuration management with the inventory's `freeze` command.
+/// Freezes configuration management with the inventory's `freeze` command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct ConfigFreeze {
@@ -33,7 +33,7 @@ pub const CONFIG_FREEZE: ActionKind = ActionKind::on_hosts::<ConfigFreeze>("conf
     .holdable()
     .with_outputs(&[Output::bool("frozen", "The host is frozen now.")]);
 
-/// Resumes configuration management, unless it was already paused before the run.
+/// Thaws configuration management, unless it was already frozen before the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigThaw {}

@@ -86,7 +86,7 @@ fn an_api_server_that_keeps_running_serves_the_recovered_data() {
     change(&kubernetes, "new", "gone", &["kept", "new"]);
     cluster.lose(&[2, 3]);
     let acknowledged = written_during(&kubernetes, || {
-        cluster.run("recover --from-survivor etcd-1 --yes");
+        cluster.run("recover --force-new-cluster etcd-1 --yes");
         lists(&kubernetes, &["gone", "kept"]);
         kubernetes.kubectl(&["create", "configmap", "third"]);
     });

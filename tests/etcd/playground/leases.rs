@@ -113,7 +113,7 @@ fn a_survivor_revokes_locks_with_authentication_enabled() {
         // A killed member may have the last writes only in its WAL.
         locked.cluster.play.kill(1);
         locked.cluster.lose(&[2, 3]);
-        locked.unlocks("recover --from-survivor etcd-1 --yes");
+        locked.unlocks("recover --force-new-cluster etcd-1 --yes");
         assert_eq!(locked.value("/db/demo/optime/leader"), "500");
     }
 }

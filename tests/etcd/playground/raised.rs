@@ -91,7 +91,7 @@ fn a_survivor_that_is_behind_is_raised_before_it_starts() {
         cluster.run("stop etcd-1 --yes");
         cluster.put("lost");
         cluster.lose(&[2, 3]);
-        let message = cluster.run("recover --from-survivor etcd-1 --yes");
+        let message = cluster.run("recover --force-new-cluster etcd-1 --yes");
         assert!(message.contains("The revision is raised") && !message.contains("Restart clients"), "{message}");
         assert!(cluster.has(&["kept"]) > BILLION, "{version}");
     }
@@ -111,7 +111,7 @@ fn a_survivor_applies_its_wal_before_it_is_raised() {
         cluster.run("stop etcd-1 --yes");
         fs::write(cluster.database(1), old).unwrap();
         cluster.lose(&[2, 3]);
-        cluster.run("recover --from-survivor etcd-1 --yes");
+        cluster.run("recover --force-new-cluster etcd-1 --yes");
         assert!(cluster.has(&["early", "late"]) > BILLION, "{version}");
         let read = etcdctl(&cluster.tools, &cluster.urls[0], &["get", "/registry/late", "-w", "json"]);
         let read: Value = serde_json::from_str(&read).unwrap();

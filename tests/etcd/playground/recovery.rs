@@ -130,7 +130,7 @@ fn who_joins_a_survivor_that_was_killed_gets_all_that_it_has() {
             fs::remove_dir_all(play.host(number).join("data")).unwrap();
         }
         let saw = play.with_clients(&dir, urls[0]);
-        let _ = play.run(&["recover", "--from-survivor", "--yes"]).code(0);
+        let _ = play.run(&["recover", "--force-new-cluster", "--yes"]).code(0);
         let around = ["clients/hold", "clients/old/stop", "alone/prove", "clients/give-back", "grow[etcd-2]/fetch"];
         assert_in_order(&play.steps(), &around);
         assert_eq!(fs::read_to_string(saw).unwrap().lines().count(), 1, "it is alone");

@@ -67,7 +67,7 @@ fn an_encrypted_backup_brings_the_cluster_back() {
     play.kill("etcd-1");
     play.kill("etcd-2");
     let _ = play
-        .run(&["recover", "--from-survivor", "etcd-3", "--then-restore", "--yes"])
+        .run(&["recover", "--force-new-cluster", "etcd-3", "--then-restore", "--yes"])
         .code(3)
         .stderr_contains(&["cannot be decrypted here", "nothing was changed"]);
 }

@@ -182,7 +182,7 @@ fn recover_from_survivor(context: &mut StepContext) -> Checked<Outcome> {
     context.verify()?;
     let survivor = &context.layout.members[context.layout.members.len() / 2];
     let lost: Vec<&Member> = context.layout.members.iter().filter(|member| member.host != survivor.host).collect();
-    let command = ["recover", "--from-survivor", "--yes"];
+    let command = ["recover", "--force-new-cluster", "--yes"];
     if lost.is_empty() {
         context.on(survivor, &context.layout.stop)?;
         mentions(&context.refuses(&command)?, "etcdops recover --start")?;

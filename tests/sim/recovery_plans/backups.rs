@@ -66,7 +66,7 @@ fn a_survivor_that_is_to_be_restored_from_tells_in_its_plan_what_comes_then() {
         world.stop_etcd(host);
         world.wipe_data(host);
     }
-    let then = "etcdops backup && etcdops recover --from-backup --members etcd-1";
+    let then = "etcdops backup && etcdops recover --from-backup --hosts etcd-1";
     let plan = |parameters: Value| {
         let asked = Asked { runbook: "recover-from-survivor", parameters, ..Asked::default() };
         asked.planned(&world, &cluster)

@@ -114,7 +114,7 @@ fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
         "systemctl stop etcd",
         "mv -n -T ",
         "snapshot restore",
-        "Skip this if configuration management was paused before you began",
+        "Skip this if configuration management was frozen before you began",
     ] {
         assert!(all.iter().any(|line| line.contains(part)), "nothing says {part}");
     }

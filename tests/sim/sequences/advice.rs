@@ -110,7 +110,7 @@ fn members_that_somebody_stops_before_a_resume_are_not_blamed() {
 fn no_start_is_recommended_while_the_serving_data_is_disputed() {
     play(Setup::THREE, &[()], |cluster, ()| {
         cluster.given(&[On(vec![2, 3], DamageWal)]);
-        cluster.expect(0, "recover --from-survivor --then-restore", 0, "");
+        cluster.expect(0, "recover --force-new-cluster --then-restore", 0, "");
         cluster.given(&[On(vec![1, 2, 3], RollBack), On(vec![2, 3], Start), Write(0)]);
 
         let output = cluster.testbed.run(0, &["recover", "-o", "json"]).output;

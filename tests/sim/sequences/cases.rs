@@ -95,7 +95,7 @@ fn a_mistyped_ssh_line_changes_nothing() {
 
 #[test]
 fn rolled_back_disks_are_recommended_before_an_older_backup() {
-    play(Setup::THREE, &["recover --full", "recover --from-survivor"], |cluster, line| {
+    play(Setup::THREE, &["recover --full", "recover --force-new-cluster"], |cluster, line| {
         cluster.given(&[Write(5)]);
         cluster.testbed.image = cluster.testbed.world.fork();
         let lost = cluster.given(&[Write(5)]);
@@ -180,7 +180,7 @@ fn an_abandoned_member_that_serves_leaves_after_its_successor_has_joined() {
 
 #[test]
 fn single_methods_leave_out_an_abandoned_host() {
-    play(Setup::THREE, &["--from-survivor", "--from-copy etcd-1", "--from-backup"], |cluster, method| {
+    play(Setup::THREE, &["--force-new-cluster", "--from-copy etcd-1", "--from-backup"], |cluster, method| {
         cluster.given(&[On(vec![2], Wipe), On(vec![1], Break)]);
         cluster.expect(0, &format!("recover {method} --without etcd-1"), 0, "");
         cluster.serves_all_but(2, &Writes::new());

@@ -23,14 +23,14 @@ const RECOVERIES: &[&str] = &[
     "recover --from-backup",
     "recover --from-copy",
     "recover --from-copy HOST",
-    "recover --from-survivor",
-    "recover --from-survivor --then-restore",
+    "recover --force-new-cluster",
+    "recover --force-new-cluster --then-restore",
     "recover --put-back",
     "recover --salvage HOST",
     "recover --from-copy --disable-auth",
     "recover --from-backup --old-data-to SPARE:/var/tmp",
 ];
-const FAILOVERS: &[&str] = &["recover --full", "recover --full", "recover --full", "recover --from-survivor"];
+const FAILOVERS: &[&str] = &["recover --full", "recover --full", "recover --full", "recover --force-new-cluster"];
 const MEMBER_COMMANDS: &[&str] =
     &["replace-member HOST", "remove-member HOST", "add-member HOST", "restart HOST", "converge --members FEWER"];
 const RESTORES: &[&str] = &["recover --from-backup", "recover --from-copy"];

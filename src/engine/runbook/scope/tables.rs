@@ -115,7 +115,7 @@ pub static HOST: &[Field] = &[
     field("wal_dir", Type::Text, "The WAL directory in the inventory, or none."),
     field("unit", Type::Text, "The name of etcd's unit, without `.service`."),
     field("service_kind", Type::Text, "`systemd`, `container`, `static-pod`, `k3s` or `process`."),
-    field("has_freeze", Type::Bool, "Whether commands to pause configuration management are configured."),
+    field("has_freeze", Type::Bool, "Whether commands to freeze configuration management are configured."),
     field("is_member", Type::Bool, "Whether the host has a member."),
     field("member", Type::Member, "The host's member, or none."),
     field("member_id", Type::Text, "The member ID in hex. Empty if the host has no member."),

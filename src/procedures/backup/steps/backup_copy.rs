@@ -17,7 +17,7 @@ use crate::step::{
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BackupCopy {
-    /// The end of the archive's name, after the run ID (default: `cold-HOST`). A number is appended if the run uses it twice.
+    /// The end of the archive's name, after the run ID (default: `offline-HOST`). A number is appended if the run uses it twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<String>,
 }

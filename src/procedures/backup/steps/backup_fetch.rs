@@ -28,7 +28,7 @@ pub struct BackupFetch {
     /// Keep corrupt data as a backup that is marked as damaged, instead of failing.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keep_damaged: bool,
-    /// The end of the backup's name, after the run ID (default: `cold-HOST` or `database-HOST`). A number is appended if the run uses it twice.
+    /// The end of the backup's name, after the run ID (default: `offline-HOST` or `database-HOST`). A number is appended if the run uses it twice.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<String>,
 }

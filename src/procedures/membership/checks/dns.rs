@@ -96,7 +96,7 @@ impl Condition for Dns {
             return Ok(self.describe(context));
         }
         if let Some(saw) = self.unsupported() {
-            return refuse(saw.to_owned(), "leave out --srv: the members are then listed in etcd's settings");
+            return refuse(saw.to_owned(), "omit --discovery-srv: the members are then listed in etcd's settings");
         }
         for (host, found) in observations.query_hosts(&self.seen_from, &op::ServiceRecords { name: self.records() }) {
             let found = found?;

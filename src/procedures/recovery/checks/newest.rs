@@ -99,7 +99,7 @@ impl Newest {
             SurvivorObstacle::Unfit(unfit) => Explanation::new(unfit.describe(&self.is), MENU_HINT),
             SurvivorObstacle::SeveralClusters(clusters) => Explanation::new(
                 text::several_clusters(&clusters),
-                "name a host of the cluster that you want back: etcdops recover --from-survivor HOST",
+                "name a host of the cluster that you want back: etcdops recover --force-new-cluster HOST",
             ),
             SurvivorObstacle::PeerUrlsGone(urls) => text::peer_urls_gone(&urls),
             SurvivorObstacle::QuorumIntact { hosts, voters } => Explanation::new(
@@ -118,7 +118,7 @@ impl Newest {
                     self.is,
                     log_end(&data_dirs, &self.is)
                 ),
-                format!("etcdops recover --from-survivor {host}"),
+                format!("etcdops recover --force-new-cluster {host}"),
             ),
             SurvivorObstacle::VotersUnread { voters, unread } => unread_voters(&voters, &unread),
             SurvivorObstacle::VotersUnknown(unread) => Explanation::new(

@@ -166,9 +166,9 @@ impl Condition for Restorable {
         }
         if !why_not_restorable.is_empty() {
             let hint = if unnamed {
-                format!("{UNIT_HINT}; or leave the host out: --members HOST,…")
+                format!("{UNIT_HINT}; or leave the host out: --hosts HOST,…")
             } else if self.build || self.tools_fit(&services, help) {
-                "to restore without a host, name the others: --members HOST,…".to_owned()
+                "to restore without a host, name the others: --hosts HOST,…".to_owned()
             } else {
                 HINT.to_owned()
             };

@@ -214,7 +214,7 @@ impl<'a> Briefing<'a> {
         if !fenced.is_empty() {
             sentences.push(format!("etcd stays fenced on {}", list(fenced)));
             sentences
-                .push("Pause configuration management there, or it registers a member that cannot start".to_owned());
+                .push("Freeze configuration management there, or it registers a member that cannot start".to_owned());
         }
         let (advice, command) = match fenced.first().filter(|_| members.len() >= before) {
             Some(host) => ("To lift a fence, add the host".to_owned(), format!("etcdops add-member {}", quote(host))),

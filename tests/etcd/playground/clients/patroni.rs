@@ -82,7 +82,7 @@ fn a_survivor_that_missed_a_switchover_leaves_the_failover_to_the_operator() {
     leave_pg1_behind(&mut patroni);
     lose_the_synchronous_nodes(&mut patroni);
     cluster.lose(&[2, 3]);
-    cluster.run("recover --from-survivor etcd-1 --yes");
+    cluster.run("recover --force-new-cluster etcd-1 --yes");
     patroni.is_not_promoted("pg1");
     fail_over_to_pg3(&mut patroni);
 }

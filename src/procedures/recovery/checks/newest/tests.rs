@@ -154,7 +154,7 @@ fn the_commit_index_decides_and_an_inflated_term_does_not() {
         let good = || read(member_data(2, 400, (5, 401), 5));
         let dead = &[3, 4, 5];
         let verdict = judge(context, &newest("etcd-1", dead), vec![stale(), good()]);
-        refused(verdict, "--from-survivor etcd-2");
+        refused(verdict, "--force-new-cluster etcd-2");
         let Ok(saw) = judge(context, &newest("etcd-2", dead), vec![stale(), good()]) else {
             panic!("the newest is the newest");
         };
