@@ -32,7 +32,7 @@ fn the_completion_scripts_are_current() {
 }
 
 /// Whether the file has this text. With `ETCDOPS_BLESS=1` the file is rewritten first.
-fn is_current(path: &Path, text: &str) -> bool {
+pub fn is_current(path: &Path, text: &str) -> bool {
     let matches = || std::fs::read_to_string(path).is_ok_and(|current| current == text);
     if std::env::var_os("ETCDOPS_BLESS").is_some() && !matches() {
         etcdops::base::files::write_private(path, text.as_bytes()).unwrap();

@@ -1,11 +1,11 @@
 //! Checks of the repository: layers, docs and generated files.
 
 mod action_names;
-mod docs;
-mod generated;
+pub mod docs;
+pub mod generated;
 mod layering;
 mod layout;
-mod reference;
+pub mod reference;
 mod setup;
-mod sources;
+pub mod sources;
 mod tiers;

@@ -72,7 +72,7 @@ fn item(name: &str, signature: Option<&str>, doc: &str) -> String {
     wrap(&format!("- `{name}`{signature}: {doc}"), "  ")
 }
 
-fn wrap(text: &str, indent: &str) -> String {
+pub fn wrap(text: &str, indent: &str) -> String {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
