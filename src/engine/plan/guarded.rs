@@ -246,12 +246,14 @@ impl<'p> GuardedCall<'p> {
         (!calls_on(self.earlier, host).chain(while_stopped).any(may_fix_startup)).then_some(())
     }
 
-    /// Whether a failing next start is only a warning. That requires a confirmed outage, and that the plan leaves the
-    /// member stopped or the cluster has a single member, whose start the planner checks separately.
+    /// Whether a failing next start is only a warning. That requires a confirmed outage or `keep_stopped`, and that the
+    /// plan leaves the member stopped or the cluster has a single member, whose start the planner checks separately.
     fn may_stay_down(&self, model: &Model) -> bool {
         let mut later = calls_on(self.later, self.call.host.as_deref().unwrap_or_default());
         let is_started = self.call.starts_member() || later.any(PlannedCall::starts_member);
-        self.is_outage_confirmed() && (!is_started || model.members.len() == 1)
+        let is_kept_stopped =
+            matches!(self.call.effects().service, Some(ServiceEffect::Stops { keep_stopped: true, .. }));
+        (self.is_outage_confirmed() || is_kept_stopped) && (!is_started || model.members.len() == 1)
     }
 }
 
