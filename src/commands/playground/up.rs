@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 
 use super::{Launcher, failure};
 use crate::base::humanize::and_list;
+use crate::cluster::host::Host;
 use crate::playground::keys::Keys;
 use crate::playground::state::PlaygroundState;
 use crate::playground::{self, Options, Up, UpKind, layout};
-use crate::session::{Exit, Failure, remembered};
+use crate::session::{Context, Exit, Failure, pins, remembered};
 use crate::ui::text::{count, wrap};
 
 /// The time that `up` waits for health without `--timeout`.
@@ -78,12 +79,35 @@ pub(super) async fn bring_up(launcher: &Launcher<'_>, args: &UpArgs) -> Result<U
     let done = playground::up(root, &options, &tell).await.map_err(|error| failure(&error))?;
     if done.kind == UpKind::New {
         remembered::forget(layout::CLUSTER);
+        delete_earlier_runs(context, root).await;
     }
 
     if args.sample {
         add_sample(launcher, &done.state).await?;
     }
     Ok(done)
+}
+
+/// Deletes the run records of earlier playgrounds in `root`. The new hosts have the same names, so `health` would
+/// report these runs as unfinished, and their dead hosts as back.
+async fn delete_earlier_runs(context: &Context, root: &Path) {
+    let runs = context.runs();
+    let is_in_root = |host: &Host| host.service.process_dir.as_ref().is_some_and(|dir| dir.starts_with(root));
+
+    for (run, summary) in runs.summaries().unwrap_or_default() {
+        if !summary.is_ok_and(|summary| summary.cluster == layout::CLUSTER) {
+            continue;
+        }
+        let Ok(stored) = runs.load(&run) else { continue };
+        let cluster = &stored.plan.cluster;
+        if !cluster.hosts.iter().any(is_in_root) || !runs.delete(&run) {
+            continue;
+        }
+
+        if let Some((store, pin)) = pins::find(cluster, &run).await {
+            pins::remove(context, &store, &pin).await;
+        }
+    }
 }
 
 async fn add_sample(launcher: &Launcher<'_>, state: &PlaygroundState) -> Result<(), Failure> {

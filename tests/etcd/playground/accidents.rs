@@ -70,6 +70,22 @@ fn lost_quorum_leads_to_force_new_cluster() {
 }
 
 #[test]
+fn a_new_playground_has_the_backups_but_not_the_runs_of_the_previous_one() {
+    let (play, _) = sample("3.4.23");
+    let _ = play.line("playground break dead-host etcd-3").code(0);
+    let _ = play.line("remove-member etcd-3 --dead etcd-3 --yes").code(0);
+    let _ = play.line("playground down").code(0);
+    let _ = play.line("runs list").code(0).stdout_contains(&["Remove etcd-3"]);
+
+    let _ = play.up("3.4.23").code(0);
+    let health = play.line("health").code(0);
+    assert!(!health.stdout.contains("declared dead"), "{}", health.stdout);
+    let runs = play.line("runs list").code(0);
+    assert!(!runs.stdout.contains("Remove etcd-3"), "{}", runs.stdout);
+    let _ = play.line("backups keys").code(0).stdout_contains(&["/shop/"]);
+}
+
+#[test]
 fn lost_data_is_restored_from_the_sample_backup() {
     let (play, keys) = sample("3.6.16");
     let _ = play.line("playground break lost-data").code(0);
