@@ -106,7 +106,8 @@ impl Prompt {
 
     /// Reads a whole line. dialoguer's own yes-or-no question would take every word with a `y` for a yes.
     async fn line(&self, terminal: &Terminal, tail: &str) -> Typed<String> {
-        let (above, prompt) = tail.rsplit_once('\n').unwrap_or(("", tail));
+        let tail = leave_room_for_answer(tail, self.ui.screen.talk_width());
+        let (above, prompt) = tail.rsplit_once('\n').unwrap_or(("", &tail));
         if !above.is_empty() {
             self.ui.eprint(above);
         }
@@ -167,6 +168,17 @@ impl Prompt {
         self.ui.eprint(&format!("No answer within {}.", text::count(usize::try_from(minutes).unwrap_or(0), "minute")));
         OperatorAnswer::TimedOut
     }
+}
+
+/// Wraps the last line of a prompt if a short answer would not fit behind it. dialoguer redraws only one line, so the rest would be repeated.
+fn leave_room_for_answer(prompt: &str, columns: usize) -> String {
+    const ANSWER_WIDTH: usize = 4;
+    let (above, last) = prompt.split_at(prompt.rfind('\n').map_or(0, |end| end + 1));
+    if text::width(last) + ANSWER_WIDTH <= columns {
+        return prompt.to_owned();
+    }
+
+    format!("{above}{} ", text::wrap("", last, columns.saturating_sub(ANSWER_WIDTH + 1)))
 }
 
 /// Shows prompts unchanged, without dialoguer's decoration.
@@ -322,6 +334,16 @@ mod tests {
         assert_eq!(prompt_line(&typed("p")), "Type the cluster name to proceed (?: full plan): ");
         assert!(asks_for_plan(&typed("prod").kind, "p") && asks_for_plan(&typed("p").kind, "?"));
         assert!(!asks_for_plan(&typed("p").kind, "p") && !asks_for_plan(&typed("plan").kind, "plan"));
+    }
+
+    #[test]
+    fn a_prompt_leaves_room_for_its_answer() {
+        let long = "\nUpdate /home/ops/.config/etcdops/etcdops.yaml to match? [Y/n] ";
+        assert_eq!(leave_room_for_answer(long, 80), long);
+        assert_eq!(
+            leave_room_for_answer(long, 62),
+            "\nUpdate /home/ops/.config/etcdops/etcdops.yaml to match?\n[Y/n] "
+        );
     }
 
     #[test]

@@ -47,7 +47,7 @@ impl World {
         let mut terminal = Terminal::with_columns(command, 200);
         terminal.sees(PROCEED);
         terminal.types("y\r");
-        let result = terminal.sees("to match? [Y/n] ");
+        let result = terminal.sees("[Y/n] ");
         assert!(result.contains("playground is healthy") && !result.contains("Next steps"), "{result}");
         terminal.types(&format!("{response}\r"));
         terminal.ends(0)

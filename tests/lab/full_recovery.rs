@@ -141,7 +141,7 @@ fn the_guided_recovery_asks_for_a_host_and_updates_the_inventory() {
         ("Name of a new host", "etcd-3"),
         ("with peer URL http://etcd-3:2380?", ""),
         (TYPE_NAME, "lab"),
-        ("to match? [Y/n]", ""),
+        ("[Y/n]", ""),
     ];
     run_with_answers(lab.bastion(), "recover", &responses, 0);
     assert_eq!(lab.keys_of_voters(&["etcd-1", "etcd-3"]), written);

@@ -6,12 +6,13 @@ use super::{MEMBERS, PLAN, Play};
 use crate::support::terminal::{MENU, TYPE_NAME};
 use crate::support::wait_until;
 
-/// As far as a recovery goes before it is broken off: everybody is stopped and fenced, one copied, and nothing else has happened.
+/// Stops and fences all members, and copies one. `recover` does not take it over, because it also runs a script.
 const BROKEN_OFF: &str = "\
 title: Bring the playground back from somewhere
 steps:
   - {id: stop, hosts: \"${{ inventory.hosts }}\", risk: destroy, allow: [quorum_loss], do: {service.stop: {fence: true}}}
   - {id: copy, hosts: etcd-1, do: {backup.copy: {}}}
+  - {id: script, hosts: etcd-1, do: {host.run: {argv: [uname], repeatable: true}}}
   - {id: never, do: {wait: {}}, expect: [{command: {on: etcd-1, argv: [test, -e, /nonexistent]}}], within: 1s}
 ";
 
