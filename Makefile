@@ -4,17 +4,26 @@ export PATH := $(HOME)/.cargo/bin:$(PATH)
 ETCDOPS = $${CARGO_TARGET_DIR:-target}/debug/etcdops
 PLAYGROUND = $${XDG_DATA_HOME:-$$HOME/.local/share}/etcdops/playground/inventory.yaml
 
-.PHONY: try quick test test-slow test-pods test-dist check lint-scripts soak sequences gameday bench lab dist
+.PHONY: try recording quick test test-slow test-pods test-dist check lint-scripts soak sequences gameday bench lab dist
 
-# A local cluster of three members, and its health. The build leaves out what only a developer needs.
+# A local cluster with sample keys, a backup and spare hosts, and its health. The build leaves out what only a developer needs.
 try:
 	tests/setup try
 	CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=none cargo build
-	$(ETCDOPS) playground up
-	env -u ETCDOPS_ENDPOINTS $(ETCDOPS) --config "$(PLAYGROUND)" --cluster playground health --timeout 30s
+	@$(ETCDOPS) playground up --sample >/dev/null
 	@echo
-	@echo "Now try:  $(ETCDOPS) --cluster playground members        $(ETCDOPS) --help"
-	@echo "At last:  $(ETCDOPS) playground down"
+	@env -u ETCDOPS_ENDPOINTS ETCDOPS_PROGRAM="$(ETCDOPS)" $(ETCDOPS) --config "$(PLAYGROUND)" --cluster playground health --timeout 30s
+	@echo
+	@echo "Next:"
+	@echo "  $(ETCDOPS) playground tour    # the main commands in five minutes"
+	@echo "  $(ETCDOPS) --help"
+	@echo "  $(ETCDOPS) playground down    # stop and delete the cluster"
+
+# The README's recording of a recovery in the playground.
+recording:
+	tests/setup recording
+	CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=none cargo build
+	packaging/record $(ETCDOPS) docs/recovery.svg
 
 # The inner loop: unit, repository and command-line tests, and a sample of the simulation. It skips the tests that need root or etcd.
 quick:

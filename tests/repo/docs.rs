@@ -16,7 +16,7 @@ pub(super) struct Page {
     pub(super) text: String,
 }
 
-pub(super) fn top() -> &'static Path {
+pub fn top() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
@@ -32,7 +32,11 @@ pub(super) fn pages() -> Vec<Page> {
     while let Some(dir) = dirs.pop() {
         for entry in std::fs::read_dir(top().join(&dir)).unwrap().map(Result::unwrap) {
             let name = format!("{dir}/{}", entry.file_name().display());
-            if entry.path().is_dir() { dirs.push(name) } else { names.push(name) }
+            if entry.path().is_dir() {
+                dirs.push(name);
+            } else if entry.path().extension().is_some_and(|extension| extension == "md") {
+                names.push(name);
+            }
         }
     }
     names.sort();
@@ -115,6 +119,13 @@ fn the_readme_is_short_and_opens_with_the_two_commands() {
     for command in ["    make try", "    make test"] {
         assert!(top.iter().any(|line| line.starts_with(command)), "{top:#?}");
     }
+}
+
+#[test]
+fn the_recording_is_animated_and_small() {
+    let recording = page("docs/recovery.svg").text;
+    assert!(recording.contains("@keyframes") && recording.contains("is healthy"));
+    assert!(recording.len() < 1_000_000, "{} bytes", recording.len());
 }
 
 #[test]
