@@ -41,7 +41,9 @@ pub(super) fn transcript(cli: &Cli, commands: &[&str]) -> String {
         let ran = cli.run(command.split(' '));
         writeln!(text, "$ etcdops {command}\n{}{}[exit {}]\n", ran.stdout, ran.stderr, ran.code).unwrap();
     }
-    text
+
+    // The hints of the playground contain the path of this build.
+    text.replace(binary_path().to_str().unwrap(), "etcdops")
 }
 
 fn ui() -> Arc<Ui> {
