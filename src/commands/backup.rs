@@ -3,11 +3,13 @@
 use serde_json::json;
 
 use crate::base::duration::Span;
+use crate::base::hint::etcdops;
 use crate::base::quote::quote;
 use crate::cluster::observed::MemberHealth;
 use crate::connect::RealTransport;
 use crate::etcd_files::StoredBackup;
 use crate::observe::{Depth, observe_with_evidence};
+use crate::procedures::backup::steps::backup_take::rank_survivors;
 use crate::session::act::{non_empty_parameters, plan_and_run_on};
 use crate::session::act_options::ActOptions;
 use crate::session::backups;
@@ -90,11 +92,22 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
         Some("") => Some(choose_host(context, &args.act, &settings, &transport).await?),
         named => named.map(str::to_owned),
     };
-    let parameters = non_empty_parameters([("host", json!(host)), ("boot", json!(args.boot.then_some(true)))]);
-    plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?;
+    let mut parameters = non_empty_parameters([("host", json!(host)), ("boot", json!(args.boot.then_some(true)))]);
+
+    let plan = match plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await {
+        // Only this command falls back. A backup before a change must have every acknowledged write.
+        Err(refusal)
+            if refusal.exit == Exit::Refused && host.is_none() && has_survivor(&settings, &transport).await =>
+        {
+            parameters.insert("without_quorum".to_owned(), json!(true));
+            plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?
+        }
+        ended => ended?,
+    };
     if args.act.is_dry_run() {
         return Ok(Exit::Done);
     }
+
     let stored = backups::backup_list_of(&settings.cluster).unwrap_or_default().backups;
     warn_without_key(context, &stored, &transport);
     if let [only] = stored.as_slice()
@@ -105,7 +118,19 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
     // The losses of a recovery are computed from it.
     let evidence = observe_with_evidence(&settings.cluster, &transport, settings.query_timeout(), Depth::Brief).await;
     save_observed(context, &settings, &evidence.observed);
+
+    // Quorum may have returned before the snapshot. Otherwise a timer must fail, although the data was saved.
+    let taken = stored.iter().find(|backup| backup.manifest.run.as_ref() == Some(&plan.run));
+    if parameters.contains_key("without_quorum") && taken.is_none_or(|backup| backup.manifest.source.possibly_behind) {
+        return Err(Failure::new(Exit::NoQuorum, format!("{} has no quorum", settings.cluster.name))
+            .cause("The backup was saved and marked as possibly behind. It may lack the latest writes.")
+            .hint(etcdops("health")));
+    }
     Ok(Exit::Done)
+}
+
+async fn has_survivor(settings: &Settings, transport: &RealTransport) -> bool {
+    !rank_survivors(&choose::observe_members(settings, transport).await).is_empty()
 }
 
 /// Asks for the host that `--offline` stops. Followers come first, because stopping one causes no election.

@@ -78,6 +78,9 @@ pub struct BackupSource {
     /// Set if its hash was compared because the members' data was in doubt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agreement: Option<Agreement>,
+    /// The member had no quorum. `agreement` is then set too, so that versions without this key distrust the backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub possibly_behind: bool,
 }
 
 /// The content of the database, as our reader found it.

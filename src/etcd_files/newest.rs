@@ -100,7 +100,7 @@ impl BackupList {
         let reason = |manifest: &Manifest| match manifest {
             _ if manifest.damage.is_some() => "damaged",
             _ if manifest.source.cluster_id.is_some_and(|id| !whose.includes(id)) => "of another cluster",
-            _ if manifest.is_suspect() => "suspect",
+            _ if manifest.is_suspect() => manifest.mark(),
             _ if !manifest.is_good() => "not verified",
             _ if manifest.is_incomplete() => "salvaged or converted",
             _ if manifest.is_ahead(now) => "dated in the future",

@@ -22,7 +22,8 @@ impl Manifest {
     /// The recorded comparison. Without one, an alarm in the database itself shows that a comparison was needed. This covers files of other
     /// tools, backups of earlier releases, and etcd 3.3, whose status has no alarms.
     pub fn agreement(&self) -> Option<Agreement> {
-        self.source.agreement.or(self.has_corrupt_alarm().then_some(Agreement::Unknown))
+        let needs_comparison = self.has_corrupt_alarm() || self.source.possibly_behind;
+        self.source.agreement.or(needs_comparison.then_some(Agreement::Unknown))
     }
 
     fn has_corrupt_alarm(&self) -> bool {
@@ -34,6 +35,7 @@ impl Manifest {
         match self.source.agreement {
             Some(Agreement::Disputed) => "after a data loss or split",
             _ if self.has_corrupt_alarm() => "during a CORRUPT alarm",
+            _ if self.source.possibly_behind => "without quorum",
             _ => "while the members' data was in doubt",
         }
     }
@@ -42,18 +44,30 @@ impl Manifest {
         self.agreement().is_some_and(|agreement| agreement != Agreement::Majority)
     }
 
+    /// The label of a suspect backup.
+    pub fn mark(&self) -> &'static str {
+        if self.is_only_behind() { "possibly behind" } else { "suspect" }
+    }
+
+    /// Whether the lack of quorum is the only doubt.
+    fn is_only_behind(&self) -> bool {
+        self.source.possibly_behind && self.agreement() == Some(Agreement::Unknown) && !self.has_corrupt_alarm()
+    }
+
     /// The warning for a suspect backup.
     pub fn suspicion(&self) -> Option<String> {
         let source = match self.agreement()? {
             Agreement::Majority => return None,
             Agreement::Minority => "had diverged from the majority",
+            Agreement::Unknown if self.is_only_behind() => "may lack the latest writes",
             Agreement::Unknown => "was not verified against a majority",
             Agreement::Disputed => "may have the wrong data",
         };
         let host = self.source.host.as_ref().map_or_else(String::new, |host| format!(" ({host})"));
         Some(format!(
-            "backup {} is suspect: it was taken {} from a member that {source}{host}",
+            "backup {} is {}: it was taken {} from a member that {source}{host}",
             self.name,
+            self.mark(),
             self.occasion()
         ))
     }

@@ -87,6 +87,8 @@ pub struct TakeSnapshot {
     pub host: Option<String>,
     /// Set if its hash was compared because of a CORRUPT alarm.
     pub agreement: Option<Agreement>,
+    /// The member has no quorum, so the snapshot cannot be compared with the cluster's revision.
+    pub without_quorum: bool,
     pub run: Option<RunId>,
     pub step: Option<String>,
 }

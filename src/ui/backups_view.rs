@@ -89,7 +89,10 @@ fn verified(manifest: &Manifest) -> Cell {
         return Cell::toned(format!("DAMAGED: {damage}"), Tone::Bad);
     }
     if manifest.is_suspect() {
-        return Cell::toned(format!("SUSPECT: taken {}", manifest.occasion()), Tone::Warning);
+        return Cell::toned(
+            format!("{}: taken {}", manifest.mark().to_uppercase(), manifest.occasion()),
+            Tone::Warning,
+        );
     }
     match &manifest.verified {
         None => Cell::toned("no", Tone::Warning),

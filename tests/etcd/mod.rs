@@ -15,6 +15,7 @@ mod backups_packed;
 mod backups_shared;
 mod backups_stale;
 mod backups_stalled;
+mod backups_survivor;
 mod built_data_dir;
 mod clients;
 mod completion;

@@ -222,7 +222,7 @@ impl State {
     }
 
     fn take_backup(&mut self, take: &TakeSnapshot) -> Result<(), CallError> {
-        self.rpc(&take.endpoint, &EtcdOp::LinearizableRead)?;
+        self.rpc(&take.endpoint, if take.without_quorum { &EtcdOp::Status } else { &EtcdOp::LinearizableRead })?;
         let what = "take a snapshot";
         let host = self.serving_host(&take.endpoint, what)?;
         let frozen = self.freeze_content(host);
@@ -236,6 +236,7 @@ impl State {
             host: take.host.clone(),
             version: Some(process.version),
             agreement: take.agreement,
+            possibly_behind: take.without_quorum,
         };
         let manifest = Manifest {
             run: take.run.clone(),

@@ -294,6 +294,7 @@ impl World {
                 endpoint: endpoint.clone(),
                 host: None,
                 agreement: None,
+                without_quorum: false,
                 run: None,
                 step: None,
             };

@@ -182,7 +182,7 @@ fn exempt(backup: &StoredBackup, now: Timestamp) -> Option<String> {
     let reason = match backup.manifest.how {
         _ if backup.manifest.damage.is_some() => "corrupt (never pruned)",
         _ if backup.manifest.is_altered() => "derived from another backup (never pruned)",
-        _ if backup.manifest.is_suspect() => "suspect (never pruned)",
+        _ if backup.manifest.is_suspect() => return Some(format!("{} (never pruned)", backup.manifest.mark())),
         How::Cold => "offline backup (never pruned)",
         How::Added => "imported (never pruned)",
         How::Live if backup.manifest.verified.is_none() => "not verified (never pruned)",

@@ -32,6 +32,7 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
             endpoint: member.endpoint.clone(),
             host: member.host.clone(),
             agreement: known_disagreement(&cluster.name),
+            without_quorum: false,
             run: None,
             step: None,
         };

@@ -1,5 +1,7 @@
 //! The action `backup.take`.
 
+use std::cmp::Reverse;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -36,6 +38,9 @@ pub struct BackupTake {
     /// The member (host, name or hex ID) to take the snapshot from, whatever data it has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<String>,
+    /// If no voter is healthy, use the member with the highest revision, and mark the backup as possibly behind.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub without_quorum: bool,
 }
 
 pub const KIND: ActionKind = ActionKind::new::<BackupTake>("backup.take").with_outputs(OUTPUT);
@@ -103,8 +108,24 @@ fn v2_warning(observed: &Observed, observations: &Observations) -> Option<String
 }
 
 impl BackupTake {
+    fn request(&self, context: &StepContext<'_>, endpoint: &str) -> TakeSnapshot {
+        TakeSnapshot {
+            name: name(context, self.purpose.as_deref()),
+            endpoint: endpoint.to_owned(),
+            host: None,
+            agreement: None,
+            without_quorum: false,
+            run: Some(context.run.clone()),
+            step: Some(context.step.to_owned()),
+        }
+    }
+
+    fn uses_survivor(&self, observed: &Observed) -> bool {
+        self.without_quorum && !rank_survivors(observed).is_empty()
+    }
+
     fn candidates<'o>(&self, observed: &'o Observed) -> Vec<&'o MemberState> {
-        let mut found = candidates(observed);
+        let mut found = if self.uses_survivor(observed) { rank_survivors(observed) } else { candidates(observed) };
         if let Some(word) = &self.member {
             let named = observation::find_member(observed, word).ok().flatten();
             found.retain(|state| Some(*state) == named);
@@ -130,7 +151,8 @@ impl Action for BackupTake {
     }
 
     fn describe(&self, _context: &StepContext<'_>) -> String {
-        format!("save a snapshot of {} in the backup store", self.member.as_deref().unwrap_or("a healthy member"))
+        let default = if self.without_quorum { "the member with the highest revision" } else { "a healthy member" };
+        format!("save a snapshot of {} in the backup store", self.member.as_deref().unwrap_or(default))
     }
 
     fn needs_root_role(&self, _observed: &Observed) -> bool {
@@ -170,12 +192,23 @@ impl Action for BackupTake {
             .zip(member.member.as_ref())
             .map(|(majority, member)| majority.manifest_agreement(member.id));
         let mark = compared.or(self.suspect.then_some(Agreement::Disputed));
-        Some(take(context, name(context, self.purpose.as_deref()), &member.endpoint, member.host.as_deref(), mark))
+
+        let without_quorum = self.uses_survivor(observed);
+        // Members without quorum may agree with each other and still be behind.
+        let agreement = match mark {
+            None | Some(Agreement::Majority) if without_quorum => Some(Agreement::Unknown),
+            mark => mark,
+        };
+        let host = member.host.clone();
+        Some(call_store(
+            context,
+            TakeSnapshot { host, agreement, without_quorum, ..self.request(context, &member.endpoint) },
+        ))
     }
 
     fn manual_calls(&self, context: &StepContext<'_>) -> Vec<Call> {
         let endpoint = context.cluster.endpoints.first().map_or("ENDPOINT", String::as_str);
-        vec![take(context, name(context, self.purpose.as_deref()), endpoint, None, None)]
+        vec![call_store(context, self.request(context, endpoint))]
     }
 
     /// After most failures of one member, another one may succeed. But all share this machine's disk, and the users and passwords of the
@@ -209,25 +242,25 @@ impl Action for BackupTake {
     }
 }
 
-fn take(
-    context: &StepContext<'_>,
-    name: String,
-    endpoint: &str,
-    host: Option<&str>,
-    agreement: Option<Agreement>,
-) -> Call {
-    let take = TakeSnapshot {
-        name,
-        endpoint: endpoint.to_owned(),
-        host: host.map(str::to_owned),
-        agreement,
-        run: Some(context.run.clone()),
-        step: Some(context.step.to_owned()),
-    };
+fn call_store(context: &StepContext<'_>, take: TakeSnapshot) -> Call {
     Call {
         to: CallTarget::BackupStore(BackupStoreOp::Take(take)),
         timeout: context.timeout.min(context.cluster.call_timeout),
     }
+}
+
+/// The members that respond without a leader, from the highest revision down. Empty if any voter is healthy.
+pub fn rank_survivors(observed: &Observed) -> Vec<&MemberState> {
+    if observed.quorum_verified || !candidates(observed).is_empty() {
+        return Vec::new();
+    }
+
+    // An endpoint outside the member list has the data of another cluster.
+    let members = observed.members.iter().filter(|state| state.member.is_some() || !observed.member_list_known);
+    let mut found: Vec<&MemberState> =
+        members.filter(|state| state.revision.is_some() && state.leader.is_none()).collect();
+    found.sort_by_key(|state| (Reverse((state.revision, state.raft_applied_index)), &state.endpoint));
+    found
 }
 
 /// The healthy followers by endpoint, then the leader, which has more load than the others.
@@ -251,6 +284,23 @@ mod tests {
         assert!(again(Fault::NoResponse, "http://a:1") && again(Fault::Refused, "http://a:1"));
         assert!(!again(Fault::Auth, "http://a:1"));
         assert!(!again(Fault::DiskFull, crate::op::THIS_MACHINE) && !again(Fault::Refused, crate::op::THIS_MACHINE));
+    }
+
+    #[test]
+    fn survivors_are_ranked_by_revision_unless_a_voter_is_healthy() {
+        let survivor = |id, name, revision| MemberState {
+            standing: MemberHealth::Unhealthy,
+            leader: None,
+            revision,
+            ..member(id, name, false)
+        };
+        let members = vec![survivor(1, "a", Some(5)), survivor(2, "b", Some(9)), survivor(3, "c", None)];
+        let mut observed = Observed { member_list_known: true, members, ..Observed::default() };
+        let revisions: Vec<_> = rank_survivors(&observed).iter().map(|state| state.revision).collect();
+        assert_eq!(revisions, [Some(9), Some(5)]);
+
+        observed.members.push(member(4, "d", false));
+        assert!(rank_survivors(&observed).is_empty());
     }
 
     #[test]

@@ -61,6 +61,7 @@ impl BackupStore {
                 host: take.host.clone(),
                 version: status.version,
                 agreement: take.agreement,
+                possibly_behind: take.without_quorum,
             },
             ..self.new_manifest(&take.name, how, take.run.as_ref(), (SNAPSHOT, found))
         };
@@ -72,8 +73,8 @@ impl BackupStore {
     }
 }
 
-/// The status of the member, and the present revision of the cluster, which the snapshot must contain. A history snapshot needs only that of
-/// the member.
+/// The status of the member, and the present revision of the cluster, which the snapshot must contain. A history snapshot, or one without
+/// quorum, needs only that of the member.
 async fn current(
     take: &TakeSnapshot,
     how: How,
@@ -83,6 +84,7 @@ async fn current(
 ) -> Result<(EndpointStatus, u64), CallError> {
     let read = match how {
         How::History => None,
+        _ if take.without_quorum => None,
         _ => Some(etcd.perform(&take.endpoint, &EtcdOp::LinearizableRead, timeout, watch).await?),
     };
     let status = match etcd.perform(&take.endpoint, &EtcdOp::Status, timeout, watch).await? {

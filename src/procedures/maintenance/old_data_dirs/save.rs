@@ -29,6 +29,7 @@ pub async fn save_as_backup(decision: &CleanupDecision, name: &str, transport: &
             host,
             version: None,
             agreement: Some(Agreement::Unknown),
+            possibly_behind: false,
         },
         run: None,
         step: None,

@@ -461,6 +461,18 @@ fn backups(name: &str) -> Option<Vec<Way>> {
         "backup" => vec![
             PLAIN,
             Way {
+                label: "without quorum",
+                sizes: &[3],
+                prepare: |world, size| {
+                    world.take_backup("good");
+                    super::lose(world, 2..=size);
+                },
+                inventory: |cluster| cluster.backups.keep.last = Some(1),
+                parameters: |_| json!({ "without_quorum": true }),
+                end: |world| (world.backups().len() != 2).then(|| format!("the backups are {:?}", world.backups())),
+                ..PLAIN
+            },
+            Way {
                 label: "where the inventory keeps two",
                 sizes: &[1, 3],
                 prepare: |world, _| {
