@@ -49,6 +49,6 @@ impl HttpRequest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpResponse {
     pub status: u16,
-    /// At most 64 KiB, or 4 MiB of metrics, unless the request is [`RequestKind::V2Data`].
+    /// At most 64 KiB, 4 MiB of metrics, or 256 MiB for [`RequestKind::V2Data`].
     pub body: String,
 }

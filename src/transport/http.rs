@@ -25,6 +25,8 @@ use crate::op::{CallError, Fault, HttpRequest, HttpResponse, RequestKind};
 const LONGEST_BODY: usize = 64 * 1024;
 /// The same for `/metrics`, which has about 200 kB and ends with the figures of the process.
 const LONGEST_METRICS: usize = 4 << 20;
+/// A longer v2 listing is an error, because a part of it would look like the whole.
+const LONGEST_V2_LISTING: usize = 256 << 20;
 /// The time that a server has to explain why it closed a connection.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
 /// A load balancer that chooses randomly among five members misses one of them this often in 1% of the cases.
@@ -70,7 +72,13 @@ impl Http {
             ended = sent.fetch_from_member() => ended,
             late = sent.too_late(timeout) => Err(late),
         };
-        ended.map_err(error)
+
+        let response = ended.map_err(error)?;
+        if response.body.len() > LONGEST_V2_LISTING {
+            let reason = format!("the v2 listing is larger than {} MiB", LONGEST_V2_LISTING >> 20);
+            return Err(error(DialError::new(Fault::Unsupported, reason)));
+        }
+        Ok(response)
     }
 }
 
@@ -131,7 +139,7 @@ impl SentRequest<'_> {
         }
         let mut body = Vec::new();
         let longest = match self.request.kind {
-            RequestKind::V2Data => usize::MAX,
+            RequestKind::V2Data => LONGEST_V2_LISTING + 1,
             _ if is_metrics => LONGEST_METRICS,
             _ => LONGEST_BODY,
         };
@@ -243,6 +251,24 @@ mod tests {
         let moved = "HTTP/1.1 302 Found\r\nlocation: http://localhost:1/\r\n\r\nECHO";
         let response = asked(Some(moved), "http").await.unwrap();
         assert_eq!((response.status, response.body.as_str()), (302, "PUT /a?b HTTP/1.1"));
+    }
+
+    #[tokio::test]
+    async fn an_endless_v2_listing_is_refused() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        tokio::spawn(async move {
+            let (mut socket, _) = listener.accept().await.unwrap();
+            let _request = socket.read(&mut [0; 1024]).await.unwrap();
+            socket.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            let spaces = vec![b' '; 1 << 20];
+            while socket.write_all(&spaces).await.is_ok() {}
+        });
+
+        let dialer = Arc::new(Dialer::new(Tls::load(&TlsFiles::default()).unwrap(), Route::Direct, None));
+        let request = HttpRequest { kind: RequestKind::V2Data, ..HttpRequest::get(&url, "/v2/keys") };
+        let ended = Http::new(dialer.clone(), dialer, None).perform(&request, Duration::from_secs(120)).await;
+        assert_eq!(ended.unwrap_err().message, "the v2 listing is larger than 256 MiB");
     }
 
     #[tokio::test]

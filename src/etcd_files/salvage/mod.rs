@@ -65,6 +65,9 @@ impl DamagedReplica {
         let segments =
             entries.iter().filter_map(|entry| Some((entry.path.strip_prefix(&wal_dir)?.parse().ok()?, entry)));
         let segments: BTreeMap<SegmentName, &ArchiveFile> = segments.collect();
+        for (name, entry) in &segments {
+            super::wal::check_segment_size(name, entry.size)?;
+        }
         Ok(Self {
             name,
             database: find_database(&entries).map(open).transpose()?,

@@ -1,6 +1,8 @@
 //! Reads the entries of a log that may be damaged. After a broken record, reading continues with the next segment.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::io;
 
 use super::super::crc;
 use super::super::proto::numbers;
@@ -14,6 +16,20 @@ const HEAD: usize = 8;
 const MAX_RECORD: u64 = 256 << 20;
 /// The number of bytes that are read at a time to find the end of a log.
 const STRIDE: usize = 1 << 20;
+/// etcd starts a new segment after 64 MB. Only a damaged file system or another file has one above this size.
+const MAX_SEGMENT: u64 = 1 << 30;
+
+/// Refuses a WAL segment that etcd cannot have written, before it is copied or searched to its end.
+pub fn check_segment_size(name: impl Display, size: u64) -> io::Result<()> {
+    if size <= MAX_SEGMENT {
+        return Ok(());
+    }
+    let reason = format!(
+        "the WAL segment {name} is larger than {} GiB, although etcd's have 64 MB. Move it away, or use a truncated copy",
+        MAX_SEGMENT >> 30
+    );
+    Err(io::Error::new(io::ErrorKind::InvalidData, reason))
+}
 
 /// The position of an entry's record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

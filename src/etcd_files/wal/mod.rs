@@ -30,7 +30,7 @@ pub use append::{Appendix, SegmentWriter};
 #[cfg(not(etcdops_reader))]
 pub use bootstrap::{Bootstrap, FIRST_TERM};
 #[cfg(not(etcdops_reader))]
-pub use entries::Entries;
+pub use entries::{Entries, check_segment_size};
 pub use message::{HardState, MemberChange};
 pub use name::{SegmentName, SnapName, needed};
 pub use reader::{Broken, Demand, SegmentReader};

@@ -11,6 +11,7 @@ use super::CHUNK_SIZE;
 use crate::base::hash::Sha256Writer;
 use crate::etcd_files::archive::{ArchiveFile, BLOCK, head};
 use crate::etcd_files::data_dir::V2_DIR;
+use crate::etcd_files::wal::check_segment_size;
 use crate::op::ProgressSink;
 
 /// A block of zeros.
@@ -55,6 +56,9 @@ pub(super) fn pack(
     };
     let log = wal_dir.map_or_else(|| member.join("wal"), PathBuf::from);
     let mut files = files_in(&log, "member/wal/")?;
+    for file in &files {
+        check_segment_size(file.from.display(), file.size)?;
+    }
     files.extend(files_in_snap(member)?);
     let newest = files.iter().map(|file| file.modified).max().unwrap_or_default();
     let mut packer = Packer::begin(Sha256Writer::new(to), "", newest)?;

@@ -16,14 +16,15 @@ use crate::cluster::member::Id;
 use crate::etcd_files::data_dir::DATABASE;
 use crate::etcd_files::packing::Packing;
 use crate::etcd_files::salvage::{DamagedReplica, SalvagedBackup, salvage};
-use crate::etcd_files::source::FileSource;
-use crate::etcd_files::wal::SegmentName;
+use crate::etcd_files::source::{FileSource, ReadAt};
+use crate::etcd_files::wal::{SegmentName, check_segment_size};
 use crate::etcd_files::{BackupSource, How, Manifest, StoredBackup, WantedDigests, inspect};
 use crate::op::backup_store::{Add, DamagedData, Salvage};
 use crate::op::host::Command;
 use crate::op::{self, CallError, Fault, ProgressSink};
 use crate::transport::host::Hosts;
 
+const COPY: &str = "copy damaged data";
 /// The smallest unreadable part, in bytes.
 const LEAST: u64 = 4 << 10;
 /// A part that cannot be read is divided into this many smaller ones.
@@ -184,7 +185,13 @@ fn open_in_place(from: &DamagedData, given: &Path) -> Result<Option<DamagedRepli
     let names = names.into_iter().flatten().flatten();
     let names = segments(names.filter_map(|entry| entry.file_name().into_string().ok()));
     let open = |path: &Path| directory::open(path).and_then(FileSource::new).ok();
-    let log: Vec<FileSource> = names.iter().filter_map(|name| open(&log.as_ref()?.join(name))).collect();
+    let paths: Vec<PathBuf> = names.iter().filter_map(|name| Some(log.as_ref()?.join(name))).collect();
+    let mut log = Vec::new();
+    for path in paths {
+        let Some(segment) = open(&path) else { continue };
+        check_segment_size(path.display(), segment.size()).map_err(|error| error.to_string())?;
+        log.push(segment);
+    }
     let database = open(&database);
     if metadata.is_file() && database.as_ref().is_some_and(|file| Packing::of(file).is_some()) {
         return Ok(None);
@@ -213,10 +220,18 @@ struct HostCopier<'a> {
 impl HostCopier<'_> {
     async fn copy(&self, from: &DamagedData) -> Result<DamagedReplica, CallError> {
         let log = from.wal_dir.clone().unwrap_or_else(|| format!("{}/member/wal", from.data));
-        let database = self.file(&format!("{}/{DATABASE}", from.data)).await?;
+        let path = format!("{}/{DATABASE}", from.data);
+        let database = match self.size(&path).await? {
+            Some(size) => Some(self.file(&path, size).await?),
+            None => None,
+        };
+
         let mut found = Vec::new();
         for name in self.names(&log).await? {
-            found.extend(self.file(&format!("{log}/{name}")).await?);
+            let path = format!("{log}/{name}");
+            let Some(size) = self.size(&path).await? else { continue };
+            check_segment_size(format!("{}:{path}", self.host), size).map_err(|error| refused(COPY, error))?;
+            found.push(self.file(&path, size).await?);
         }
         Ok(DamagedReplica { name: self.host.to_owned(), database, log: found })
     }
@@ -229,13 +244,16 @@ impl HostCopier<'_> {
     }
 
     /// `None`: the file does not exist.
-    async fn file(&self, path: &str) -> Result<Option<FileSource>, CallError> {
-        let failed = |error: io::Error| disk_error("copy damaged data", self.dir, &error);
+    async fn size(&self, path: &str) -> Result<Option<u64>, CallError> {
+        match self.part(path, 0, 0).await {
+            Err(error) if error.fault == Fault::Missing => Ok(None),
+            read => Ok(Some(read?.1)),
+        }
+    }
+
+    async fn file(&self, path: &str, size: u64) -> Result<FileSource, CallError> {
+        let failed = |error: io::Error| disk_error(COPY, self.dir, &error);
         let mut copy = unnamed_file::create(self.dir).map_err(failed)?;
-        let size = match self.part(path, 0, 0).await {
-            Err(error) if error.fault == Fault::Missing => return Ok(None),
-            read => read?.1,
-        };
         copy.set_len(size).map_err(failed)?;
         // Offset and length of the parts to read; the next one is the last.
         let mut open: Vec<(u64, u64)> = (0..size.div_ceil(PART)).rev().map(|part| (part * PART, PART)).collect();
@@ -259,7 +277,7 @@ impl HostCopier<'_> {
             }
             self.watch.bytes(offset + length, Some(size));
         }
-        FileSource::new(copy).map(Some).map_err(failed)
+        FileSource::new(copy).map_err(failed)
     }
 
     async fn part(&self, path: &str, offset: u64, length: u64) -> Result<(Vec<u8>, u64), CallError> {
