@@ -2,13 +2,12 @@
 //!
 //! A file is read whole: all problems are reported together, each with its line.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
-
-use serde_json::Value;
 
 use crate::base::duration::Span;
 use crate::base::suggest::closest_match;
-use crate::base::yaml::{self, Diagnostic, Positions, SourceFile};
+use crate::base::yaml::{Diagnostic, SourceFile};
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::upgrade::WantedVersion;
 
@@ -22,15 +21,15 @@ mod host_keys;
 mod keep;
 mod keys;
 mod kubernetes;
+mod load;
 mod origin;
 mod reader;
 mod resolve;
+mod size;
 
 pub use super::host::Discovery;
 pub use keys::json_schema;
 pub use origin::{Origin, Origins};
-
-use reader::{InventoryReader, Node};
 
 /// The default time limit of each etcd call.
 pub const DEFAULT_CALL_TIMEOUT: Span = Span::seconds(5);
@@ -95,42 +94,19 @@ impl ClusterEntry {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Inventory {
     pub clusters: Vec<ClusterEntry>,
+    /// The entries that cannot be used, with their problems.
+    pub invalid: BTreeMap<String, Vec<Diagnostic>>,
 }
 
 impl Inventory {
-    /// Reads a file. Paths with `~/` are those of `home`.
+    pub fn of_cluster(entry: ClusterEntry) -> Self {
+        Self { clusters: vec![entry], invalid: BTreeMap::new() }
+    }
+
+    /// Reads a file that must be entirely valid. Paths with `~/` are those of `home`.
     pub fn load_with_home(source: &SourceFile, home: Option<PathBuf>) -> Result<Self, Vec<Diagnostic>> {
-        let positions = Positions::parse(source).map_err(|problem| vec![*problem])?;
-        // Duplicate keys do not end the reading: the reader reports them together with all other problems.
-        let Some(value) = yaml::parse_unchecked::<Value>(source) else {
-            return Err(yaml::parse::<Value>(source).err().unwrap_or_default());
-        };
-        let reader = InventoryReader::new(source, positions, home);
-        let root = Node::root(&value);
-        let mut found = Self::default();
-        let fields = reader.fields(&root, keys::FILE);
-        let defaults = reader.section(&fields, "defaults", &keys::DEFAULTS.concat());
-        match fields.get("clusters") {
-            None if value.is_object() => {
-                let hint = "write `clusters:` and below it the name of a cluster";
-                reader.refuse(&root, "the key `clusters` is missing", Some(hint.into()));
-            }
-            None => {}
-            Some(node) => {
-                let entries = reader.entries(node);
-                if entries.is_empty() && node.value.is_object() {
-                    reader.refuse_key(node, "no cluster is listed", None);
-                }
-                for (name, node) in entries.into_iter().take_while(|_| !reader.has_enough()) {
-                    if let Err(error) = address::name("cluster", &name) {
-                        reader.refuse_key(&node, error.message, error.hint);
-                    }
-                    found.clusters.push(resolve::cluster(&reader, source, &name, &node, &defaults));
-                }
-            }
-        }
-        let problems = reader.finish();
-        if problems.is_empty() { Ok(found) } else { Err(problems) }
+        let inventory = Self::load_valid_entries(source, home)?;
+        if inventory.invalid.is_empty() { Ok(inventory) } else { Err(inventory.list_problems()) }
     }
 
     /// Reads a file, with the home directory of the environment.
@@ -142,8 +118,10 @@ impl Inventory {
         self.clusters.iter().find(|entry| entry.config.name == name)
     }
 
+    /// The names of all entries, including the invalid ones.
     pub fn names(&self) -> Vec<&str> {
-        self.clusters.iter().map(|entry| entry.config.name.as_str()).collect()
+        let valid = self.clusters.iter().map(|entry| entry.config.name.as_str());
+        valid.chain(self.invalid.keys().map(String::as_str)).collect()
     }
 
     /// The name that was probably meant.

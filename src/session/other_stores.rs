@@ -31,6 +31,7 @@ fn find_stores(surroundings: &ProcessEnv, settings: &Settings) -> (Vec<OtherStor
     for loaded in load_others(settings.file.as_deref(), surroundings) {
         match loaded {
             Ok(loaded) => {
+                failures.extend(loaded.invalid_entries_error(surroundings));
                 let entries = loaded.inventory.clusters.into_iter();
                 stores
                     .extend(entries.map(|entry| OtherStore { inventory: loaded.file.clone(), cluster: entry.config }));

@@ -300,8 +300,12 @@ impl Context {
             return Ok(settings);
         }
 
-        let settings = resolve_for(usage, &self.global, &process_env, &load(&self.global, &process_env)?).await?;
+        let loaded = load(&self.global, &process_env)?;
+        let settings = resolve_for(usage, &self.global, &process_env, &loaded).await?;
         self.ui.select_cluster(&settings.cluster);
+        if let Some(warning) = loaded.describe_invalid_entries() {
+            self.ui.warn(&warning);
+        }
         self.show_remarks(&settings);
         super::other_stores::warn_of_hidden_inventory(self, &settings);
         Ok(settings)
@@ -347,7 +351,7 @@ impl Context {
                 let has_name = loaded.file.is_none() && cluster.name == control_plane::NAME;
                 has_name && matches!(process_env.control_plane(), Ok(Some(_)))
             };
-            if loaded.inventory.cluster(&cluster.name).is_some() || is_of_this_node() {
+            if loaded.inventory.names().contains(&cluster.name.as_str()) || is_of_this_node() {
                 global.cluster = Some(cluster.name.clone());
             } else {
                 global.endpoints.clone_from(&cluster.endpoints);

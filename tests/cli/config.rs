@@ -64,6 +64,30 @@ fn the_schema_and_the_reader_agree() {
 }
 
 #[test]
+fn an_invalid_entry_fails_only_its_cluster() {
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", &format!("{ONE}  typo:\n    endpoints: [http://127.0.0.1:2]\n    bakups: {{}}\n"));
+
+    let _ = cli.run(["--cluster", "tools-k8s", "backups", "list"]).code(0).stderr_contains(&["invalid entry typo"]);
+    let _ = cli.run(["--cluster", "typo", "backups", "list"]).code(2).stderr_contains(&["did you mean `backups`?"]);
+    let all = cli.run(["backups", "list", "--all", "-o", "json"]).code(2).stdout;
+    let all: serde_json::Value = serde_json::from_str(&all).unwrap();
+    assert_eq!([0, 1].map(|index| all["clusters"][index]["exit_code"].clone()), [0, 2]);
+    let _ = cli.run(["health", "--all"]).code(12).stdout_contains(&["the entry typo in etcdops.yaml"]);
+
+    // Neither the only valid entry nor a cluster without settings takes its place.
+    for flags in [&[][..], &["--endpoints", "http://127.0.0.1:2"]] {
+        let _ = cli.run([flags, &["backup", "--yes"]].concat()).code(2).stderr_contains(&["unknown key `bakups`"]);
+    }
+
+    // These lines may belong to the valid entry.
+    for lines in ["  backups: {store: elsewhere}\n", "backups: {store: elsewhere}\n", "defaults: {bakups: {}}\n"] {
+        cli.write("etcdops.yaml", &format!("{ONE}{lines}"));
+        let _ = cli.run(["--cluster", "tools-k8s", "backups", "list"]).code(2).stderr_contains(&["the inventory"]);
+    }
+}
+
+#[test]
 fn inventories_are_looked_for_in_order() {
     let mut cli = Cli::new();
     let named = |name: &str| ONE.replace("tools-k8s", name);

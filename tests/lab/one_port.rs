@@ -54,6 +54,8 @@ fn members_behind_the_gateway_are_not_down() {
     run(&lab, &format!("--config new.yaml init {GATEWAY} --yes")).shows(0, &["3 of 3 members up"]);
     let inventory = std::fs::read_to_string(lab.bastion().home().join("new.yaml")).unwrap();
     assert!(inventory.matches(GATEWAY).count() == 1 && !inventory.contains("client_url"), "{inventory}");
+    let checked = run(&lab, "--config new.yaml config check --no-ssh").shows(0, &["a load balancer"]);
+    assert!(!checked.contains("spare") && !checked.contains("etcd-4 etcd"), "{checked}");
 
     lab.exec("etcd-3", "systemctl stop etcd");
     wait_until("the peers notice", || etcdops("health").stdout.contains("etcd-3 is down or partitioned"));

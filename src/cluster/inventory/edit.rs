@@ -121,9 +121,10 @@ fn with_host(text: &str, cluster: &str, host: &Host) -> Option<String> {
     }
 }
 
-/// A cluster as the text defines it, or `None` if the text is invalid or lacks the cluster.
+/// A cluster as the text defines it, or `None` if the text has no valid entry for it.
 pub fn read_cluster(text: &str, cluster: &str) -> Option<ClusterConfig> {
-    let inventory = Inventory::load(&SourceFile::new("", text)).ok()?;
+    let inventory =
+        Inventory::load_valid_entries(&SourceFile::new("", text), std::env::var_os("HOME").map(Into::into)).ok()?;
     Some(inventory.cluster(cluster)?.config.clone())
 }
 

@@ -46,8 +46,7 @@ impl<'a> Node<'a> {
 
 impl<'a> InventoryReader<'a> {
     pub(super) fn new(source: &'a SourceFile, positions: Positions, home: Option<PathBuf>) -> Self {
-        let problems = RefCell::new(positions.diagnostics().to_vec());
-        Self { source, positions, problems, origins: RefCell::default(), home }
+        Self { source, positions, problems: RefCell::default(), origins: RefCell::default(), home }
     }
 
     /// The origins of all values since the last call.
@@ -55,11 +54,14 @@ impl<'a> InventoryReader<'a> {
         self.origins.take()
     }
 
-    /// All problems, in the order of the file.
-    pub(super) fn finish(self) -> Vec<Diagnostic> {
-        let mut problems = self.problems.into_inner();
-        problems.sort_by(|one, other| (one.span.start, &one.message).cmp(&(other.span.start, &other.message)));
-        problems
+    /// The problems since the last call.
+    pub(super) fn take_problems(&self) -> Vec<Diagnostic> {
+        self.problems.take()
+    }
+
+    /// The part of the file from a key to the end of its value.
+    pub(super) fn extent(&self, node: &Node) -> Range<usize> {
+        self.key_or_value(node).start..self.positions.nearest(&node.pointer).end
     }
 
     pub(super) fn origin(&self, node: &Node) -> Origin {
@@ -139,8 +141,37 @@ impl<'a> InventoryReader<'a> {
     pub(super) fn section(&self, parent: &Fields<'a>, key: &str, known: &[Key]) -> Fields<'a> {
         let read = |node: Option<&Node<'a>>| node.map_or_else(Fields::default, |node| self.fields(node, known));
         let node = parent.get(key);
-        let section = read(node).with_defaults(&read(node.and_then(|node| node.default.as_deref())));
+        let section = self.with_defaults(read(node), &read(node.and_then(|node| node.default.as_deref())));
         Fields { path: format!("{}{key}.", parent.path), ..section }
+    }
+
+    /// Adds the entries of `defaults:`. A `null` removes a default.
+    pub(super) fn with_defaults(&self, mut fields: Fields<'a>, defaults: &Fields<'a>) -> Fields<'a> {
+        for (key, default) in &defaults.entries {
+            let Some(index) = fields.entries.iter().position(|(own, _)| own == key) else {
+                fields.entries.push((key.clone(), default.clone()));
+                continue;
+            };
+
+            if fields.entries[index].1.value.is_null() {
+                let (_, node) = fields.entries.remove(index);
+                self.refuse_if_empty(key, &node);
+            } else if MERGED_SECTIONS.contains(&key.as_str()) {
+                fields.entries[index].1.default = Some(Box::new(default.clone()));
+            }
+        }
+        fields
+    }
+
+    /// YAML reads a key without a value as null. Commenting out the lines below `backups:` must neither turn the default
+    /// encryption off, nor turn the default retention on.
+    fn refuse_if_empty(&self, key: &str, node: &Node) {
+        // A value inside an alias has no position. It is checked at its anchor.
+        let Some(written) = self.positions.value(&node.pointer).map(|span| self.source.slice(span)) else { return };
+        if !matches!(written, "null" | "Null" | "NULL" | "~") && !written.starts_with('*') {
+            let hint = format!("delete the key to use its default, or write `{key}: null` to remove the default");
+            self.refuse_key(node, format!("`{key}` has no value"), Some(hint));
+        }
     }
 
     /// The value of `key` as `read` gives it. Its origin is recorded.
@@ -382,21 +413,6 @@ pub(super) struct Fields<'a> {
 impl<'a> Fields<'a> {
     pub(super) fn get(&self, key: &str) -> Option<&Node<'a>> {
         self.entries.iter().find(|(name, _)| name == key).map(|(_, node)| node)
-    }
-
-    /// Adds the entries of `defaults:`. A `null` removes a default.
-    pub(super) fn with_defaults(mut self, defaults: &Self) -> Self {
-        for (key, default) in &defaults.entries {
-            match self.entries.iter().position(|(own, _)| own == key) {
-                None => self.entries.push((key.clone(), default.clone())),
-                Some(index) if self.entries[index].1.value.is_null() => drop(self.entries.remove(index)),
-                Some(index) if MERGED_SECTIONS.contains(&key.as_str()) => {
-                    self.entries[index].1.default = Some(Box::new(default.clone()));
-                }
-                Some(_) => {}
-            }
-        }
-        self
     }
 
     /// These entries, and others for keys that they lack.

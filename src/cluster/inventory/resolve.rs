@@ -25,7 +25,8 @@ pub(super) fn cluster<'a>(
     node: &Node<'a>,
     defaults: &Fields<'a>,
 ) -> ClusterEntry {
-    let fields = reader.fields(node, &[keys::LOCATION, &keys::DEFAULTS.concat()].concat()).with_defaults(defaults);
+    let fields = reader.fields(node, &[keys::LOCATION, &keys::DEFAULTS.concat()].concat());
+    let fields = reader.with_defaults(fields, defaults);
     let tls = HostKeys { reader, own: &Fields::default(), cluster: &fields }.tls();
     if tls.cert.is_some() != tls.key.is_some() {
         let message = "`cert` and `key` belong together: one of them is missing";

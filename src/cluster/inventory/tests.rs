@@ -397,6 +397,31 @@ clusters:
 }
 
 #[test]
+fn only_a_written_null_removes_a_default() {
+    let defaults = "defaults:\n  tls: &tls {ca: /ca}\n  backups: {store: /store, keep: {daily: 7}}\nclusters:\n";
+    let load = |lines: &str| {
+        let text = format!("{defaults}  a:\n    endpoints: ['a:2379']\n    {lines}");
+        Inventory::load(&SourceFile::new("i.yaml", text))
+    };
+
+    for (lines, key) in [
+        ("backups:\n      # keep: {last: 9}\n", "backups"),
+        ("backups:", "backups"),
+        ("backups:\r\n    timeout: 9s\n", "backups"),
+        ("backups:\n      keep:\n", "keep"),
+        ("backups: {keep: , store: /own}\n", "keep"),
+        ("backups: {keep}\n", "keep"),
+        ("tls:\n  null: {endpoints: ['b:2379']}\n", "tls"),
+    ] {
+        let errors = load(lines).unwrap_err();
+        assert!(errors.iter().any(|error| error.message == format!("`{key}` has no value")), "{lines}: {errors:?}");
+    }
+    for lines in ["backups: null", "backups: ~ # none", "backups:\n      NULL", "tls: &no null\n    backups: *no"] {
+        assert_eq!(load(lines).unwrap().clusters[0].config.backups.store, None, "{lines}");
+    }
+}
+
+#[test]
 fn invalid_defaults_and_statefulsets_are_reported_once() {
     let two = "clusters: {a: {endpoints: ['a:2379']}, b: {endpoints: ['b:2379'], tls: {ca: x}}}";
     let set = "kubernetes: {context: c, namespace: ns, statefulset: db}";

@@ -128,6 +128,11 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     let observed = examined.evidence.observed.clone();
     let (mut found, mut services) = (Vec::new(), Vec::new());
     for (host, service_state) in cluster.hosts.iter().zip(hosts) {
+        if peers::is_balancer(cluster, &observed, host) {
+            found.push(finding(&host.name, "endpoint", CheckVerdict::Ok, "a load balancer or proxy, not a host"));
+            services.push(None);
+            continue;
+        }
         match &service_state {
             Ok(service) => found.extend(check_service(host, service, observed.is_new_on(&host.name))),
             Err(reason) => found.push(reason.clone()),

@@ -27,6 +27,12 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
     }
     let disabled = report.problems().filter(|problem| problem.code == Code::AuthenticationDisabled);
     found.extend(disabled.map(|problem| finding("here", "login", CheckVerdict::Warning, &problem.text)));
+    for problem in report.problems().filter(|problem| problem.code == Code::GrpcProxy) {
+        let is_only_route = evidence.observed.hidden_by_proxy().is_some();
+        let verdict = if is_only_route { CheckVerdict::Wrong } else { CheckVerdict::Warning };
+        let remedy = problem.hint.to_string().replace('\n', " ");
+        found.push(finding("here", "endpoints", verdict, format!("{} {remedy}", problem.text)));
+    }
     // Up to etcd 3.4 a member reports its status without a login, so it looks healthy.
     let looks_healthy = evidence.observed.members.iter().any(|state| state.standing == MemberHealth::Healthy);
     match &evidence.login_failure {

@@ -25,6 +25,7 @@ pub(super) fn missing_lines(
         let member = members.iter().find(|(_, on)| *on == Some(host.name.as_str()));
         match member {
             Some((member, _)) => of_member(host, member),
+            None if is_balancer(cluster, observed, host) => None,
             None => of_spare(host, service.as_deref(), is_https),
         }
     });
@@ -32,6 +33,15 @@ pub(super) fn missing_lines(
     let nowhere =
         members.iter().filter(|(_, host)| host.is_none()).map(|(member, _)| of_unlisted_member(member, &policy));
     of_hosts.chain(nowhere).collect()
+}
+
+/// Whether the host is only an endpoint that leads to members elsewhere. The endpoint of a spare host does not
+/// respond, and therefore has a row of its own.
+pub(super) fn is_balancer(cluster: &ClusterConfig, observed: &Observed, host: &Host) -> bool {
+    let Some(url) = host.client_url.as_ref().filter(|url| cluster.endpoints.contains(url)) else { return false };
+    let is_proxy = observed.proxies.iter().any(|proxy| proxy.url == *url);
+    let has_row = observed.members.iter().any(|state| state.host.as_ref() == Some(&host.name));
+    (is_proxy || observed.member_list_known) && !has_row && host.peer_url.is_none()
 }
 
 /// The fault of a host, with its line below `hosts:`.

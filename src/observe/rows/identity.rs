@@ -27,10 +27,19 @@ pub(super) fn locate_members<'c>(
         sightings.extend(endpoints.iter().filter_map(|endpoint| {
             let status = endpoint.status_ok().filter(|status| belongs_to_cluster(status, cluster_id))?;
             let host = host_at_client_url(cluster, &endpoint.url)?;
-            Some(Sighting { host: &host.name, member: Id(status.member_id), source: IdSource::Process })
+            let id = Id(status.member_id);
+            let is_relayed = members.iter().any(|member| member.id == id && is_behind_balancer(cluster, member, host));
+            (!is_relayed).then_some(Sighting { host: &host.name, member: id, source: IdSource::Process })
         }));
     }
     MemberHosts::new(cluster, &members, &sightings)
+}
+
+/// Whether the inventory places the member on a host that has no endpoint of its own. An endpoint without a peer URL
+/// then only leads to that host.
+fn is_behind_balancer(cluster: &ClusterConfig, member: &Member, endpoint: &Host) -> bool {
+    let own = member.peer_urls.iter().find_map(|url| cluster.host_of_url(url));
+    endpoint.peer_url.is_none() && own.is_some_and(|own| own.client_url.is_none())
 }
 
 /// The member with the name and client URL of its own host, in place of those of `impersonator`.

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::inventory_trust::TrustedWriters;
 use super::overrides::GivenEndpoints;
@@ -23,6 +24,38 @@ pub struct LoadedInventory {
     /// The file; none if there is no inventory.
     pub file: Option<PathBuf>,
     pub notes: Vec<String>,
+    /// The text of the file, for the errors of invalid entries.
+    pub source: Option<Arc<SourceFile>>,
+}
+
+impl LoadedInventory {
+    /// The error that lists the problems of all invalid entries, if there are any.
+    pub(crate) fn invalid_entries_error(&self, process_env: &ProcessEnv) -> Option<Failure> {
+        let source = self.source.as_ref().filter(|_| !self.inventory.invalid.is_empty())?;
+        Some(invalid_error(
+            &format!("the inventory {}", source.name),
+            source,
+            &self.inventory.list_problems(),
+            process_env,
+        ))
+    }
+
+    fn invalid_entry_error(&self, name: &str, process_env: &ProcessEnv) -> Option<Failure> {
+        let (source, problems) = self.source.as_ref().zip(self.inventory.invalid.get(name))?;
+        let subject = format!("the entry {} in {}", name.escape_debug(), source.name);
+        Some(invalid_error(&subject, source, problems, process_env))
+    }
+
+    /// The warning for a command that uses one of the valid entries.
+    pub(super) fn describe_invalid_entries(&self) -> Option<String> {
+        let (name, problems) = self.inventory.invalid.first_key_value()?;
+        let Diagnostic { file, line, message, .. } = problems.first()?;
+        let more = match self.inventory.invalid.len() - 1 {
+            0 => String::new(),
+            others => format!(", and {others} more"),
+        };
+        Some(format!("ignoring the invalid entry {} ({file}:{line}: {message}){more}", name.escape_debug()))
+    }
 }
 
 /// Loads the inventory from `--config`, `$ETCDOPS_CONFIG` or the default paths, and adds the playground cluster if
@@ -98,23 +131,23 @@ fn parse_inventory(path: &Path, bytes: &[u8], process_env: &ProcessEnv) -> Resul
     let name = path.to_string_lossy();
     let name = name.strip_prefix("./").unwrap_or(&name);
     let to_failure = |source: &SourceFile, problems: &[Diagnostic]| {
-        let more = if problems.len() > MAX_DIAGNOSTICS { "more than " } else { "" };
-        let count = count(problems.len().min(MAX_DIAGNOSTICS), "error");
-        Failure::usage(format!("the inventory {name} has {more}{count}")).snippet(render(
-            problems,
-            source,
-            process_env.colour,
-            process_env.columns,
-        ))
+        invalid_error(&format!("the inventory {name}"), source, problems, process_env)
     };
     let source = SourceFile::from_bytes(name, bytes).map_err(|problem| {
         let shown = decode_with_bom(bytes);
         let kept = shown.get(..problem.span.start).unwrap_or_default();
         to_failure(&SourceFile::new(name, String::from_utf8_lossy(kept)), &[*problem])
     })?;
-    let inventory = Inventory::load_with_home(&source, process_env.home.clone())
+    let inventory = Inventory::load_valid_entries(&source, process_env.home.clone())
         .map_err(|problems| to_failure(&source, &problems))?;
-    Ok(LoadedInventory { inventory, file: Some(path.to_owned()), notes: Vec::new() })
+    Ok(LoadedInventory { inventory, file: Some(path.to_owned()), notes: Vec::new(), source: Some(Arc::new(source)) })
+}
+
+fn invalid_error(subject: &str, source: &SourceFile, problems: &[Diagnostic], process_env: &ProcessEnv) -> Failure {
+    let more = if problems.len() > MAX_DIAGNOSTICS { "more than " } else { "" };
+    let count = count(problems.len().min(MAX_DIAGNOSTICS), "error");
+    let snippet = render(problems, source, process_env.colour, process_env.columns);
+    Failure::usage(format!("{subject} has {more}{count}")).snippet(snippet)
 }
 
 /// A playground is one more cluster. An unreadable one is reported and left out.
@@ -122,7 +155,7 @@ fn add_playground(loaded: &mut LoadedInventory, process_env: &ProcessEnv) {
     let Some(path) = &process_env.playground else {
         return;
     };
-    if loaded.inventory.cluster(PLAYGROUND).is_some() {
+    if loaded.inventory.names().contains(&PLAYGROUND) {
         return;
     }
     match read_inventory(path, process_env) {
@@ -149,6 +182,9 @@ pub(super) fn select_cluster(
     if let Some(name) = global.cluster.as_deref().or_else(variable) {
         // The packaged timer passes its instance name, which systemd may have escaped. No cluster name contains a backslash.
         let name = &unescape_name_part(name);
+        if let Some(failure) = loaded.invalid_entry_error(name, process_env) {
+            return Err(failure);
+        }
         let is_free = loaded.file.is_none() && given.is_some();
         let named = || is_free.then(|| ClusterEntry::empty(name));
         let found = match loaded.inventory.cluster(name).cloned().or_else(named) {
@@ -157,10 +193,14 @@ pub(super) fn select_cluster(
         };
         return found.map(|entry| (entry, notes)).ok_or_else(|| cluster_not_found_error(name, loaded));
     }
+    if let Some(entry) = given.and_then(|given| find_cluster_by_endpoints(given, &loaded.inventory)) {
+        return Ok((entry.clone(), notes));
+    }
+    // The operator may mean an invalid entry, so no other cluster is selected in its place.
+    if let Some(failure) = loaded.invalid_entries_error(process_env) {
+        return Err(failure);
+    }
     if let Some(given) = given {
-        if let Some(entry) = find_cluster_by_endpoints(given, &loaded.inventory) {
-            return Ok((entry.clone(), notes));
-        }
         if let Some(file) = loaded.file.as_ref().filter(|_| !given.is_flag()) {
             let (by, file) = (given.origin(), file.display());
             notes.push(format!("Ignoring {file}: none of its clusters matches {by}."));

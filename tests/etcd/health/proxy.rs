@@ -68,6 +68,7 @@ fn a_grpc_proxy_is_neither_a_member_nor_a_cluster() {
         let run = |words: &[&str]| cli.run([&["--config", "etcdops.yaml"], words].concat());
         let _ = run(&["members", "--no-ssh"]).code(12).stderr_contains(&["is a grpc-proxy"]);
         let _ = run(&["backup", "--yes"]).code(3).stderr_contains(&["is a grpc-proxy"]);
+        let _ = run(&["config", "check", "--no-ssh"]).code(2).stdout_contains(&["is a grpc-proxy"]);
         let _ = cli.run(["init", &proxy.url()]).code(3).stderr_contains(&["is a grpc-proxy"]);
 
         let beside = health(&cli, &[proxy.url(), etcds.url(0)]);

@@ -1,0 +1,109 @@
+//! Reads the entries of an inventory, and decides whether a problem concerns one cluster or the whole file.
+
+use std::path::PathBuf;
+
+use serde_json::Value;
+
+use super::reader::{InventoryReader, Node};
+use super::size::{MAX_INHERITED_SIZE, measure_inherited};
+use super::{Inventory, address, keys, resolve};
+use crate::base::yaml::{self, Diagnostic, MAX_DIAGNOSTICS, Positions, SourceFile};
+
+impl Inventory {
+    /// Reads a file in which some entries may be invalid. Fails if all are, or if a problem is outside the entries.
+    pub fn load_valid_entries(source: &SourceFile, home: Option<PathBuf>) -> Result<Self, Vec<Diagnostic>> {
+        let positions = Positions::parse(source).map_err(|problem| vec![*problem])?;
+        // Duplicate keys do not end the reading: they are reported together with all other problems.
+        let Some(value) = yaml::parse_unchecked::<Value>(source) else {
+            return Err(yaml::parse::<Value>(source).err().unwrap_or_default());
+        };
+        if measure_inherited(&value) > MAX_INHERITED_SIZE {
+            return Err(vec![too_large_error(source, &positions)]);
+        }
+
+        let mut of_syntax = positions.diagnostics().to_vec();
+        let reader = InventoryReader::new(source, positions, home);
+        let root = Node::root(&value);
+        let fields = reader.fields(&root, keys::FILE);
+        let defaults = reader.section(&fields, "defaults", &keys::DEFAULTS.concat());
+        let entries = list_entries(&reader, &root, fields.get("clusters"));
+
+        let mut inventory = Self::default();
+        let mut of_file = reader.take_problems();
+        for (name, node) in entries {
+            if of_file.len() + of_syntax.len() > MAX_DIAGNOSTICS {
+                break;
+            }
+            if let Err(error) = address::name("cluster", &name) {
+                reader.refuse_key(&node, error.message, error.hint);
+            }
+            let entry = resolve::cluster(&reader, source, &name, &node, &defaults);
+
+            let extent = reader.extent(&node);
+            let mut own: Vec<Diagnostic> =
+                of_syntax.extract_if(.., |found| extent.contains(&found.span.start)).collect();
+            for problem in reader.take_problems() {
+                if (extent.start..=extent.end).contains(&problem.span.start) && !is_cluster_key(&name) {
+                    own.push(problem);
+                } else if !of_file.contains(&problem) {
+                    of_file.push(problem);
+                }
+            }
+
+            if own.is_empty() {
+                inventory.clusters.push(entry);
+            } else {
+                inventory.invalid.insert(name, in_file_order(own));
+            }
+        }
+
+        of_file.extend(of_syntax);
+        if of_file.is_empty() && !inventory.clusters.is_empty() {
+            return Ok(inventory);
+        }
+        of_file.extend(inventory.list_problems());
+        Err(in_file_order(of_file))
+    }
+
+    /// The problems of all invalid entries.
+    pub fn list_problems(&self) -> Vec<Diagnostic> {
+        in_file_order(self.invalid.values().flatten().cloned().collect())
+    }
+}
+
+fn list_entries<'a>(
+    reader: &InventoryReader<'a>,
+    root: &Node<'a>,
+    clusters: Option<&Node<'a>>,
+) -> Vec<(String, Node<'a>)> {
+    let Some(node) = clusters else {
+        if root.value.is_object() {
+            let hint = "write `clusters:` and below it the name of a cluster";
+            reader.refuse(root, "the key `clusters` is missing", Some(hint.into()));
+        }
+        return Vec::new();
+    };
+
+    let entries = reader.entries(node);
+    if entries.is_empty() && node.value.is_object() {
+        reader.refuse_key(node, "no cluster is listed", None);
+    }
+    entries
+}
+
+/// An invalid entry named like `backups` is probably indented too little. The entry above it looks valid, but would
+/// run without its encryption.
+fn is_cluster_key(name: &str) -> bool {
+    name == "defaults" || [keys::LOCATION, &keys::DEFAULTS.concat()].concat().iter().any(|key| key.0 == name)
+}
+
+fn in_file_order(mut problems: Vec<Diagnostic>) -> Vec<Diagnostic> {
+    problems.sort_by(|one, other| (one.span.start, &one.message).cmp(&(other.span.start, &other.message)));
+    problems
+}
+
+fn too_large_error(source: &SourceFile, positions: &Positions) -> Diagnostic {
+    let key = positions.key("/defaults").or_else(|| positions.key("/clusters")).unwrap_or_default();
+    let message = format!("the inherited settings expand to more than {} MiB", MAX_INHERITED_SIZE >> 20);
+    Diagnostic::at(source, key, message).hint("use smaller defaults, or split the inventory")
+}
