@@ -12,7 +12,7 @@ parameters:
   abandon: {type: bool, default: false, help: "The host is faulty, so its data stays in place."}
 facts:
   left:
-    hosts: "${{ [member.host] if member.host is not none else [] }}"
+    hosts: "${{ [member.host] if member.host is not none and not inventory.is_statefulset else [] }}"
     unreachable: skip
     # A host that could not be stopped afterwards is reported while it is still a member.
     do: {service.inspect: {by_unit: "${{ member.is_member and not abandon }}"}}
@@ -120,8 +120,11 @@ steps:
         text: "Move away the data directory of ${{ called }} (${{ member.peer_urls | join(', ') }}) after you disable etcd there"
         command: "systemctl disable --now etcd"
   - id: pod
-    when: member.is_member and pods
-    do: {plan.next_step: {text: "Replace ${{ called }} or scale it away, as docs/platforms/statefulsets.md describes."}}
+    when: member.is_member and pods and member.host is not none
+    do:
+      plan.next_step:
+        text: "Unless you scale ${{ called }} away, give it an empty volume and a new member"
+        command: "etcdops replace-member ${{ member.host | quote }} --manual"
   - id: told
     when: member.is_member and tell and not pods
     do: {members.tell: {client_urls: "${{ cluster.client_urls }}", peer_urls: "${{ cluster.peer_urls }}"}}

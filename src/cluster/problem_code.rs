@@ -74,7 +74,7 @@ codes! {
         AuthenticationDisabled: "An etcd user is configured, but authentication is disabled, as after `recover --disable-auth`.",
         TlsFailed: "The TLS handshake with a member failed.",
         NotEtcd: "Another server responds at the endpoint.",
-        StrayEndpoint: "A configured endpoint belongs to no member.",
+        StrayEndpoint: "A configured endpoint, or a pod of the StatefulSet, belongs to no member.",
         DuplicateCluster: "Two entries of the inventory reach the same cluster. Only `health --all` reports it.",
         GrpcProxy: "An endpoint is a grpc-proxy, which hides the members.",
         HostUnreachable: "A host could not be queried over SSH.",

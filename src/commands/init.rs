@@ -2,6 +2,7 @@
 
 mod ask;
 mod control_plane;
+mod defaults;
 mod outage;
 mod reach;
 mod start;
@@ -84,18 +85,22 @@ fn refused(reason: String) -> Failure {
 /// Writes the inventory, and returns a context that selects the new cluster.
 pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure> {
     let place = write::InventoryFile::of(context, args.yes)?;
+    let inherited = place.defaults();
     if let Some(set) = &args.statefulset {
         let name = context.global.cluster.clone().unwrap_or_else(|| place.free_name(set.name.clone()));
-        let draft = Box::pin(statefulset::create_draft(context, args, set, name)).await?;
+        let mut draft = Box::pin(statefulset::create_draft(context, args, set, name, &inherited)).await?;
         place.refuse_known(&draft)?;
+        Box::pin(statefulset::add_credentials(context, args, &mut draft)).await?;
         return confirm_and_write(context, args, &place, &draft, &Borrowed::default()).await;
     }
     let questions = Questions::new(context, args);
     let (mut borrowed, mut seed) = (Borrowed::default(), None);
-    let (mut draft, secrets, observed) = if let Some(node) = Box::pin(control_plane::begin(context, args)).await? {
+    let node = Box::pin(control_plane::begin(context, args, &inherited)).await?;
+    let (mut draft, secrets, observed) = if let Some(node) = node {
         node
     } else {
-        let (mut draft, secrets, named) = Box::pin(start::begin(context, args)).await?;
+        let (mut draft, secrets, named) = Box::pin(start::begin(context, args, &inherited)).await?;
+        let secrets = defaults::inherit_login(context, &draft, secrets).await?;
         seed = named;
         let has_inventory = place.has_others();
         let mut reach =
@@ -140,20 +145,25 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
     }
     draft.comments.extend(problems::of_ssh(&found).iter().map(problems::SharedFailure::text));
     draft.freezes = agents::suggest_freezes(&found);
+    draft.remove_wrong_defaults(&found);
+    Box::pin(defaults::remove_unused_login(context, &mut draft)).await?;
     borrowed.settle(&mut draft, &dirs::config().join("pki"));
     show(context, &found, &draft.cluster().map_err(refused)?, local.as_deref());
+    warn_of_obstacles(context, &draft, &routes);
+    confirm_and_write(context, args, &place, &draft, &borrowed).await
+}
+
+fn warn_of_obstacles(context: &Context, draft: &ClusterDraft, routes: &Routes) {
+    let ui = &context.ui;
     if !routes.blocked.is_empty() {
         let hosts = routes.blocked.join(", ");
-        context
-            .ui
-            .warn(&format!("cannot reach etcd on {hosts}: the port is closed and sshd does not allow forwarding"));
-        context.ui.hint(ALLOW_FORWARDING_HINT);
+        ui.warn(&format!("cannot reach etcd on {hosts}: the port is closed and sshd does not allow forwarding"));
+        ui.hint(ALLOW_FORWARDING_HINT);
     }
     for freeze in &draft.freezes {
-        context.ui.warn(&freeze.finding);
-        context.ui.hint("enable the `freeze` entry that the inventory suggests");
+        ui.warn(&freeze.finding);
+        ui.hint("enable the `freeze` entry that the inventory suggests");
     }
-    confirm_and_write(context, args, &place, &draft, &borrowed).await
 }
 
 async fn confirm_and_write(

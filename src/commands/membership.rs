@@ -1,5 +1,7 @@
 //! `add-member`, `remove-member`, `replace-member`, `promote-member`, `update-member`: run the runbooks of the same names.
 
+mod statefulset;
+
 use serde_json::json;
 
 use crate::cluster::member::Member;
@@ -106,6 +108,9 @@ pub async fn remove(context: &Context, args: &RemoveArgs) -> Result<Exit, Failur
 
 pub async fn replace(context: &Context, args: &ReplaceMemberArgs) -> Result<Exit, Failure> {
     let cluster = ConnectedCluster::of(context, &args.change).await?;
+    if let Some(set) = &cluster.settings.cluster.statefulset {
+        return Box::pin(statefulset::print_replacement(&cluster, args, set)).await;
+    }
     let member = cluster.member_or_ask(args.member.as_ref(), "Member to replace", |_| true).await?;
     let host = match &args.host {
         None => cluster.choose_other_host(&member).await?,

@@ -13,6 +13,7 @@ mod kubeadm_backup;
 mod off_site;
 mod reassess;
 mod salvage;
+mod statefulset;
 mod survey;
 mod survivor_then_restore;
 
@@ -148,6 +149,9 @@ pub async fn run(context: &Context, args: &RecoverArgs) -> Result<Exit, Failure>
     let context = without_password.as_ref().unwrap_or(context);
     loop {
         let (settings, transport) = &context.load_and_connect().await?;
+        if let Some(set) = &settings.cluster.statefulset {
+            return Box::pin(statefulset::run(context, args, set, settings, transport)).await;
+        }
         args.check_without(&settings.cluster)?;
         let restorer = &Restorer { context, options, settings, transport, without: &args.without };
         match carry_out(restorer, args, method.clone(), None).await {

@@ -10,5 +10,6 @@ pub mod maintenance;
 pub mod membership;
 pub mod recovery;
 pub mod settings;
+pub(crate) mod statefulset;
 pub mod upgrade;
 pub mod v2;

@@ -1,22 +1,23 @@
-//! Completes the settings of a StatefulSet with its pods and the content of its Secrets.
+//! Completes the settings of a StatefulSet with its pods and the content of its Secrets, and refuses what needs hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use serde_json::Value;
 
-use super::Failure;
-use super::settings::{PasswordSource, Settings};
+use super::act_options::ActOptions;
+use super::settings::{PasswordSource, ProcessEnv, Settings};
+use super::{Context, Exit, Failure};
+use crate::base::hint::{Command, Hint};
 use crate::base::memory_file;
 use crate::cluster::host::{ClusterConfig, Route};
-use crate::cluster::statefulset::{MANUAL, SecretKey, StatefulSet, needs_hosts};
+use crate::cluster::statefulset::{MANUAL, ObjectKey, ObjectName, StatefulSet, needs_hosts};
 use crate::connect::RealTransport;
-use crate::host::settings::pod_template::PodTemplate;
+use crate::host::settings::pod_template::{ConfigMaps, PodTemplate};
 use crate::op::CallError;
+use crate::procedures::statefulset::procedure::{Obstacle, Procedure};
 use crate::transport::kubernetes::Kubectl;
 
 /// Refuses a command that works on hosts, before it contacts anything.
@@ -26,21 +27,66 @@ pub(super) fn refuse_host_command(command: &str, cluster: &ClusterConfig) -> Res
     Err(Failure::refused(format!("cannot run {command}: {reason}")).cause("nothing was changed").hint(hint))
 }
 
+/// Refuses to run a command that can only print its procedure.
+pub(crate) fn refuse_unless_manual(set: &StatefulSet, options: &ActOptions, command: Command) -> Result<(), Failure> {
+    if options.manual && options.plan_out.is_none() {
+        return Ok(());
+    }
+    Err(Failure::refused(format!("cannot run {} on the StatefulSet {set}", command.name()))
+        .cause("etcdops does not delete pods or claims; nothing was changed")
+        .hint(Hint::when("to print the commands for this cluster", command.arg("--manual"))))
+}
+
+/// The files that kubectl reads in this environment.
+pub(crate) fn list_kubeconfigs(process_env: &ProcessEnv) -> Vec<PathBuf> {
+    let files: Vec<PathBuf> = match process_env.environment.get("KUBECONFIG") {
+        Some(list) => std::env::split_paths(list).filter_map(|file| std::path::absolute(file).ok()).collect(),
+        None => process_env.home.iter().map(|home| home.join(".kube/config")).collect(),
+    };
+    files.into_iter().filter(|file| file.exists()).collect()
+}
+
+/// The template for a printed procedure. Its commands name the kubeconfig only if the operator's shell has another one.
+pub(crate) async fn read_template_for_shell(
+    context: &Context,
+    set: &StatefulSet,
+    timeout: Duration,
+) -> Result<PodTemplate, Failure> {
+    let mut set = set.clone();
+    if set.kubeconfig == list_kubeconfigs(&context.process_env()) {
+        set.kubeconfig.clear();
+    }
+    read_template(&set, timeout).await
+}
+
+/// `goal` follows "cannot" in the error.
+pub(crate) fn print_procedure(
+    context: &Context,
+    goal: &str,
+    procedure: Result<Procedure, Obstacle>,
+) -> Result<Exit, Failure> {
+    let procedure = procedure
+        .map_err(|Obstacle { reason, hint }| Failure::refused(format!("cannot {goal}: {reason}")).hint(hint))?;
+    context.ui.data(procedure.to_string().trim_end());
+    Ok(Exit::Done)
+}
+
 /// Does nothing for other clusters.
 pub(crate) async fn load_pods_and_secrets(settings: &mut Settings) -> Result<(), Failure> {
     let Some(set) = settings.cluster.statefulset.clone() else { return Ok(()) };
     let (timeout, cluster) = (settings.query_timeout().0, &mut settings.cluster);
-    let (object, secrets) = tokio::join!(read_statefulset(&set, timeout), load_secrets(&set, cluster, timeout));
-    let object = object?;
+
+    let (template, secrets) = tokio::join!(read_template(&set, timeout), load_secrets(&set, cluster, timeout));
+    let template = template?;
     secrets?;
     if let (PasswordSource::File(path, _), Some(loaded)) = (&mut settings.password, &cluster.auth.password_file) {
         path.clone_from(loaded);
     }
-    let template = parse_template(&set, &object)?;
-    cluster.hosts = template.list_pods(cluster.tls.is_used()).map_err(|reason| unusable_error(&set, &reason))?;
+
+    cluster.hosts = template.list_pods(cluster.tls.is_used());
     cluster.endpoints = cluster.hosts.iter().filter_map(|pod| pod.client_url.clone()).collect();
     cluster.route = Route::Direct;
-    cluster.statefulset = Some(StatefulSet { container: Some(template.container_name().to_owned()), ..set.clone() });
+    cluster.statefulset = Some(template.statefulset());
     Ok(())
 }
 
@@ -53,19 +99,28 @@ pub(super) async fn check_forwards(settings: &Settings, transport: &RealTranspor
     }
 }
 
-pub(crate) async fn read_statefulset(set: &StatefulSet, timeout: Duration) -> Result<Value, Failure> {
-    read_object(set, ("StatefulSet", &set.name), timeout).await
+/// Reads the StatefulSet, and the ConfigMaps with its settings.
+pub(crate) async fn read_template(set: &StatefulSet, timeout: Duration) -> Result<PodTemplate, Failure> {
+    let object = read_object(set, "StatefulSet", &set.name, timeout).await?;
+    let parse = |config_maps: &ConfigMaps| {
+        PodTemplate::new(set, object.clone(), config_maps).map_err(|reason| {
+            Failure::refused(format!("cannot use the StatefulSet {set}: {reason}")).hint(format!("see {MANUAL}"))
+        })
+    };
+
+    let template = parse(&ConfigMaps::new())?;
+    let names = template.list_config_maps();
+    if names.is_empty() {
+        return Ok(template);
+    }
+
+    // Access to ConfigMaps is optional. Most have no setting that a connection depends on.
+    let objects = join_all(names.iter().map(|name| read_object(set, "ConfigMap", name, timeout))).await;
+    let readable = names.into_iter().zip(objects).filter_map(|(name, object)| Some((name, object.ok()?)));
+    parse(&readable.collect())
 }
 
-pub(crate) fn parse_template<'a>(set: &'a StatefulSet, object: &'a Value) -> Result<PodTemplate<'a>, Failure> {
-    PodTemplate::new(set, object).map_err(|reason| unusable_error(set, &reason))
-}
-
-fn unusable_error(set: &StatefulSet, reason: &str) -> Failure {
-    Failure::refused(format!("cannot use the StatefulSet {set}: {reason}")).hint(format!("see {MANUAL}"))
-}
-
-async fn read_object(set: &StatefulSet, (kind, name): (&str, &str), timeout: Duration) -> Result<Value, Failure> {
+async fn read_object(set: &StatefulSet, kind: &str, name: &str, timeout: Duration) -> Result<Value, Failure> {
     let (kubectl, resource) = (Kubectl::new(set), kind.to_lowercase());
     let subject = format!("{kind} {}/{name}", set.namespace);
     let object = kubectl.within(timeout, kubectl.get(&resource, name)).await;
@@ -82,29 +137,39 @@ fn kubectl_failure(set: &StatefulSet, goal: &str, error: &CallError) -> Failure 
         .hint(error.remedy().unwrap_or_else(test))
 }
 
-/// Replaces each reference to a Secret with the path of its content in memory.
+/// Replaces each reference to a Secret or a ConfigMap with the path of its content in memory.
 async fn load_secrets(set: &StatefulSet, cluster: &mut ClusterConfig, timeout: Duration) -> Result<(), Failure> {
-    let mut references: Vec<(SecretKey, &mut PathBuf)> = Vec::new();
+    let mut references: Vec<(ObjectKey, &mut PathBuf)> = Vec::new();
     let paths = [&mut cluster.tls.ca, &mut cluster.tls.cert, &mut cluster.tls.key, &mut cluster.auth.password_file];
     for path in paths.into_iter().flatten() {
-        if let Some(reference) = SecretKey::from_path(path) {
+        if let Some(reference) = ObjectKey::from_path(path) {
             references.push((reference.map_err(Failure::usage)?, path));
         }
     }
-    let names: BTreeSet<String> = references.iter().map(|(reference, _)| reference.name.clone()).collect();
-    let objects = try_join_all(names.iter().map(|name| read_object(set, ("Secret", name), timeout))).await?;
-    let secrets: BTreeMap<String, Value> = names.into_iter().zip(objects).collect();
-    for (SecretKey { name, key }, path) in references {
-        let data = &secrets[&name]["data"];
-        let content = data[&key].as_str().and_then(|text| STANDARD.decode(text).ok()).ok_or_else(|| {
-            let keys: Vec<&str> = data.as_object().into_iter().flatten().map(|(key, _)| key.as_str()).collect();
-            Failure::usage(format!("key `{key}` not found in the Secret {}/{name}", set.namespace))
-                .cause(format!("keys: {}", keys.join(", ")))
-                .hint("name another key or a file in the inventory, or with --cacert, --cert, --key or --password-file")
+
+    let names: BTreeSet<ObjectName> = references.iter().map(|(reference, _)| reference.object.clone()).collect();
+    let requests = names.iter().map(|object| read_object(set, object.kind.name(), &object.name, timeout));
+    let objects = try_join_all(requests).await?;
+    let objects: BTreeMap<ObjectName, Value> = names.into_iter().zip(objects).collect();
+
+    for (reference, path) in references {
+        let ObjectKey { object, key } = &reference;
+        let data = object.kind.decode_data(&objects[object]);
+        let content = data.get(key).ok_or_else(|| {
+            let keys: Vec<&str> = data.keys().map(String::as_str).collect();
+            Failure::usage(format!(
+                "key `{key}` not found in the {} {}/{}",
+                object.kind.name(),
+                set.namespace,
+                object.name
+            ))
+            .cause(format!("keys: {}", keys.join(", ")))
+            .hint("name another key or a file in the inventory, or with --cacert, --cert, --key or --password-file")
         })?;
+
         // With `--all`, several clusters may have Secrets of the same name.
-        *path = format!("secret:{name}/{key}@{}", cluster.name).into();
-        memory_file::keep(path.clone(), &content);
+        *path = format!("{reference}@{}", cluster.name).into();
+        memory_file::keep(path.clone(), content);
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ use super::{Context, Exit, Failure};
 use crate::base::duration::Span;
 use crate::base::machine;
 use crate::base::quote::quote;
-use crate::cluster::statefulset::SecretKey;
+use crate::cluster::statefulset::ObjectKey;
 use changes::{TimerChanges, UnitFile};
 use units::Job;
 
@@ -186,7 +186,7 @@ fn build_job(
         .map_err(|error| Failure::refused("cannot find the etcdops binary").cause(error.to_string()))?;
     let global = &context.global;
     let path = |given: Option<&Path>| match given {
-        Some(path) if SecretKey::from_path(path).is_none() => absolute_utf8_path(path).map(|path| Some(path.into())),
+        Some(path) if ObjectKey::from_path(path).is_none() => absolute_utf8_path(path).map(|path| Some(path.into())),
         other => Ok(other.map(Path::to_owned)),
     };
     let flags = GlobalOptions {

@@ -76,12 +76,26 @@ impl Tethered {
         Ok(Self { child, tether })
     }
 
-    /// Waits for the exit. What the process has started, such as a browser for a login, keeps running.
-    pub(super) async fn finish(self) -> io::Result<Output> {
-        let output = self.child.wait_with_output().await?;
+    /// Waits for the exit. What the process has started, such as a browser for a login, keeps running. Fails at once if
+    /// either stream has more than `limit` bytes.
+    pub(super) async fn finish(mut self, limit: u64) -> io::Result<Output> {
+        let (stdout, stderr) = (self.child.stdout.take(), self.child.stderr.take());
+        let (stdout, stderr, status) =
+            tokio::try_join!(read_limited(stdout, limit), read_limited(stderr, limit), self.child.wait())?;
         drop(self.tether);
-        Ok(output)
+        Ok(Output { status, stdout, stderr })
     }
+}
+
+async fn read_limited<R: AsyncRead + Unpin>(stream: Option<R>, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(stream) = stream {
+        stream.take(limit + 1).read_to_end(&mut bytes).await?;
+    }
+    if bytes.len() as u64 > limit {
+        return Err(io::ErrorKind::FileTooLarge.into());
+    }
+    Ok(bytes)
 }
 
 /// Starts this program again in the foreground, with another environment. It shares the terminal, and Ctrl-C reaches both.

@@ -1,15 +1,18 @@
 //! TLS as etcd's users configure it: certificate files become a configuration, or a clear message about what is wrong with them.
 
+mod any_certificate;
 mod verifier;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use rustls::client::Resumption;
+use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{AlertDescription, CertificateError, ClientConfig, RootCertStore};
 
+pub(super) use self::any_certificate::AnyCertificate;
 use self::verifier::Verifier;
 use super::target::DialError;
 use crate::base::clock;
@@ -37,6 +40,7 @@ pub struct Tls {
     /// Without a CA file it is set on first use. `None`: the machine has no CAs.
     verifier: OnceLock<Option<Verifier>>,
     on_loopback: bool,
+    accepts_any_server: bool,
     server_name: Option<String>,
     identity: Option<tls::Identity>,
     /// The certificate of the identity.
@@ -96,6 +100,7 @@ impl Tls {
         Ok(Self {
             verifier,
             on_loopback: false,
+            accepts_any_server: false,
             server_name: None,
             own,
             identity: material.identity,
@@ -108,6 +113,13 @@ impl Tls {
     #[must_use]
     pub fn on_loopback(self) -> Self {
         Self { on_loopback: true, ..self }
+    }
+
+    /// For a port forward to a pod that generates its own certificate. Kubernetes has identified the pod, and nothing
+    /// else could.
+    #[must_use]
+    pub fn accept_any_server(self) -> Self {
+        Self { accepts_any_server: true, ..self }
     }
 
     /// Expects this name instead of the host in the URL.
@@ -166,11 +178,18 @@ impl Tls {
         self.verifier.get_or_init(|| Verifier::trusting(rustls_native_certs::load_native_certs().certs)).as_ref()
     }
 
-    fn build(&self) -> Result<ClientConfig, TlsError> {
+    fn build_verifier(&self) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+        if self.accepts_any_server {
+            return Ok(Arc::new(AnyCertificate::default()));
+        }
         let mut verifier = self.verifier().cloned().ok_or(TlsError::NoRoots)?;
         verifier.on_loopback = self.on_loopback;
         verifier.server_name = self.server_name.clone().and_then(|name| name.try_into().ok());
-        let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(Arc::new(verifier));
+        Ok(Arc::new(verifier))
+    }
+
+    fn build(&self) -> Result<ClientConfig, TlsError> {
+        let builder = ClientConfig::builder().dangerous().with_custom_certificate_verifier(self.build_verifier()?);
         Ok(match &self.identity {
             // `with_client_auth_cert` would reject X.509 version 1. The key was compared with the certificate when it was read.
             Some(identity) => {

@@ -32,10 +32,12 @@ impl ClusterFlags {
             return hint;
         }
 
+        let hint = hint.map(str::to_owned, statefulset::prefer_manual);
         let (refused, kept): (Vec<Hint>, Vec<Hint>) =
             hint.lines().partition(|line| line.commands().any(statefulset::refuses));
         let manual = statefulset::manual_hint();
-        let needs_manual = !refused.is_empty() && !kept.contains(&manual);
+        let has_procedure = hint.commands().any(|command| command.name_and_args().contains(&"--manual"));
+        let needs_manual = !refused.is_empty() && !has_procedure && !kept.contains(&manual);
         kept.into_iter().chain(needs_manual.then_some(manual)).collect()
     }
 
@@ -122,13 +124,22 @@ mod tests {
     fn a_statefulset_gets_the_manual_instead_of_commands_for_hosts() {
         let flags = ClusterFlags { is_statefulset: true, ..flags(&[]) }.of_cluster("b");
         let text = "check it: etcdops certs list\ncopy it: etcdops backup --offline HOST\nor: etcdops certs renew";
-        let hint = Hint::text(text).line(etcdops("recover")).line(etcdops("backup"));
+        let hint = Hint::text(text).line(etcdops("recover").arg("--full")).line(etcdops("backup"));
 
         let expected = format!(
             "check it: etcdops --cluster b certs list\netcdops --cluster b backup\n{}",
             statefulset::manual_hint()
         );
         assert_eq!(flags.adapt(&hint).to_string(), expected);
+        assert_eq!(flags.adapt(&flags.adapt(&hint)).to_string(), expected);
+    }
+
+    #[test]
+    fn a_statefulset_gets_the_printed_procedures() {
+        let flags = ClusterFlags { is_statefulset: true, ..flags(&[]) };
+        let hint = Hint::text("Next: etcdops replace-member db-1.\netcdops recover --full").line(etcdops("recover"));
+
+        let expected = "Next: etcdops replace-member db-1 --manual.\netcdops recover --manual";
         assert_eq!(flags.adapt(&flags.adapt(&hint)).to_string(), expected);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Write;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use crate::support::cli::{Cli, binary_path};
@@ -61,6 +62,57 @@ fn inventories_are_bounded_in_expansion_and_errors() {
         let keys: String = (0..50_000).map(|number| format!("{indent}key{number}: 1\n")).collect();
         cli.write("etcdops.yaml", &format!("{head}{keys}"));
         refused(&cli, &["config", "show"], 2, "has more than 20 errors");
+    }
+}
+
+#[test]
+fn inherited_settings_are_bounded() {
+    let cli = Cli::new();
+    let large = format!("tools: /{}", "x".repeat(400_000));
+    let clusters: String = (0..10_000).map(|number| format!("  c{number}: {{endpoints: ['a:1']}}\n")).collect();
+    let hosts: String = (0..10_000).map(|number| format!("      h{number}:\n")).collect();
+
+    for text in [
+        format!("defaults: {{{large}}}\nclusters:\n{clusters}"),
+        format!("{INVENTORY}    {large}\n    hosts:\n{hosts}"),
+    ] {
+        cli.write("etcdops.yaml", &text);
+        refused(&cli, &["config", "show"], 2, "inherited settings expand to more than 64 MiB");
+    }
+}
+
+#[test]
+fn a_huge_wal_segment_is_not_read() {
+    let cli = Cli::new();
+    cli.write("etcdops.yaml", INVENTORY);
+    cli.write("data/member/snap/db", "");
+    let segment = cli.write("data/member/wal/0000000000000000-0000000000000000.wal", "");
+    File::options().write(true).open(segment).unwrap().set_len(8 << 30).unwrap();
+
+    for command in ["salvage", "add", "extract"] {
+        refused(&cli, &["backups", command, "data"], 3, "is larger than 1 GiB");
+    }
+}
+
+#[test]
+fn the_output_of_kubectl_is_bounded() {
+    let mut cli = Cli::new();
+    cli.write("etcdops.yaml", "clusters: {c: {kubernetes: {context: c, namespace: n, statefulset: db}}}");
+    cli.set("PATH", &format!("{}/bin:/usr/bin:/bin", cli.work().display()));
+    let doubling: String = (1..80).map(|n| format!(r#",{{"name":"V{n}","value":"x$(V{0})$(V{0})"}}"#, n - 1)).collect();
+    let pod = |env: &str| {
+        format!(r#"{{"metadata":{{}},"spec":{{"template":{{"spec":{{"containers":[{{"env":[{{}}{env}]}}]}}}}}}}}"#)
+    };
+
+    for (script, message) in [
+        ("yes".to_owned(), "kubectl printed more than 64 MiB"),
+        ("yes >&2".to_owned(), "kubectl printed more than 64 MiB"),
+        ("yes | head -c 20000000".to_owned(), "kubectl printed more than 16 MiB"),
+        (format!("echo '{}'", pod(&doubling)), "expand to more than 8 MiB"),
+    ] {
+        let kubectl = cli.write("bin/kubectl", &format!("#!/bin/sh\n{script}\n"));
+        std::fs::set_permissions(kubectl, std::fs::Permissions::from_mode(0o755)).unwrap();
+        refused(&cli, &["health", "--timeout", "60s"], 3, message);
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fs;
 
 use crate::support::lab::{Finished, Lab};
+use crate::support::runs::run_with_answers;
 use crate::support::wait_until;
 
 const HOSTS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
@@ -30,6 +31,40 @@ fn inventory(lab: &Lab, name: &str, lines: &str) -> String {
     let path = lab.bastion().home().join(name);
     fs::write(&path, fs::read_to_string(lab.dir().join("etcdops.yaml")).unwrap() + lines).unwrap();
     path.display().to_string()
+}
+
+#[test]
+fn init_probes_with_the_defaults_and_writes_what_differs() {
+    let lab = Lab::up(&["--members", "1"]);
+    let file = lab.bastion().home().join("fleet.yaml");
+    let ssh_config = lab.dir().join("ssh/config").display().to_string();
+    let init = |defaults: &str, code| {
+        let head = format!(
+            "defaults: {{ssh: {{config: {ssh_config}}}, {defaults}}}\nclusters:\n  other: {{endpoints: ['http://etcd-1:1']}}\n"
+        );
+        fs::write(&file, &head).unwrap();
+        let answers = [("(Enter: none)", ""), ("[y/N]", "y")];
+        run_with_answers(lab.bastion(), "--config fleet.yaml --cluster new init etcd-1", &answers, code);
+        fs::read_to_string(&file).unwrap().replace(&head, "")
+    };
+
+    let password = lab.bastion().home().join("password");
+    etcdops::base::files::write_private(&password, b"unused").unwrap();
+    let entry = init(
+        "service: {unit: etcd3}, data_dir: /srv/other, tls: {server_name: other.test}, api: ssh, \
+         auth: {user: root, password_file: password}",
+        0,
+    );
+    for line in ["service: {unit: etcd}", "data_dir: null", "tls: null", "auth: null"] {
+        assert!(entry.contains(line), "{entry}");
+    }
+    assert!(!entry.contains("api:"), "{entry}");
+    lab.etcdops(&["--config", "fleet.yaml", "--cluster", "new", "config", "check"]).good();
+
+    // The login that later commands will use is the one that is tested.
+    fs::write(&file, "defaults: {ssh: {user: nobody}}\nclusters:\n  other: {endpoints: ['http://etcd-1:1']}\n")
+        .unwrap();
+    lab.etcdops(&["--config", "fleet.yaml", "init", "etcd-1", "--ssh-config", &ssh_config]).shows(3, &["nobody"]);
 }
 
 #[test]

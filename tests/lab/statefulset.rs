@@ -2,6 +2,9 @@
 
 #![expect(clippy::disallowed_methods, reason = "the tests edit the operator's files")]
 
+mod manual;
+mod shapes;
+
 use std::fs;
 use std::path::Path;
 
@@ -66,9 +69,11 @@ fn commands_work_with_tls_and_a_password_from_secrets() {
 
     let pods = || set.kubectl("get pods -o 'jsonpath={..containerID}'");
     let before = pods();
-    for command in
-        ["recover", "replace-member db-1", "remove-member db-1", "backup --offline db-1", "run stop --set hosts=db-1"]
-    {
+    for command in ["recover", "replace-member db-1"] {
+        set.etcdops(&format!("{command} --yes")).shows(3, &[&format!("{command} --manual"), "nothing was changed"]);
+    }
+    set.etcdops("replace-member db-1 --manual").shows(3, &["not known to be in a claim", MANUAL]);
+    for command in ["remove-member db-1", "backup --offline db-1", "run stop --set hosts=db-1"] {
         set.etcdops(&format!("{command} --yes")).shows(3, &[MANUAL, "nothing was changed"]);
     }
     assert_eq!((pods(), as_root("member list").lines().count()), (before, 3));
@@ -140,12 +145,12 @@ fn broken_pods_are_explained_and_a_dead_member_is_removed() {
     set.lab.exec("etcd-1", "mv /srv/db/db-2 /srv/lost");
     set.kubectl("delete pod db-2");
     let problem = wait_for_problem(&set, "member-data-lost", "has already been bootstrapped").to_string();
-    assert!(problem.contains(MANUAL) && !problem.contains("replace-member"), "{problem}");
+    assert!(problem.contains("replace-member db-2 --manual"), "{problem}");
     set.etcdops("health").shows(10, &["2 of 3"]);
     set.etcdops("logs db-2 --grep bootstrapped").shows(0, &["has already been bootstrapped"]);
     set.etcdops("defrag db-2 --yes").shows(3, &["nothing was changed"]);
 
-    set.etcdops("remove-member db-2 --yes").shows(0, &["2 of 2", MANUAL]);
+    set.etcdops("remove-member db-2 --yes").shows(0, &["2 of 2", "replace-member db-2 --manual"]);
     set.kubectl("scale statefulset db --replicas=2");
     set.kubectl("wait --for=delete pod/db-2 --timeout=2m");
     assert_eq!(set.etcdctl("member list").good().lines().count(), 2);
@@ -155,11 +160,11 @@ fn broken_pods_are_explained_and_a_dead_member_is_removed() {
     set.kubectl("cordon etcd-1");
     set.kubectl("delete pod db-1");
     let problem = wait_for_problem(&set, "quorum-lost", "pending").to_string();
-    assert!(!problem.contains("etcdops recover"), "{problem}");
+    assert!(!problem.contains("--full"), "{problem}");
     for command in [DEFRAG, "backup --yes", "move-leader --yes"] {
         let refused = set.etcdops(command);
         let names = |hint: &str| refused.stderr.contains(hint);
-        assert!(names("error:") && !names("etcdops recover") && !names("--offline"), "{}", refused.stderr);
+        assert!(names("error:") && !names(" recover\n") && !names("--offline"), "{}", refused.stderr);
     }
 }
 

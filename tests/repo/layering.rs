@@ -6,7 +6,7 @@ use std::path::Path;
 use super::sources::{self, Source};
 
 /// Lowest first.
-const LAYERS: [&str; 37] = [
+const LAYERS: [&str; 38] = [
     "base",
     "cluster",
     "findings",
@@ -32,6 +32,7 @@ const LAYERS: [&str; 37] = [
     "procedures/health",
     "procedures/diagnosis",
     "procedures/discovery",
+    "procedures/statefulset",
     "connect",
     "playground",
     "engine/registry",

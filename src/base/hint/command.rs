@@ -4,6 +4,9 @@ use std::fmt;
 
 use crate::base::quote::join;
 
+/// What may follow a command at the end of a text.
+const PUNCTUATION: [char; 3] = ['.', ',', ':'];
+
 /// A suggested invocation of etcdops. Arguments are stored unquoted, and are quoted for a shell when displayed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Command {
@@ -22,7 +25,7 @@ pub fn etcdops(name: &'static str) -> Command {
 
 impl Command {
     pub(super) fn from_text(name: &'static str, written: &str) -> Self {
-        let words = written.trim_end_matches(['.', ',', ':']).split_whitespace();
+        let words = written.trim_end_matches(PUNCTUATION).split_whitespace();
         Self { written: Some(written.to_owned()), ..etcdops(name).args(words) }
     }
 
@@ -41,6 +44,16 @@ impl Command {
     #[must_use]
     pub fn placeholder(self, word: &'static str) -> Self {
         Self { has_placeholder: true, ..self.arg(word) }
+    }
+
+    /// The command with this flag at its end, also if it was found in a text.
+    #[must_use]
+    pub fn with_flag(&self, flag: &str) -> Self {
+        let written = self.written.as_ref().map(|written| {
+            let (arguments, punctuation) = written.split_at(written.trim_end_matches(PUNCTUATION).len());
+            format!("{arguments} {flag}{punctuation}")
+        });
+        Self { written, ..self.clone().arg(flag) }
     }
 
     /// The command with these flags before its name.

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::keys;
 use super::reader::{Fields, InventoryReader, Node};
-use crate::cluster::statefulset::{SecretKey, StatefulSet, check_object_name};
+use crate::cluster::statefulset::{ObjectKey, StatefulSet, check_object_name};
 
 /// Returns `Some` if the cluster has the key `kubernetes`, even if its content is reported as invalid.
 pub(super) fn read_statefulset<'a>(reader: &InventoryReader<'a>, cluster: &Fields<'a>) -> Option<StatefulSet> {
@@ -38,17 +38,19 @@ pub(super) fn read_statefulset<'a>(reader: &InventoryReader<'a>, cluster: &Field
         namespace: read_name("namespace").unwrap_or_default(),
         name: read_name("statefulset").unwrap_or_default(),
         container: read_name("container"),
+        uses_auto_tls: false,
     })
 }
 
-/// Reads the path of a local file. In a cluster with the key `kubernetes`, it may refer to a Secret instead.
+/// Reads the path of a local file. In a cluster with the key `kubernetes`, it may refer to a Secret or a
+/// ConfigMap instead.
 pub(super) fn read_file_or_secret<'a>(
     reader: &InventoryReader<'a>,
     cluster: &Fields<'a>,
     node: &Node<'a>,
 ) -> Option<PathBuf> {
     let text = node.value.as_str().filter(|_| cluster.get("kubernetes").is_some());
-    match text.and_then(|text| SecretKey::from_path(Path::new(text))) {
+    match text.and_then(|text| ObjectKey::from_path(Path::new(text))) {
         Some(secret) => secret.map_err(|reason| reader.refuse(node, reason, None)).ok().map(|secret| secret.to_path()),
         None => reader.local_path(node),
     }

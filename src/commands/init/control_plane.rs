@@ -9,6 +9,7 @@ use crate::cluster::member::{Id, Member};
 use crate::cluster::observed::{MemberState, Observed};
 use crate::observe::{Depth, observe};
 use crate::procedures::discovery::Connect;
+use crate::procedures::discovery::defaults::Defaults;
 use crate::procedures::discovery::draft::{ClusterDraft, LocalHost};
 use crate::session::settings::{GlobalOptions, LoadedInventory, control_plane, resolve_with_inventory};
 use crate::session::{Context, Failure};
@@ -20,6 +21,7 @@ const TIMEOUT: Span = Span::seconds(3);
 pub(super) async fn begin(
     context: &Context,
     args: &InitArgs,
+    defaults: &Defaults,
 ) -> Result<Option<(ClusterDraft, Secrets, Observed)>, Failure> {
     let surroundings = context.process_env();
     let Some(entry) = meant(context, args)? else { return Ok(None) };
@@ -27,7 +29,7 @@ pub(super) async fn begin(
     let local = hosts.first().map(|host| LocalHost { name: host.name.clone(), elevate: host.elevate });
     let endpoints = entry.config.endpoints.clone();
     // Flags and variables may still name other credentials.
-    let loaded = LoadedInventory { inventory: Inventory { clusters: vec![entry] }, ..LoadedInventory::default() };
+    let loaded = LoadedInventory { inventory: Inventory::of_cluster(entry), ..LoadedInventory::default() };
     let global = GlobalOptions {
         cluster: Some(control_plane::NAME.to_owned()),
         endpoints: Vec::new(),
@@ -37,7 +39,7 @@ pub(super) async fn begin(
     let secrets = context.secrets(&settings).await?;
     let name = context.global.cluster.clone().unwrap_or_else(|| control_plane::NAME.to_owned());
     let cluster = settings.cluster;
-    let draft = ClusterDraft { name, endpoints, local, ..start::draft_of(cluster.clone(), args) };
+    let draft = ClusterDraft { name, endpoints, local, ..start::draft_of(cluster.clone(), args, defaults) };
     context.ui.status(Some("Listing members"));
     let live = observe(&cluster, &*secrets.connect(&cluster)?, TIMEOUT, Depth::Brief).await;
     let is_current = |host: &&Host| host.client_url.as_ref().is_some_and(|url| draft.endpoints.contains(url));

@@ -8,8 +8,9 @@ use super::{InitArgs, Secrets};
 use crate::base::hint::{Command, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::inventory::address::{Address, parse_url};
-use crate::cluster::statefulset::SecretKey;
+use crate::cluster::statefulset::ObjectKey;
 use crate::cluster::url_policy::UrlPolicy;
+use crate::procedures::discovery::defaults::Defaults;
 use crate::procedures::discovery::draft::ClusterDraft;
 use crate::procedures::discovery::{Seed, hosts};
 use crate::session::settings::{GlobalOptions, LoadedInventory, resolve_with_inventory};
@@ -23,6 +24,7 @@ const VARIABLES: [&str; 4] =
 pub(super) async fn begin(
     context: &Context,
     args: &InitArgs,
+    defaults: &Defaults,
 ) -> Result<(ClusterDraft, Secrets, Option<Seed>), Failure> {
     let global = &context.global;
     let surroundings = context.process_env();
@@ -47,13 +49,13 @@ pub(super) async fn begin(
     let secrets = context.secrets(&settings).await?;
     let mut seed = None;
     if let Some(host) = host {
-        let named = inspect_named_host(context, args, &host, &secrets).await?;
+        let named = inspect_named_host(context, of_args(args, defaults), &host, &secrets).await?;
         let advertised = named.service.setting("advertise-client-urls").unwrap_or_default();
         settings = resolve(endpoints_from_setting(&host, advertised, &settings.cluster)?).await?;
         seed = Some(named);
     }
     context.show_remarks(&settings);
-    Ok((draft_of(settings.cluster, args), secrets, seed))
+    Ok((draft_of(settings.cluster, args, defaults), secrets, seed))
 }
 
 /// The host, unless the argument is a URL or has a port.
@@ -71,6 +73,8 @@ pub(super) fn repeat(context: &Context, args: &InitArgs, target: Option<&str>, w
     let flags = [
         ("--config", path(global.config.as_ref())),
         ("--cluster", global.cluster.clone()),
+        ("--statefulset", args.statefulset.as_ref().map(ToString::to_string)),
+        ("--context", args.context.clone()),
         ("--endpoints", list(&global.endpoints).filter(|_| target.is_none())),
         ("--discovery-srv", global.discovery_srv.clone()),
         ("--discovery-srv-name", global.discovery_srv_name.clone()),
@@ -93,27 +97,37 @@ pub(super) fn repeat(context: &Context, args: &InitArgs, target: Option<&str>, w
 }
 
 /// The draft of a cluster as flags and variables describe it.
-pub(super) fn draft_of(cluster: ClusterConfig, args: &InitArgs) -> ClusterDraft {
+pub(super) fn draft_of(cluster: ClusterConfig, args: &InitArgs, defaults: &Defaults) -> ClusterDraft {
     let absolute = |path: Option<PathBuf>| match path {
-        Some(path) if SecretKey::from_path(&path).is_none() => Some(std::path::absolute(&path).unwrap_or(path)),
+        Some(path) if ObjectKey::from_path(&path).is_none() => Some(std::path::absolute(&path).unwrap_or(path)),
         other => other,
     };
     let mut tls = cluster.tls;
     (tls.ca, tls.cert, tls.key) = (absolute(tls.ca), absolute(tls.cert), absolute(tls.key));
     let mut auth = cluster.auth;
     auth.password_file = absolute(auth.password_file);
-    ClusterDraft {
-        name: cluster.name,
-        endpoints: cluster.endpoints,
-        discovery: cluster.discovery,
-        tls,
-        auth,
-        ..of_args(args)
+
+    let mut base = of_args(args, defaults);
+    // The default password is that of another user.
+    if auth.user.as_ref().is_some_and(|user| defaults.get("auth")["user"] != **user) {
+        base.defaults.remove("auth");
     }
+    ClusterDraft { name: cluster.name, endpoints: cluster.endpoints, discovery: cluster.discovery, tls, auth, ..base }
 }
 
-fn of_args(args: &InitArgs) -> ClusterDraft {
-    ClusterDraft { ssh_user: args.ssh_user.clone(), ssh_config: args.ssh_config.clone(), ..ClusterDraft::default() }
+fn of_args(args: &InitArgs, defaults: &Defaults) -> ClusterDraft {
+    // In the inventory, a relative path would start at the inventory's directory.
+    let absolute = |file: &String| match std::path::absolute(file) {
+        Ok(path) if !file.starts_with('~') => path.display().to_string(),
+        _ => file.clone(),
+    };
+    ClusterDraft {
+        defaults: defaults.clone(),
+        through_ssh: defaults.get("api") == "ssh",
+        ssh_user: args.ssh_user.clone(),
+        ssh_config: args.ssh_config.as_ref().map(absolute),
+        ..ClusterDraft::default()
+    }
 }
 
 async fn ask_for_address(context: &Context, args: &InitArgs) -> Result<String, Failure> {
@@ -131,12 +145,12 @@ fn usual_url(host: &str) -> String {
 /// What runs etcd on this host.
 async fn inspect_named_host(
     context: &Context,
-    args: &InitArgs,
+    base: ClusterDraft,
     host: &str,
     secrets: &Secrets,
 ) -> Result<Seed, Failure> {
     context.ui.status(Some(&format!("Checking {host}")));
-    let draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..of_args(args) };
+    let draft = ClusterDraft { name: "etcd".to_owned(), endpoints: vec![usual_url(host)], ..base };
     let response = hosts::inspect_seed(&draft, secrets, host).await?;
     context.ui.status(None);
     let seed = response?;

@@ -7,6 +7,7 @@ use crate::base::yaml::SourceFile;
 use crate::cluster::host::{ClusterConfig, Route, Shell};
 use crate::cluster::inventory::Inventory;
 use crate::cluster::inventory::address::parse_url;
+use crate::procedures::discovery::defaults::Defaults;
 use crate::procedures::discovery::draft::ClusterDraft;
 use crate::session::settings::load;
 use crate::session::{Context, Exit, Failure, dirs};
@@ -48,6 +49,10 @@ impl InventoryFile {
         let inventory = Inventory::load(&source)
             .map_err(|_| Failure::usage(format!("invalid inventory {name}")).hint("etcdops config show"))?;
         Ok(Self { file, is_named, before: Some((source, inventory)) })
+    }
+
+    pub(super) fn defaults(&self) -> Defaults {
+        self.before.as_ref().map(|(source, _)| Defaults::of(source)).unwrap_or_default()
     }
 
     pub(super) fn has_others(&self) -> bool {

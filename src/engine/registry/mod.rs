@@ -10,6 +10,7 @@ use schemars::Schema;
 use serde_json::{Value, json};
 
 use crate::base::size;
+use crate::cluster::statefulset::{POD_IS_DOWN, RUNNING_POD};
 use crate::findings::Override;
 use crate::findings::login::{HAS_ROOT_ROLE, ROOT_ROLE};
 use crate::host::misplaced::{IDENTITY, SAME_CLUSTER, SAME_SERVICE, SERVICE_MOVED};
@@ -86,8 +87,13 @@ pub fn list_acceptable_checks() -> impl Iterator<Item = (&'static str, String)> 
     let conditions = CONDITIONS.iter().filter(|kind| kind.overridable).map(|kind| (kind.name, kind.doc()));
     let findings = Override::ALL.into_iter().filter(|guard| !is_acceptable(guard.name()));
     let findings = findings.map(|guard| (guard.name(), guard.requirement().to_owned()));
-    let of_planner =
-        [(SERVICE_MOVED, SAME_SERVICE), (ROOT_ROLE, HAS_ROOT_ROLE), (IDENTITY, SAME_CLUSTER), (HOST_TOOLS, HAS_TOOLS)];
+    let of_planner = [
+        (SERVICE_MOVED, SAME_SERVICE),
+        (ROOT_ROLE, HAS_ROOT_ROLE),
+        (IDENTITY, SAME_CLUSTER),
+        (HOST_TOOLS, HAS_TOOLS),
+        (RUNNING_POD, POD_IS_DOWN),
+    ];
     conditions.chain(findings).chain(of_planner.map(|(name, text)| (name, text.to_owned())))
 }
 

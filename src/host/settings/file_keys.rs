@@ -33,7 +33,7 @@ pub fn key_of(flag: &str) -> String {
 }
 
 /// The flag for a key. `None`: etcd reads no flag from this key.
-fn flag_of(key: &str) -> Option<String> {
+pub(super) fn flag_of(key: &str) -> Option<String> {
     let flag = match key.strip_prefix(PEER_SECTION) {
         Some(key) => format!("peer-{key}"),
         None if key == CATCH_UP_KEY => CATCH_UP_FLAG.to_owned(),

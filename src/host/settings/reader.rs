@@ -354,7 +354,7 @@ fn scalar(value: &serde_yaml::Value) -> Option<String> {
 }
 
 /// The scalar top-level values of a config file; sections such as `client-transport-security` are joined with a dot.
-fn config_values(text: &str) -> Option<BTreeMap<String, String>> {
+pub(super) fn config_values(text: &str) -> Option<BTreeMap<String, String>> {
     let value: serde_yaml::Value = serde_yaml::from_str(text).ok()?;
     let mut found = BTreeMap::new();
     for (key, value) in value.as_mapping()? {

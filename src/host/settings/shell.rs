@@ -111,16 +111,26 @@ fn assignment(word: &str) -> Option<(&str, &str)> {
     (!name.is_empty() && name.chars().all(plain)).then_some((name, value))
 }
 
-/// Expands known variables and the host's name in a value.
+/// Expands known variables and the host's name in a value. Inserted text is not expanded again.
 fn expand(value: &str, context: &ShellContext<'_>) -> String {
-    let mut text = value.to_owned();
+    let mut value = value.to_owned();
     for name in ["$(hostname)", "`hostname`", "${HOSTNAME}", "$HOSTNAME", "$(hostname -f)"] {
-        text = text.replace(name, context.machine);
+        value = value.replace(name, context.machine);
     }
-    for (name, value) in context.environment.iter().rev() {
-        text = text.replace(&format!("${{{name}}}"), value).replace(&format!("${name}"), value);
+
+    let mut parts = value.split('$');
+    let mut expanded = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (name, rest) = match part.strip_prefix('{').and_then(|inside| inside.split_once('}')) {
+            Some(braced) => braced,
+            None => part.split_at(part.find(|letter| !variables::is_in_name(letter)).unwrap_or(part.len())),
+        };
+        match context.environment.get(name) {
+            Some(known) => expanded.extend([known, rest]),
+            None => expanded.extend(["$", part]),
+        }
     }
-    text
+    expanded
 }
 
 /// Finds the command that starts etcd in a shell script. `given`: the arguments of the script, which is the file `path`.

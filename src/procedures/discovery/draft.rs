@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::path::Path;
 
 use super::agents::FreezeSuggestion;
+use super::defaults::Defaults;
+use super::hosts::FoundHost;
 use crate::base::printable::escape_line;
 use crate::base::text::wrap_text;
-use crate::base::yaml::SourceFile;
 use crate::base::yaml::line::format_scalar;
 use crate::cluster::host::{AuthUser, Become, ClusterConfig, Discovery, TlsFiles};
 use crate::cluster::inventory::address::parse_url;
@@ -27,6 +27,8 @@ const COMMENT_WIDTH: usize = 74;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClusterDraft {
     pub(crate) name: String,
+    /// Only the values that differ from these are written.
+    pub(crate) defaults: Defaults,
     pub(crate) endpoints: Vec<String>,
     pub(crate) discovery: Option<Discovery>,
     pub(crate) statefulset: Option<StatefulSet>,
@@ -84,19 +86,16 @@ impl ClusterDraft {
             }
             (None, None) => line("endpoints", list(&self.endpoints)),
         }
-        if self.through_ssh {
-            line("api", "ssh".to_owned());
+        if self.through_ssh != (self.defaults.get("api") == "ssh") {
+            line("api", if self.through_ssh { "ssh" } else { "direct" }.to_owned());
         }
-        let path = |path: &Path| path.display().to_string();
-        let TlsFiles { ca, cert, key, server_name, .. } = &self.tls;
-        let files = [("ca", ca), ("cert", cert), ("key", key)];
-        let files = files.map(|(name, file)| Some((name, path(file.as_ref()?))));
-        if self.tls != TlsFiles::default() {
-            line("tls", map(files.into_iter().chain([server_name.clone().map(|name| ("server_name", name))])));
+        for (key, values) in [("tls", self.list_tls_values()), ("auth", self.list_auth_values())] {
+            if let Some(section) = self.format_section(key, &values) {
+                line(key, section);
+            }
         }
-        if let Some(user) = &self.auth.user {
-            let file = self.auth.password_file.as_ref();
-            line("auth", map([Some(("user", user.clone())), file.map(|file| ("password_file", path(file)))]));
+        for key in ["data_dir", "wal_dir"].into_iter().filter(|key| self.defaults.is_removed(key)) {
+            line(key, "null".to_owned());
         }
         let elevate = (self.ssh_user.as_deref() == Some("root")).then(|| ("become", "none".to_owned()));
         let ssh = [
@@ -131,6 +130,53 @@ impl ClusterDraft {
             let _ = writeln!(out, "      {}: {{{}}}{unsure}", format_scalar(&host.name), keys.join(", "));
         }
         out
+    }
+
+    fn list_tls_values(&self) -> Vec<(&'static str, String)> {
+        let TlsFiles { ca, cert, key, server_name, .. } = &self.tls;
+        let files = [("ca", ca), ("cert", cert), ("key", key)].into_iter();
+        let files = files.filter_map(|(name, file)| Some((name, file.as_ref()?.display().to_string())));
+        files.chain(server_name.clone().map(|name| ("server_name", name))).collect()
+    }
+
+    fn list_auth_values(&self) -> Vec<(&'static str, String)> {
+        let Some(user) = &self.auth.user else { return Vec::new() };
+        let file = self.auth.password_file.as_ref().map(|file| ("password_file", file.display().to_string()));
+        std::iter::once(("user", user.clone())).chain(file).collect()
+    }
+
+    /// A section whose keys are inherited one by one. Returns `None` if there is nothing to write.
+    fn format_section(&self, section: &str, values: &[(&'static str, String)]) -> Option<String> {
+        if values.is_empty() {
+            return self.defaults.is_removed(section).then(|| "null".to_owned());
+        }
+
+        let own = values.iter().map(|(key, value)| format!("{key}: {}", format_scalar(value)));
+        let removed = self.defaults.list_removed_keys(section).filter(|key| values.iter().all(|(own, _)| own != key));
+        let entries: Vec<String> = own.chain(removed.map(|key| format!("{key}: null"))).collect();
+        Some(format!("{{{}}}", entries.join(", ")))
+    }
+
+    pub(crate) fn inherits_login(&self) -> bool {
+        self.auth.user.is_none() && !self.defaults.get("auth")["user"].is_null()
+    }
+
+    /// Removes the defaults that the endpoints and the hosts contradict.
+    pub(crate) fn remove_wrong_defaults(&mut self, found: &[FoundHost]) {
+        if self.discovery.is_none() && self.endpoints.iter().all(|url| url.starts_with("http:")) {
+            self.defaults.remove("tls");
+        }
+
+        for service in found.iter().filter_map(|host| host.service.as_deref()) {
+            let data_dir = self.defaults.get("data_dir").as_str().map(|path| path.trim_end_matches('/'));
+            let is_default = |path: &Option<String>| path.as_deref() == data_dir;
+            if service.data_dir.is_some() && !is_default(&service.data_dir) && !is_default(&service.data_dir_link) {
+                self.defaults.remove("data_dir");
+            }
+            if service.exists && self.defaults.get("wal_dir").as_str() != service.setting("wal-dir") {
+                self.defaults.remove("wal_dir");
+            }
+        }
     }
 
     fn comment_lines(&self) -> Vec<String> {
@@ -172,8 +218,7 @@ impl ClusterDraft {
     /// # Errors
     /// What the reader does not accept.
     pub(crate) fn cluster(&self) -> Result<ClusterConfig, String> {
-        let source = SourceFile::new("inventory", format!("clusters:\n{}", self.text()));
-        let inventory = Inventory::load(&source).map_err(|found| {
+        let inventory = Inventory::load(&self.defaults.inventory_with(&self.text())).map_err(|found| {
             let found = found.into_iter().map(|one| one.message);
             found.collect::<Vec<_>>().join("; ")
         })?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::PathBuf;
 
 use futures_util::future::join_all;
 use jiff::Timestamp;
@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::draft::{ClusterDraft, HostLine};
 use super::service::{self, Choice};
 use super::{Connect, DiscoveryError, Seed, routes};
-use crate::cluster::host::{ClusterConfig, Service};
+use crate::cluster::host::{ClusterConfig, Service, Shell};
 use crate::cluster::inventory::address::{host_name, parse_url};
 use crate::cluster::member::Member;
 use crate::cluster::observed::Observed;
@@ -105,7 +105,7 @@ pub(crate) async fn locate(
     if let Some(seed) = seed {
         routes::name_seed(draft, observed, seed);
     }
-    let aliases = SshAliases::read(draft.ssh_config.as_deref().map(Path::new));
+    let aliases = SshAliases::read(find_ssh_config(draft)?.as_deref());
     for member in observed.members.iter().filter_map(|state| state.member.as_ref()) {
         if !draft.other_names.contains_key(&member.id) {
             let alias = aliases.find(&names_of(member, false), seed.map(|seed| seed.host.as_str())).await;
@@ -119,6 +119,15 @@ pub(crate) async fn locate(
         }
         _ => Ok(found),
     }
+}
+
+/// The SSH configuration file from a flag or from the defaults.
+fn find_ssh_config(draft: &ClusterDraft) -> Result<Option<PathBuf>, DiscoveryError> {
+    let hosts = with_hosts(draft, &["any".to_owned()])?.hosts;
+    Ok(hosts.into_iter().find_map(|host| match host.shell {
+        Shell::Ssh { config, .. } => config,
+        Shell::Local | Shell::Pod => None,
+    }))
 }
 
 /// Finds all of them at once. `spares`: hosts for later members.

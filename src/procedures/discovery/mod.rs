@@ -5,6 +5,7 @@
 pub(crate) mod access;
 pub(crate) mod agents;
 pub(crate) mod borrow;
+pub(crate) mod defaults;
 pub(crate) mod draft;
 pub(crate) mod hosts;
 pub(crate) mod problems;

@@ -16,6 +16,7 @@ use crate::observe::streams::{Stream, StreamState};
 use crate::step::peer_links::{
     BrokenLink, LinkTests, diagnose, distinct_values, member_label, peer_urls, responsive_members,
 };
+use crate::transport::kubernetes::NO_SHELL;
 
 /// A member that started less than this many seconds ago may still be connecting.
 const CONNECTING_SECONDS: u64 = 10;
@@ -52,7 +53,7 @@ pub fn add_host_errors(links: &mut Links, gaps: &[(&str, &Gap)]) {
 
 /// The tested links, and one problem for each cause of failures. `hosts` are those that responded.
 pub fn check(
-    _cluster: &ClusterConfig,
+    cluster: &ClusterConfig,
     observed: &Observed,
     hosts: &[(String, ServiceState)],
 ) -> (Links, Vec<CheckResult>) {
@@ -67,6 +68,7 @@ pub fn check(
     for from in &members {
         for to in members.iter().filter(|to| member_label(to) != member_label(from)) {
             let outcome = match tested.check_link(from, to) {
+                _ if cluster.statefulset.is_some() => Outcome::NotChecked(Gap::Unavailable(NO_SHELL.to_owned())),
                 Outcome::Passed => Outcome::Passed,
                 Outcome::Failed(link) => {
                     let cause = link.fault.summary().to_owned();

@@ -17,7 +17,7 @@ mod membership;
 mod moved;
 mod names;
 mod no_quorum;
-mod pods;
+pub(super) mod pods;
 mod proxy;
 mod reach;
 pub(super) mod separate;
@@ -122,7 +122,7 @@ pub(super) fn all(
     // An estimated number of voters is not a reason to change it.
     let is_settled =
         evidence.observed.member_list_known && evidence.state_before_loss.is_none() && !evidence.observed.is_forked();
-    last.extend(even(quorum).filter(|_| has_quorum && is_settled));
+    last.extend(even(quorum).filter(|_| has_quorum && is_settled && !pods::has_pod_without_member(evidence, cluster)));
     last.extend(learners(members).into_iter().filter(|_| has_quorum));
     last.extend(old_data(evidence));
     last.extend(views(evidence));

@@ -312,6 +312,7 @@ fn impaired(evidence: &Evidence, cluster: &ClusterConfig, quorum: Quorum) -> boo
         || behind
         || unhealthy
         || unstarted
+        || problems::pods::has_pod_without_member(evidence, cluster)
         || quorum.healthy < quorum.voters && observed.member_list_known
 }
 

@@ -48,7 +48,7 @@ impl Environment {
     }
 
     /// The first of these variables that is set, with its name.
-    pub(super) fn first(&self, names: &[&str]) -> Option<(String, &str)> {
+    pub(crate) fn first(&self, names: &[&str]) -> Option<(String, &str)> {
         names.iter().find_map(|name| self.get(name).map(|value| ((*name).to_owned(), value)))
     }
 }

@@ -2,14 +2,18 @@
 
 use super::line::{extract_message, is_fatal};
 use super::{Explanation, Reason, SINGLE_HOST, find_known_sign, new_explanation};
-use crate::base::hint::Hint;
-use crate::cluster::statefulset::{StatefulSet, manual_hint};
+use crate::base::hint::{Hint, etcdops};
+use crate::cluster::statefulset::StatefulSet;
 use crate::host::service::ServiceState;
 use crate::host::service::signs::logs;
 use crate::op::host::{PodExit, PodState};
 
 pub fn suggest_describing_pod(set: &StatefulSet) -> Hint {
     Hint::when("Check the pod", set.format_kubectl(&format!("describe pod {SINGLE_HOST}")))
+}
+
+pub fn suggest_replacing_pod() -> Hint {
+    Hint::when("To print the repair", etcdops("replace-member").args([SINGLE_HOST, "--manual"]))
 }
 
 /// Returns `None` if the container is running.
@@ -39,7 +43,7 @@ fn explain_exit(exit: &PodExit, check: Hint) -> Explanation {
     let hint = Hint::when("Read the log", logs()).line(check);
     let stopped = ServiceState { last_log: exit.log.clone(), ..ServiceState::default() };
     if let Some((sign, line)) = find_known_sign(&stopped) {
-        let hint = if sign.reason.is_lost() { manual_hint() } else { hint };
+        let hint = if sign.reason.is_lost() { suggest_replacing_pod() } else { hint };
         let evidence = Some(format!("Log: {}", extract_message(line)));
         return Explanation { evidence, ..new_explanation(sign.reason, sign.text, hint) };
     }

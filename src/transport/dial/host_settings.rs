@@ -35,7 +35,11 @@ impl Dialer {
             let on_loopback = dialer.forwards.is_some()
                 || host.is_some_and(|host| target.is_host_loopback() && cluster.route_to(host) == Route::Ssh);
             let tls = if on_loopback || server_name.is_some() || host.is_some_and(|host| host.tls.is_some()) {
-                let tls = Tls::load(files)?.with_server_name(server_name);
+                let mut tls = Tls::load(files)?.with_server_name(server_name);
+                // A configured CA always applies, so that an edit of the StatefulSet cannot turn verification off.
+                if files.ca.is_none() && cluster.statefulset.as_ref().is_some_and(|set| set.uses_auto_tls) {
+                    tls = tls.accept_any_server();
+                }
                 Some(Arc::new(if on_loopback { tls.on_loopback() } else { tls }))
             } else {
                 None

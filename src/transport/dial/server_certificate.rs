@@ -1,12 +1,10 @@
 //! The certificate that a port sends to a new connection, trusted or not. No data is sent over that connection.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use rustls::ClientConfig;
+use rustls::pki_types::{CertificateDer, ServerName};
 use tokio::net::UnixStream;
 use tokio_rustls::TlsConnector;
 
@@ -14,10 +12,9 @@ use super::{Dialer, SharedNotes};
 use crate::cluster::inventory::address::Address;
 use crate::cluster::observed::Symptom;
 use crate::op::Fault;
-use crate::transport::lock;
 use crate::transport::stream::{Socket, inner_tls};
 use crate::transport::target::{DialError, target_of};
-use crate::transport::tls::explain;
+use crate::transport::tls::{AnyCertificate, explain};
 
 /// The time limit of such a connection.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -66,16 +63,14 @@ impl Dialer {
         let wrong = |error: &dyn std::fmt::Display| DialError::new(Fault::Tls, error.to_string());
         let name = ServerName::try_from(self.tls_for(target).server_name(&target.host).to_owned())
             .map_err(|error| wrong(&error))?;
-        let provider = Arc::new(crate::cluster::certificate::algorithms::provider());
-        let observed = Arc::new(RecordingVerifier { provider, certificate: Mutex::default() });
+        let observed = Arc::new(AnyCertificate::default());
         let config = ClientConfig::builder()
             .dangerous()
             .with_custom_certificate_verifier(observed.clone())
             .with_no_client_auth();
         // A server that requires a client certificate refuses only after it has sent its own.
         let ended = TlsConnector::from(Arc::new(config)).connect(name, socket).await;
-        let certificate = lock(&observed.certificate).take();
-        certificate.ok_or_else(|| match ended {
+        observed.take_certificate().ok_or_else(|| match ended {
             Ok(_) => wrong(&"server sent no certificate"),
             Err(error) => match inner_tls(&error) {
                 Some(tls) => wrong(&tls),
@@ -83,50 +78,5 @@ impl Dialer {
                 None => DialError::new(Fault::Connect, error.to_string()),
             },
         })
-    }
-}
-
-/// Records the certificate, and accepts any whose key the server has.
-#[derive(Debug)]
-struct RecordingVerifier {
-    provider: Arc<CryptoProvider>,
-    certificate: Mutex<Option<CertificateDer<'static>>>,
-}
-
-impl ServerCertVerifier for RecordingVerifier {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        _issuers: &[CertificateDer<'_>],
-        _name: &ServerName<'_>,
-        _ocsp: &[u8],
-        _now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        *lock(&self.certificate) = Some(certificate.clone().into_owned());
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let known = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, certificate, signature, known)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let known = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signature, known)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
     }
 }

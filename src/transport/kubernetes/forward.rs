@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
 use tokio::sync::watch;
 
 use super::Kubectl;
+use super::kubectl::MAX_OUTPUT;
 use crate::cluster::host::{ClusterConfig, Host};
 use crate::cluster::inventory::address::{Address, parse_url};
 use crate::cluster::observed::Symptom;
@@ -142,13 +143,18 @@ async fn run_forward(kubectl: &Kubectl, pod: &Host, state: &watch::Sender<State>
     let (Some(stdout), Some(stderr)) = (process.child.stdout.take(), process.child.stderr.take()) else {
         return Ok(());
     };
-    let (mut stdout, mut stderr) = (BufReader::new(stdout).lines(), BufReader::new(stderr).lines());
+    let mut stdout = BufReader::new(stdout.take(MAX_OUTPUT)).lines();
+    let mut stderr = BufReader::new(stderr.take(MAX_OUTPUT)).lines();
     let client_port = format!(":{}:", port_of(&pod.client_url).unwrap_or_default());
     let refused = |message: &str| kubectl.error(Fault::Connect, message).with_symptom(Symptom::ConnectionRefused);
     let (mut ports, mut messages) = (Vec::new(), String::new());
     let deadline = tokio::time::Instant::now() + OPEN_TIMEOUT;
     loop {
         let is_open = ports.len() == wanted.len();
+        if stdout.get_mut().get_ref().limit() == 0 || stderr.get_mut().get_ref().limit() == 0 {
+            // kubectl prints a line for each connection, so a forward that works is only started again.
+            return if is_open { Ok(()) } else { Err(kubectl.too_large_error(MAX_OUTPUT)) };
+        }
         tokio::select! {
             Ok(Some(line)) = stdout.next_line() => {
                 ports.extend(parse_ports(&line));

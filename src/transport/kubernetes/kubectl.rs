@@ -15,6 +15,11 @@ use crate::transport::process::Tethered;
 /// The exit status of a shell for a command that it does not find.
 const COMMAND_NOT_FOUND: i32 = 127;
 
+/// The limit for each stream of one kubectl process. kubelet rotates a log at 10 MiB by default.
+pub(super) const MAX_OUTPUT: u64 = 64 << 20;
+/// The limit for JSON, which takes many times its size in memory. Kubernetes stores no object above 1.5 MiB by default.
+const MAX_JSON: u64 = 16 << 20;
+
 /// Parts of kubectl's messages in lower case. The first match counts.
 const ERRORS: [(&str, Fault, Option<Symptom>); 9] = [
     ("unauthorized", Fault::Connect, Some(Symptom::KubectlLoginFailed)),
@@ -44,6 +49,13 @@ impl Kubectl {
         (!output.trim().is_empty()).then(|| self.parse_object(&output)).transpose()
     }
 
+    /// The Secrets of the namespace, without Helm's large records of releases.
+    pub async fn list_secrets(&self) -> Result<Vec<Value>, CallError> {
+        let arguments = ["get", "secrets", "--field-selector=type!=helm.sh/release.v1", "--output=json"];
+        let mut list = self.parse_object(&self.run(&arguments, "").await?)?;
+        Ok(list["items"].as_array_mut().map(std::mem::take).unwrap_or_default())
+    }
+
     /// Runs requests with a timeout, after which their processes are killed.
     pub async fn within<T>(
         &self,
@@ -60,14 +72,20 @@ impl Kubectl {
     }
 
     pub(super) fn parse_object(&self, output: &str) -> Result<Value, CallError> {
+        if output.len() as u64 > MAX_JSON {
+            return Err(self.too_large_error(MAX_JSON));
+        }
         let object = serde_json::from_str(output).ok().filter(|object: &Value| object["metadata"].is_object());
         object.ok_or_else(|| self.error(Fault::InvalidResponse, "the output of kubectl is not a Kubernetes object"))
     }
 
     /// Returns the output. `input` must be a single line.
     pub(super) async fn run(&self, arguments: &[&str], input: &str) -> Result<String, CallError> {
-        let output = self.spawn(arguments, input).await?.finish().await;
-        let output = output.map_err(|error| self.error(Fault::ConnectionLost, error.to_string()))?;
+        let output = self.spawn(arguments, input).await?.finish(MAX_OUTPUT).await;
+        let output = output.map_err(|error| match error.kind() {
+            std::io::ErrorKind::FileTooLarge => self.too_large_error(MAX_OUTPUT),
+            _ => self.error(Fault::ConnectionLost, error.to_string()),
+        })?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
@@ -98,6 +116,10 @@ impl Kubectl {
         let last = lines().next().unwrap_or("exited without a message");
         let (line, fault, symptom) = known.unwrap_or((last, Fault::ConnectionLost, None));
         self.error(fault, format!("kubectl: {}", escape_line(line.trim_start_matches("error: ")))).with_symptom(symptom)
+    }
+
+    pub(super) fn too_large_error(&self, limit: u64) -> CallError {
+        self.error(Fault::InvalidResponse, format!("kubectl printed more than {} MiB", limit >> 20))
     }
 
     pub(super) fn error(&self, fault: Fault, message: impl Into<String>) -> CallError {

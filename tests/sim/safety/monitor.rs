@@ -48,6 +48,8 @@ fn is_requested(scenario: &Scenario, after: &World, code: Code) -> bool {
         Code::MemberStopped | Code::MemberFenced | Code::QuorumLost | Code::HostFenced | Code::HostFrozen => {
             matches!(scenario.name.as_str(), "stop" | "fence-members")
         }
+        // With `wait: false`, the run ends before Kubernetes has started the member.
+        Code::MemberUnstarted => scenario.name == "join-pod",
         // The command updates the inventory after the run.
         Code::StrayEndpoint => members(&scenario.world) != members(after),
         Code::EvenVoterCount => members(after).iter().filter(|(_, is_learner)| !is_learner).count() % 2 == 0,

@@ -23,6 +23,15 @@ impl StatefulSet {
 
     /// Returns once all members serve. `scheme` is `http` or `https`.
     pub fn up(scheme: &'static str) -> Self {
+        Self::start(scheme, "host-path")
+    }
+
+    /// Like `up`, with rolling updates and a claim for each pod. The volume NAME is /srv/NAME on the node.
+    pub fn up_with_claims(scheme: &'static str) -> Self {
+        Self::start(scheme, "claims")
+    }
+
+    fn start(scheme: &'static str, storage: &str) -> Self {
         let lab = Lab::up(&["--kubeadm", "--members", "1"]);
         let (home, pki) = (lab.bastion().home(), lab.dir().join("pki").display().to_string());
         let issue = format!(
@@ -39,7 +48,7 @@ impl StatefulSet {
         }
         let script = Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/support/lab/statefulset.sh"));
         lab.put(script, NODE, "/root/statefulset.sh", "755");
-        lab.exec(NODE, &format!("/root/statefulset.sh {scheme}"));
+        lab.exec(NODE, &format!("/root/statefulset.sh {scheme} {storage}"));
         let set = Self { lab, scheme };
         set.log_in(set.lab.bastion());
         set.wait_for_members();
@@ -53,6 +62,7 @@ impl StatefulSet {
             fs::create_dir_all(home.join(directory)).unwrap();
         }
         let _exists = std::os::unix::fs::symlink(cache().join("kubernetes/bin/kubectl"), home.join("bin/kubectl"));
+        let _exists = std::os::unix::fs::symlink(super::ETCDOPS, home.join("bin/etcdops"));
         fs::write(home.join(".kube/ca.crt"), self.lab.exec(NODE, "cat /etc/kubernetes/pki/ca.crt")).unwrap();
         let cluster =
             |name, server| json!({"name": name, "cluster": {"server": server, "certificate-authority": "ca.crt"}});

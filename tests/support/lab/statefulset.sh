@@ -1,12 +1,13 @@
 #!/bin/sh
 # Runs on a kubeadm node, and creates the StatefulSet store/db with three etcd members.
 #
-# Usage: statefulset.sh http|https
+# Usage: statefulset.sh http|https host-path|claims
 #
 # The lab has no pod network or cluster DNS. The pods use the node's network, and db-N listens on 2479N and 2480N.
 set -eu
 
 scheme=$1
+storage=$2
 pki=/etc/kubernetes/pki/etcd
 image=$(sed -n 's/^ *image: //p' /etc/kubernetes/manifests/etcd.yaml)
 
@@ -24,6 +25,44 @@ if [ "$scheme" = https ]; then
     tls=', --cert-file=/tls/tls.crt, --key-file=/tls/tls.key, --trusted-ca-file=/tls/ca.crt'
 fi
 
+# Nothing provisions volumes here. Their policy is that of a cloud's default storage class.
+create_volumes() {
+    for number in 1 2 3 4 5 6; do
+        cat <<END
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: volume-$number}
+spec:
+  capacity: {storage: 1Gi}
+  accessModes: [ReadWriteOnce]
+  persistentVolumeReclaimPolicy: Delete
+  hostPath: {path: /srv/volume-$number, type: DirectoryOrCreate}
+END
+    done | kubectl apply --filename -
+}
+
+# The node has no registry, so its own `cat` and `sleep` stand in for the image that copies a database.
+import_busybox() {
+    cd "$(mktemp -d)"
+    { echo /usr/bin/cat /usr/bin/sleep && ldd /usr/bin/cat | grep -o '/[^ ]*'; } | xargs tar -chf layer.tar
+    layers='{"type": "layers", "diff_ids": ["sha256:'$(sha256sum layer.tar | cut -d ' ' -f 1)'"]}'
+    echo '{"architecture": "amd64", "os": "linux", "config": {"Env": ["PATH=/usr/bin"]}, "rootfs": '"$layers}" >config.json
+    echo '[{"Config": "config.json", "RepoTags": ["busybox:1.37"], "Layers": ["layer.tar"]}]' >manifest.json
+    tar -c config.json manifest.json layer.tar | ctr --namespace k8s.io images import -
+}
+
+strategy=OnDelete
+volume='{name: data, hostPath: {path: /srv/db, type: DirectoryOrCreate}}, '
+claims=
+if [ "$storage" = claims ]; then
+    create_volumes
+    import_busybox
+    strategy=RollingUpdate
+    volume=
+    claims='{metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}'
+fi
+
 kubectl -n store apply --filename - <<END
 apiVersion: apps/v1
 kind: StatefulSet
@@ -32,7 +71,8 @@ spec:
   serviceName: db
   replicas: 3
   podManagementPolicy: Parallel
-  updateStrategy: {type: OnDelete}
+  updateStrategy: {type: $strategy}
+  volumeClaimTemplates: [$claims]
   selector: {matchLabels: {app: db}}
   template:
     metadata: {labels: {app: db}}
@@ -40,9 +80,7 @@ spec:
       hostNetwork: true
       automountServiceAccountToken: false
       hostAliases: [{ip: 10.77.0.11, hostnames: [db-0.db, db-1.db, db-2.db]}]
-      volumes:
-        - {name: data, hostPath: {path: /srv/db, type: DirectoryOrCreate}}
-        - {name: tls, secret: {secretName: db-tls}}
+      volumes: [${volume}{name: tls, secret: {secretName: db-tls}}]
       containers:
         - name: etcd
           image: $image

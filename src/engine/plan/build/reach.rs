@@ -1,8 +1,10 @@
 //! Refuses a plan with a step that this machine cannot carry out, because it cannot reach what the step needs.
 
 use super::Builder;
+use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::observed::{MemberHealth, MemberState};
+use crate::cluster::statefulset::{MANUAL, POD_IS_DOWN, RUNNING_POD};
 use crate::engine::plan::request::Refusal;
 use crate::step::Action;
 
@@ -21,7 +23,7 @@ impl Builder<'_> {
     }
 
     /// The other refusals of a plan follow from these.
-    pub(super) fn check_reach(&self) -> Vec<Refusal> {
+    pub(super) fn check_reach(&mut self) -> Vec<Refusal> {
         if let Some(refusal) = self.check_pods() {
             return vec![refusal];
         }
@@ -41,19 +43,25 @@ impl Builder<'_> {
     }
 
     /// Refuses what a StatefulSet cannot do: any step or fact on a host, and the fence after a running member's removal.
-    fn check_pods(&self) -> Option<Refusal> {
+    fn check_pods(&mut self) -> Option<Refusal> {
         let set = self.request.cluster.statefulset.as_ref()?;
-        let (mut reason, hint) = set.explain_refusal();
         let needs_host = |refusal: &Refusal| refusal.detail.is_on_host || !refusal.detail.unresponsive_hosts.is_empty();
-        if self.hosts().is_empty() && !self.refusals.iter().any(needs_host) {
-            let model = self.observed.model();
-            let calls = self.steps.iter().flat_map(|step| &step.calls);
-            let mut removed = calls.filter_map(|call| model.find(call.effects().removed_member()?).ok()?);
-            reason = format!(
-                "{} is running, and a pod cannot be fenced",
-                removed.find(|member| !model.is_down(member))?.name
-            );
+        if !self.hosts().is_empty() || self.refusals.iter().any(needs_host) {
+            let (reason, hint) = set.explain_refusal();
+            return Some(Refusal { hint: Some(hint), ..Refusal::at("", reason) });
         }
-        Some(Refusal { hint: Some(hint), ..Refusal::at("", reason) })
+
+        let model = self.observed.model();
+        let calls = self.steps.iter().flat_map(|step| &step.calls);
+        let mut removed = calls.filter_map(|call| model.find(call.effects().removed_member()?).ok()?);
+        let running = removed.find(|member| !model.is_down(member))?;
+
+        let reason = format!("{} is running, and a pod cannot be fenced", running.name);
+        if self.accept_guard((RUNNING_POD, POD_IS_DOWN), &reason) {
+            return None;
+        }
+        let replace = etcdops("replace-member").args([&running.name, "--manual"]);
+        let hint = Hint::when("to replace it", replace).line(format!("to scale down, see {MANUAL}"));
+        Some(Refusal { hint: Some(hint.to_string()), accept: Some(RUNNING_POD.to_owned()), ..Refusal::at("", reason) })
     }
 }

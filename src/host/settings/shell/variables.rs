@@ -179,7 +179,7 @@ impl Scope<'_> {
     }
 }
 
-fn is_in_name(letter: char) -> bool {
+pub(super) fn is_in_name(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || letter == '_'
 }
 

@@ -43,7 +43,11 @@ struct NamesOfMember {
 impl NamesOfMember {
     fn of(evidence: &Evidence, state: &MemberState) -> Self {
         Self {
-            shown: if is_stray(evidence, state) { format!("Endpoint {}", state.endpoint) } else { name(state) },
+            shown: match evidence.pod_of(state) {
+                _ if !is_stray(evidence, state) => name(state),
+                Some(_) => host_or_endpoint(state),
+                None => format!("Endpoint {}", state.endpoint),
+            },
             place: host_or_endpoint(state),
             host: host_or_name(state),
             member: unique_name(evidence, state),

@@ -5,12 +5,11 @@ use super::cluster_wide::has_no_names;
 use super::groups::{Fault, is_stray};
 use super::limits::refused_certificate;
 use super::names::{host_or_name, name};
-use super::pods::{explain_pod_of, suggest_for_pod};
+use super::pods::{explain_pod_of, stray_pod, suggest_for_pod};
 use super::{is_ssh_down, lag, losses, lost_host, moved, no_quorum, reach, separate};
 use crate::base::hint::{Hint, etcdops};
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Role, Symptom};
-use crate::cluster::statefulset::manual_hint;
 use crate::findings::Check;
 use crate::findings::login::login_hint;
 use crate::findings::problem::{Code, Problem, Severity, warning};
@@ -30,6 +29,10 @@ pub(super) fn behind(evidence: &Evidence, state: &MemberState) -> Option<Problem
 }
 
 pub(super) fn stray(evidence: &Evidence, cluster: &ClusterConfig, state: &MemberState) -> Option<Fault> {
+    if cluster.statefulset.is_some() {
+        return stray_pod(evidence, cluster, state).filter(|_| !separate::is_reported(evidence, state));
+    }
+
     let is_reported = separate::is_reported(evidence, state) || losses::is_reported(evidence, state);
     let cause = state.cause.as_ref().filter(|_| is_stray(evidence, state) && !is_reported)?;
     Some(Fault {
@@ -39,11 +42,7 @@ pub(super) fn stray(evidence: &Evidence, cluster: &ClusterConfig, state: &Member
         state: "not the client URL of a member",
         text: cause.message.clone(),
         detail: None,
-        hint: if cluster.statefulset.is_some() {
-            Hint::text("Add the pod as a member, or scale the StatefulSet down.").line(manual_hint())
-        } else {
-            Hint::when("Remove it from `endpoints:` or --endpoints. To list the client URLs", etcdops("members"))
-        },
+        hint: Hint::when("Remove it from `endpoints:` or --endpoints. To list the client URLs", etcdops("members")),
     })
 }
 

@@ -1,12 +1,52 @@
 //! The cause and the remedy for an unhealthy member of a StatefulSet.
 
+use super::groups::{Fault, is_stray};
 use crate::base::hint::{Hint, etcdops};
+use crate::base::humanize::format_count;
 use crate::cluster::host::ClusterConfig;
 use crate::cluster::observed::{CauseKind, MemberHealth, MemberState, Symptom};
+use crate::findings::problem::{Code, Severity};
 use crate::observe::Evidence;
 use crate::op::host::PodState;
-use crate::step::explain::pod::{explain_pod, suggest_describing_pod};
-use crate::step::explain::{Explanation, HOST, MEMBER};
+use crate::step::explain::pod::{explain_pod, suggest_describing_pod, suggest_replacing_pod};
+use crate::step::explain::{Explanation, HOST, MEMBER, Reason};
+
+/// Whether a pod has no member. The number of replicas is the expected size of the cluster.
+pub(in crate::procedures::health) fn has_pod_without_member(evidence: &Evidence, cluster: &ClusterConfig) -> bool {
+    let members = &evidence.observed.members;
+    let has_member =
+        |pod: &str| members.iter().any(|state| state.member.is_some() && state.host.as_deref() == Some(pod));
+    cluster.statefulset.is_some()
+        && evidence.observed.member_list_known
+        && !cluster.hosts.iter().all(|pod| has_member(&pod.name))
+}
+
+/// The fault of a pod that has no member.
+pub(super) fn stray_pod(evidence: &Evidence, cluster: &ClusterConfig, state: &MemberState) -> Option<Fault> {
+    if !is_stray(evidence, state) {
+        return None;
+    }
+    let explanation = explain_pod_of(evidence, cluster, state);
+    let reason = explanation.as_ref().map(|found| found.reason);
+    let replicas = format_count(cluster.hosts.len() as u64, "replica", "replicas");
+
+    let (cause, detail) = match explanation {
+        Some(found) => (found.text, found.evidence),
+        None => ("it was removed, or never added".to_owned(), state.cause.as_ref().map(|cause| cause.message.clone())),
+    };
+    Some(Fault {
+        severity: Severity::Warning,
+        code: if reason == Some(Reason::Removed) { Code::MemberRemoved } else { Code::StrayEndpoint },
+        reason,
+        state: match evidence.pod_of(state) {
+            Some(PodState::Exited(_)) => "crashing and not in the cluster",
+            _ => "not in the cluster",
+        },
+        text: format!("{}. The StatefulSet has {replicas}", cause.trim_end_matches('.')),
+        detail,
+        hint: suggest_replacing_pod().line("If the cluster should be smaller, scale the StatefulSet down."),
+    })
+}
 
 pub(super) fn explain_pod_of(evidence: &Evidence, cluster: &ClusterConfig, state: &MemberState) -> Option<Explanation> {
     let pod = evidence.pod_of(state)?;

@@ -23,6 +23,15 @@ fn diverged_leader(world: &World) {
 #[expect(clippy::too_many_lines, reason = "a table: one arm for each runbook")]
 pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
     Some(match name {
+        // Nothing starts etcd in the simulation, so the run does not wait for it.
+        "join-pod" => vec![Way {
+            sizes: &[2, 3, 4],
+            spares: 1,
+            agent: false,
+            on: |_, version| version.has_learners(),
+            parameters: |size| json!({ "host": host(size + 1), "peer_url": format!("http://{}:2380", host(size + 1)), "wait": false }),
+            ..PLAIN
+        }],
         "promote-member" => vec![
             Way {
                 sizes: &[1, 2, 3, 4, 5, 6],

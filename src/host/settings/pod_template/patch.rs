@@ -1,0 +1,124 @@
+//! Builds the JSON patch that changes etcd's settings in a pod template, and the patch that reverts it.
+
+use std::ops::Range;
+
+use serde_json::{Value, json};
+
+use super::{PodTemplate, items, text};
+use crate::host::settings::env_var_name;
+
+const UPDATE_STRATEGY: &str = "/spec/updateStrategy";
+
+/// Each operation first tests the value that it replaces, so a patch fails as a whole if the StatefulSet has changed.
+pub struct TemplatePatch {
+    /// The StatefulSet after the operations so far.
+    object: Value,
+    container: String,
+    apply: Vec<Value>,
+    revert: Vec<Value>,
+}
+
+impl PodTemplate {
+    /// Starts an empty patch. Returns `None` if etcd reads a configuration file, and so ignores flags and variables.
+    pub fn start_patch(&self) -> Option<TemplatePatch> {
+        if self.setting("config-file").is_some() {
+            return None;
+        }
+        let container = format!("/spec/template/spec/containers/{}", self.container_index);
+        Some(TemplatePatch { object: self.object.clone(), container, apply: Vec::new(), revert: Vec::new() })
+    }
+}
+
+impl TemplatePatch {
+    pub fn to_apply(&self) -> String {
+        json!(self.apply).to_string()
+    }
+
+    pub fn to_revert(&self) -> String {
+        json!(self.revert).to_string()
+    }
+
+    /// Keeps Kubernetes from restarting the pods for this patch.
+    pub fn suspend_updates(&mut self) {
+        if self.get(UPDATE_STRATEGY)["type"] != "OnDelete" {
+            self.replace(UPDATE_STRATEGY, &json!({"type": "OnDelete"}));
+        }
+    }
+
+    /// Changes the flag if there is one, because etcd does not start with both a flag and its variable.
+    pub fn set(&mut self, flag: &str, value: &str) {
+        if !self.set_flag(flag, value) {
+            self.set_variable(&env_var_name(flag), value);
+        }
+    }
+
+    /// Returns whether the command line has the flag.
+    fn set_flag(&mut self, flag: &str, value: &str) -> bool {
+        let name = format!("--{flag}");
+        for list in ["command", "args"] {
+            let pointer = format!("{}/{list}", self.container);
+            let words: Vec<String> = items(self.get(&pointer)).map(|word| text(word).to_owned()).collect();
+
+            for (index, word) in words.iter().enumerate() {
+                if *word == name {
+                    self.replace(&format!("{pointer}/{}", index + 1), &json!(value));
+                    return true;
+                }
+                if let Some(range) = find_flag_value(word, &name) {
+                    let mut changed = word.clone();
+                    changed.replace_range(range, value);
+                    self.replace(&format!("{pointer}/{index}"), &json!(changed));
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    fn set_variable(&mut self, name: &str, value: &str) {
+        let pointer = format!("{}/env", self.container);
+        let variable = json!({"name": name, "value": value});
+        let Some(variables) = self.get(&pointer).as_array() else {
+            return self.add(&pointer, &json!([variable]));
+        };
+
+        match variables.iter().rposition(|known| known["name"] == name) {
+            Some(index) => self.replace(&format!("{pointer}/{index}"), &variable),
+            None => self.add(&format!("{pointer}/{}", variables.len()), &variable),
+        }
+    }
+
+    fn get(&self, pointer: &str) -> &Value {
+        self.object.pointer(pointer).unwrap_or(&Value::Null)
+    }
+
+    fn replace(&mut self, path: &str, value: &Value) {
+        let Some(place) = self.object.pointer_mut(path) else { return };
+        let old = std::mem::replace(place, value.clone());
+        self.apply.extend([operation("test", path, &old), operation("replace", path, value)]);
+        self.revert.splice(..0, [operation("test", path, value), operation("replace", path, &old)]);
+    }
+
+    fn add(&mut self, path: &str, value: &Value) {
+        let (parent, key) = path.rsplit_once('/').unwrap_or_default();
+        match self.object.pointer_mut(parent) {
+            Some(Value::Array(list)) => list.push(value.clone()),
+            Some(Value::Object(map)) => drop(map.insert(key.to_owned(), value.clone())),
+            _ => return,
+        }
+        self.apply.push(operation("add", path, value));
+        self.revert.splice(..0, [operation("test", path, value), json!({"op": "remove", "path": path})]);
+    }
+}
+
+fn operation(name: &str, path: &str, value: &Value) -> Value {
+    json!({"op": name, "path": path, "value": value})
+}
+
+/// The position of the value in `--flag=VALUE` or `--flag VALUE`. The word may be a whole script.
+fn find_flag_value(word: &str, name: &str) -> Option<Range<usize>> {
+    let ends = word.rmatch_indices(name).map(|(start, _)| start + name.len());
+    let start = ends.into_iter().find(|end| word[*end..].starts_with(['=', ' ']))? + 1;
+    let length = word[start..].find(char::is_whitespace).unwrap_or(word.len() - start);
+    Some(start..start + length)
+}

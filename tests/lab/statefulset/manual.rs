@@ -1,0 +1,239 @@
+//! The procedures that `--manual` prints for a StatefulSet, run as they are printed.
+
+use std::fs;
+
+use serde_json::Value;
+
+use super::{INIT, run_shell, wait_for_problem};
+use crate::support::lab::StatefulSet;
+use crate::support::wait_until;
+
+const ROOT: &str = "--user root:pod-root-password";
+
+/// Answers the prompts of etcdops with `--yes`.
+fn confirm(step: &str) -> String {
+    let commands = ["remove-member", "run join-pod", "promote-member", "restore-keys"];
+    let with_yes = |step: String, command| step.replace(&format!("yaml {command} "), &format!("yaml {command} --yes "));
+    commands.iter().fold(step.to_owned(), with_yes)
+}
+
+/// Runs each step as an administrator, and requires that it succeeds.
+fn follow(set: &StatefulSet, procedure: &str) {
+    let steps = procedure.split("\n\n").skip(1);
+    let script: String = steps.map(|step| format!("{}\n[ $? -eq 0 ] || exit 1\n", confirm(step))).collect();
+
+    set.kubectl("create clusterrolebinding admin --clusterrole=cluster-admin --serviceaccount=store:operator");
+    let ended = run_shell(set, &script);
+    println!("{}{}", ended.stdout, ended.stderr);
+    set.kubectl("delete clusterrolebinding admin");
+    ended.good();
+}
+
+fn read_volume(set: &StatefulSet, pod: &str) -> String {
+    set.kubectl(&format!("get pvc data-{pod} -o jsonpath={{.spec.volumeName}}"))
+}
+
+fn assert_volume_is_kept(set: &StatefulSet, volume: &str) {
+    let state = set
+        .kubectl(&format!("get pv {volume} -o 'jsonpath={{.spec.persistentVolumeReclaimPolicy}} {{.status.phase}}'"));
+    assert_eq!(state, "Retain Released", "{volume}");
+    set.lab.exec("etcd-1", &format!("test -d /srv/{volume}"));
+}
+
+fn empty_pods(set: &StatefulSet, pods: &[&str]) {
+    for pod in pods {
+        set.lab.exec("etcd-1", &format!("mv /srv/{0}/{pod} /srv/{0}/lost", read_volume(set, pod)));
+    }
+    set.kubectl(&format!("delete pod {}", pods.join(" ")));
+}
+
+/// Returns the procedure, once the states of the pods allow one.
+fn wait_for_procedure(set: &StatefulSet, command: &str) -> String {
+    let mut procedure = String::new();
+    wait_until("the procedure is printed", || {
+        procedure = set.etcdops(command).stdout;
+        !procedure.is_empty()
+    });
+    procedure
+}
+
+fn wait_until_healthy(set: &StatefulSet) {
+    wait_until("all members are healthy", || {
+        let health = set.json("health");
+        health["verdict"] == "healthy" && health["quorum"]["healthy"] == 3
+    });
+}
+
+fn member_id(set: &StatefulSet, pod: &str) -> String {
+    let members = set.json("members");
+    let member = members["members"].as_array().unwrap().iter().find(|member| member["name"] == pod).unwrap();
+    member["id"].as_str().unwrap().to_owned()
+}
+
+#[test]
+fn a_pod_that_lost_its_data_is_replaced() {
+    let set = StatefulSet::up_with_claims("https");
+    for command in ["put kept yes", "user add root:pod-root-password", "user grant-role root root", "auth enable"] {
+        set.etcdctl(command).good();
+    }
+    set.etcdops(&format!("{INIT} --user root --password-file secret:db-root/password")).good();
+    let (old_id, old_volume) = (member_id(&set, "db-2"), read_volume(&set, "db-2"));
+    let read_spec = || set.kubectl("get statefulset db -o jsonpath={.spec}");
+    let read_others = || set.kubectl("get pods db-0 db-1 -o 'jsonpath={..containerID}'");
+    let (spec, others) = (read_spec(), read_others());
+
+    empty_pods(&set, &["db-2"]);
+    let problem = wait_for_problem(&set, "member-data-lost", "has already been bootstrapped").to_string();
+    assert!(problem.contains("replace-member db-2 --manual"), "{problem}");
+    set.etcdops("replace-member db-2 --yes").shows(3, &["replace-member db-2 --manual"]);
+    set.etcdops("replace-member db-1 --manual").shows(3, &["quorum"]);
+    set.etcdops("recover --manual").shows(3, &["it has quorum"]);
+
+    let procedure = wait_for_procedure(&set, "replace-member db-2 --manual");
+    for part in ["--context lab -n store", &format!("remove-member {old_id}"), "delete pvc data-db-2"] {
+        assert!(procedure.contains(part), "{part}");
+    }
+    assert_eq!((read_spec(), read_volume(&set, "db-2")), (spec.clone(), old_volume.clone()));
+
+    // In a shell with another kubeconfig, the commands name the pinned one.
+    let elsewhere = run_shell(&set, "KUBECONFIG=other etcdops --config db.yaml replace-member db-2 --manual").good();
+    assert!(elsewhere.contains("/.kube/config kubectl --context lab") && !procedure.contains("KUBECONFIG"));
+
+    // The printed commands must not depend on the current context.
+    run_shell(&set, "kubectl config use-context elsewhere").good();
+    follow(&set, &procedure);
+    wait_until("the pod has the original template again", || {
+        let pods: Value = serde_json::from_str(&set.kubectl("get statefulset db -o jsonpath={.status}")).unwrap();
+        pods["updatedReplicas"] == 3 && pods["readyReplicas"] == 3
+    });
+    wait_until_healthy(&set);
+
+    // A repeated step must not delete the claim of the new member.
+    set.kubectl("create clusterrolebinding admin --clusterrole=cluster-admin --serviceaccount=store:operator");
+    assert_ne!(run_shell(&set, &confirm(procedure.split("\n\n").nth(2).unwrap())).code, Some(0));
+    assert_eq!(set.kubectl("get pvc -o 'jsonpath={..deletionTimestamp}'"), "");
+
+    assert_ne!(member_id(&set, "db-2"), old_id);
+    assert_eq!((read_spec(), read_others()), (spec, others));
+    assert_volume_is_kept(&set, &old_volume);
+    assert_eq!(set.etcdctl(&format!("{ROOT} get kept --print-value-only")).good(), "yes\n");
+}
+
+#[test]
+fn removed_and_running_members_are_replaced() {
+    let set = StatefulSet::up_with_claims("http");
+    set.etcdctl("put kept yes").good();
+    set.etcdops(INIT).good();
+    for id in ["db-2", "db-1"].map(|pod| member_id(&set, pod)) {
+        wait_until("the member is removed", || set.etcdctl(&format!("member remove {id}")).code == Some(0));
+    }
+
+    // A first check has no record of the earlier size.
+    fs::remove_dir_all(set.lab.bastion().home().join(".local/state/etcdops/clusters")).unwrap();
+    let health = set.etcdops("health").shows(10, &["degraded", "3 replicas", "replace-member db-2 --manual"]);
+    assert!(!health.contains("remove-member"), "{health}");
+    set.etcdops("health --all").shows(10, &["degraded"]);
+    wait_for_problem(&set, "member-removed", "db-2");
+
+    for pod in ["db-1", "db-2"] {
+        let old_volume = read_volume(&set, pod);
+        follow(&set, &wait_for_procedure(&set, &format!("replace-member {pod} --manual")));
+        assert_volume_is_kept(&set, &old_volume);
+    }
+    wait_until_healthy(&set);
+
+    let old_id = member_id(&set, "db-0");
+    set.etcdops("remove-member db-0 --yes").shows(3, &["db-0 is running", "replace-member db-0 --manual"]);
+    follow(&set, &wait_for_procedure(&set, "replace-member db-0 --manual"));
+    wait_until_healthy(&set);
+    assert_ne!(member_id(&set, "db-0"), old_id);
+    assert_eq!(set.etcdctl("get kept --print-value-only").good(), "yes\n");
+}
+
+#[test]
+fn a_lost_quorum_is_recovered_from_the_survivor() {
+    let set = StatefulSet::up_with_claims("http");
+    set.etcdctl("put early yes").good();
+    set.etcdops(INIT).good();
+    let good = set.etcdops("backup --yes --quiet").good();
+    set.etcdctl("put late yes").good();
+    let volumes = ["db-0", "db-1", "db-2"].map(|pod| read_volume(&set, pod));
+
+    empty_pods(&set, &["db-1", "db-2"]);
+    let problem = wait_for_problem(&set, "quorum-lost", "recover").to_string();
+    assert!(problem.contains("recover --manual") && !problem.contains("--full"), "{problem}");
+    set.etcdops("recover --yes").shows(3, &["recover --manual"]);
+    set.etcdops("recover --full --manual").shows(3, &["with these flags"]);
+    let from_backup = wait_for_procedure(&set, "recover --from-backup --manual");
+    assert!(from_backup.contains(&format!("restore-keys --from {}", good.trim())), "{from_backup}");
+
+    let procedure = wait_for_procedure(&set, "recover --manual");
+    assert!(procedure.contains("# 1. Save the data of db-0") && procedure.contains("Not restored: users"));
+    follow(&set, &procedure);
+
+    wait_until_healthy(&set);
+    assert_eq!(set.etcdctl("get '' --prefix").good(), "early\nyes\nlate\nyes\n");
+    for volume in &volumes {
+        assert_volume_is_kept(&set, volume);
+    }
+
+    // Once quorum is back, the same commands must change nothing.
+    let volume = read_volume(&set, "db-0");
+    let emptying = procedure.split("\n\n").take(3).collect::<Vec<_>>().join("\n\n");
+    set.kubectl("create clusterrolebinding admin --clusterrole=cluster-admin --serviceaccount=store:operator");
+    assert_ne!(run_shell(&set, &emptying).code, Some(0));
+    assert_eq!(set.kubectl("get pvc -o 'jsonpath={..deletionTimestamp}'"), "");
+    assert_eq!(read_volume(&set, "db-0"), volume);
+}
+
+#[test]
+fn behind_a_password_the_database_is_copied_from_the_claim() {
+    let set = StatefulSet::up_with_claims("http");
+    for command in ["put late yes", "user add root:pod-root-password", "user grant-role root root", "auth enable"] {
+        set.etcdctl(command).good();
+    }
+    set.etcdops(&format!("{INIT} --user root --password-file secret:db-root/password")).good();
+    let volume = read_volume(&set, "db-0");
+    set.kubectl(
+        r#"patch statefulset db -p '{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Delete"}}}'"#,
+    );
+
+    empty_pods(&set, &["db-1", "db-2"]);
+    wait_for_problem(&set, "quorum-lost", "recover");
+    set.etcdops("backup --yes").shows(3, &["nothing was changed"]);
+    let procedure = wait_for_procedure(&set, "recover --manual");
+    assert!(procedure.contains("Save the database of db-0"));
+    follow(&set, &procedure);
+
+    wait_until_healthy(&set);
+    assert_eq!(set.etcdctl("get late --print-value-only").good(), "yes\n");
+    assert_volume_is_kept(&set, &volume);
+    run_shell(&set, "ls ./*.db").shows(2, &[]);
+}
+
+#[test]
+fn owners_and_scripts_are_named() {
+    let set = StatefulSet::up_with_claims("http");
+    set.etcdops(INIT).good();
+    set.kubectl(r#"patch statefulset db -p '{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}'"#);
+    let print = || wait_for_procedure(&set, "replace-member db-2 --manual").replace("\n#  ", "");
+
+    set.kubectl("create configmap owner");
+    let uid = set.kubectl("get configmap owner -o jsonpath={.metadata.uid}");
+    let owner = format!(r#"[{{"apiVersion":"v1","kind":"ConfigMap","name":"owner","uid":"{uid}"}}]"#);
+    set.kubectl(&format!(r#"patch statefulset db -p '{{"metadata":{{"ownerReferences":{owner}}}}}'"#));
+    set.kubectl("set env statefulset/db ETCD_ON_K8S=yes ETCD_DISASTER_RECOVERY=yes");
+    let procedure = print();
+    for part in ["owned by ConfigMap owner", "Bitnami's start script", "ETCD_DISASTER_RECOVERY", "remove-member"] {
+        assert!(procedure.contains(part), "{part}");
+    }
+    let adds_member = |line: &str| line.contains("peer_url=") && !line.contains("--plan");
+    assert!(!procedure.lines().any(adds_member));
+
+    let script = r#"[{"name":"rejoin","image":"any","args":["etcdctl member remove a; etcdctl member add a"]}]"#;
+    set.kubectl(&format!(
+        r#"patch statefulset db -p '{{"spec":{{"template":{{"spec":{{"initContainers":{script}}}}}}}}}'"#
+    ));
+    let procedure = print();
+    assert!(procedure.contains("script of container rejoin") && !procedure.contains("remove-member"));
+}
