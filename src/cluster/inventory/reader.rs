@@ -168,7 +168,10 @@ impl<'a> InventoryReader<'a> {
     fn refuse_if_empty(&self, key: &str, node: &Node) {
         // A value inside an alias has no position. It is checked at its anchor.
         let Some(written) = self.positions.value(&node.pointer).map(|span| self.source.slice(span)) else { return };
-        if !matches!(written, "null" | "Null" | "NULL" | "~") && !written.starts_with('*') {
+
+        // An anchor or a tag may precede the value.
+        let is_null = matches!(written.split_whitespace().last(), Some("null" | "Null" | "NULL" | "~"));
+        if !is_null && !written.starts_with('*') {
             let hint = format!("delete the key to use its default, or write `{key}: null` to remove the default");
             self.refuse_key(node, format!("`{key}` has no value"), Some(hint));
         }

@@ -195,7 +195,8 @@ mod tests {
         assert_eq!(
             names.join(" "),
             "backup bootstrap certificates clock data_files data_loss defrag_room disk encryption_key host_tools identity listens \
-             members_listen next_boot next_start peers quorum quota room root_role service_address service_moved strangers terminating v2_data version"
+             members_listen next_boot next_start peers quorum quota room root_role running_pod service_address service_moved \
+             strangers terminating v2_data version"
         );
     }
 
