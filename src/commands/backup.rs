@@ -95,10 +95,12 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
     let mut parameters = non_empty_parameters([("host", json!(host)), ("boot", json!(args.boot.then_some(true)))]);
 
     let plan = match plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await {
-        // Only this command falls back. A backup before a change must have every acknowledged write.
+        // The first run has waited for an election. Only this command then falls back, because a backup before a change
+        // must have every acknowledged write.
         Err(refusal)
             if refusal.exit == Exit::Refused && host.is_none() && has_survivor(&settings, &transport).await =>
         {
+            context.ui.warn("no voter is healthy, so the backup is taken from a surviving member");
             parameters.insert("without_quorum".to_owned(), json!(true));
             plan_and_run_on(context, &args.act, &settings, &transport, (runbook, &parameters)).await?
         }

@@ -28,8 +28,8 @@ fn the_survivor_is_saved_and_displaces_no_good_backup() {
 
         let _ = cli.run(["backup", "--no-ssh", "--plan"]).code(0);
         assert_eq!(list_backups(&cli).len(), 1);
-        let saved =
-            cli.run(["backup", "--no-ssh", "--yes", "--quiet"]).code(11).stderr_contains(&["has no quorum"]).stdout;
+        let messages = ["from a surviving member", "has no quorum"];
+        let saved = cli.run(["backup", "--no-ssh", "--yes", "--quiet"]).code(11).stderr_contains(&messages).stdout;
         let _ = cli.run(["backup", "--all", "--no-ssh", "--yes"]).code(11).stderr_contains(&["c has no quorum"]);
 
         let _ = cli.run(["backups", "get", "late", "--from", saved.trim()]).code(0).stdout("yes");
