@@ -52,7 +52,6 @@ checks! {
 
 impl Check {
     /// The check that reports a problem.
-    #[expect(clippy::too_many_lines, reason = "one line for each code")]
     pub const fn of(code: Code) -> Self {
         match code {
             Code::QuorumLost

@@ -78,7 +78,6 @@ impl Override {
 
 impl Code {
     /// The effect of a finding with this code. There is no default, so every new code needs a decision.
-    #[expect(clippy::too_many_lines, reason = "one line for each code")]
     pub const fn effect(self) -> Effect {
         use Change::{Backup, Compact, Defragment, Join, Promote, Remove, Stop};
         match self {

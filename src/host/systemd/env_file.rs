@@ -120,7 +120,6 @@ impl OpenAssignment {
 }
 
 /// Reads an environment file. This is not a shell: in a value that does not begin with a quote, quotes are ordinary characters.
-#[expect(clippy::too_many_lines, reason = "a state machine: one arm for each state")]
 pub fn read(text: &str) -> EnvFile {
     let mut file = EnvFile::default();
     let mut open = OpenAssignment::default();

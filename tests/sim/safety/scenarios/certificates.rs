@@ -47,7 +47,6 @@ fn only_voters(world: &World, size: usize) -> Option<String> {
     (members.len() != size || !members.iter().all(right)).then(|| format!("{members:?}"))
 }
 
-#[expect(clippy::too_many_lines, reason = "a table: one arm for each runbook")]
 pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
     let secure = Way { sizes: &[1, 3], prepare: |world, _| world.secure(OLD), ..PLAIN };
     Some(match name {

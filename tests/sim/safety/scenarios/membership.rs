@@ -20,7 +20,6 @@ fn diverged_leader(world: &World) {
     world.raise_alarm("etcd-2", "CORRUPT");
 }
 
-#[expect(clippy::too_many_lines, reason = "a table: one arm for each runbook")]
 pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
     Some(match name {
         // Nothing starts etcd in the simulation, so the run does not wait for it.

@@ -52,7 +52,6 @@ fn no_alarm(world: &World) -> Option<String> {
     (!none).then(|| "an alarm is left".to_owned())
 }
 
-#[expect(clippy::too_many_lines, reason = "a table: one arm for each runbook")]
 pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
     Some(match name {
         "fence-members" => vec![Way {
