@@ -158,7 +158,9 @@ impl RealTransport {
         call: &Call,
         watch: &dyn ProgressSink,
     ) -> Result<Reply, CallError> {
-        let (deadline, mut call, mut attempts) = (Instant::now() + call.timeout.0, call.clone(), 0);
+        let deadline = Instant::now() + call.timeout.0;
+        let mut call = call.clone();
+        let mut attempts = 0;
         loop {
             let exit = forwards.watch_for_exit(&target);
             let response = self.carry_out(&call, watch).await;

@@ -2,7 +2,8 @@
 
 /// The removed (`-`) and added (`+`) lines, without context: the result is shown and recorded, and the lines around may be secrets.
 pub fn diff_lines(before: &str, after: &str) -> Vec<String> {
-    let (old, new): (Vec<&str>, Vec<&str>) = (before.lines().collect(), after.lines().collect());
+    let old: Vec<&str> = before.lines().collect();
+    let new: Vec<&str> = after.lines().collect();
     align_lines(&old, &new).into_iter().filter(|line| !line.starts_with(' ')).collect()
 }
 
@@ -17,7 +18,8 @@ pub fn align_lines(old: &[&str], new: &[&str]) -> Vec<String> {
         }
     }
     let mut aligned = Vec::new();
-    let (mut i, mut j) = (0, 0);
+    let mut i = 0;
+    let mut j = 0;
     while i < old.len() || j < new.len() {
         if i < old.len() && j < new.len() && old[i] == new[j] {
             aligned.push(format!(" {}", old[i]));

@@ -76,7 +76,8 @@ impl DirDraft {
 
     /// Renames the draft to its final name. The caller must have synced the files in it.
     pub fn finish(mut self) -> Result<PathBuf, FileError> {
-        let (draft, target) = (self.dir.entry(), self.dir.entry().sibling(&self.name));
+        let draft = self.dir.entry();
+        let target = self.dir.entry().sibling(&self.name);
         if let Some(group) = self.group {
             group.share_entry(draft, 1).map_err(wrap_io_error("change the group of", draft.path()))?;
         }

@@ -97,7 +97,8 @@ fn unescape(text: &str, is_escaped: fn(u8) -> bool) -> Cow<'_, [u8]> {
     if !text.contains('\\') {
         return Cow::Borrowed(text.as_bytes());
     }
-    let (mut bytes, mut rest) = (Vec::new(), text);
+    let mut bytes = Vec::new();
+    let mut rest = text;
     while let Some(at) = rest.find('\\') {
         bytes.extend_from_slice(&rest.as_bytes()[..at]);
         let escaped = parse_byte_escape(&rest[at..]).filter(|byte| is_escaped(*byte));

@@ -70,7 +70,8 @@ fn unknown_flag(scan: &Scan<'_>, typed: &str) -> Failure {
 /// The parser's error in the format of all other errors.
 pub(super) fn explain(scan: &Scan<'_>, error: &clap::Error) -> Failure {
     let context = |kind| error.get(kind).map(|value| escape_line(&value.to_string())).unwrap_or_default();
-    let (argument, value) = (context(ContextKind::InvalidArg), context(ContextKind::InvalidValue));
+    let argument = context(ContextKind::InvalidArg);
+    let value = context(ContextKind::InvalidValue);
     let name = argument.split(' ').next().unwrap_or_default();
     let invalid = || Failure::usage(format!("invalid value `{value}` for {name}"));
     let failure = match error.kind() {
@@ -86,7 +87,8 @@ pub(super) fn explain(scan: &Scan<'_>, error: &clap::Error) -> Failure {
         ErrorKind::TooManyValues => Failure::usage(format!("unexpected value `{value}` for {name}")),
         ErrorKind::MissingRequiredArgument => Failure::usage(format!("missing required argument {argument}")),
         ErrorKind::ArgumentConflict => {
-            let (prior, command) = (context(ContextKind::PriorArg), context(ContextKind::InvalidSubcommand));
+            let prior = context(ContextKind::PriorArg);
+            let command = context(ContextKind::InvalidSubcommand);
             Failure::usage(match if argument.is_empty() { &command } else { &argument } {
                 this if *this == prior => format!("cannot use {name} more than once"),
                 this if prior.is_empty() => format!("cannot use {this} with the other arguments"),

@@ -255,7 +255,8 @@ impl MemberState {
 
     /// The share of free pages in its database file; `None`: the version does not report it.
     pub fn free_percent(&self) -> Option<u64> {
-        let (size, in_use) = (self.db_size?, self.db_size_in_use?);
+        let size = self.db_size?;
+        let in_use = self.db_size_in_use?;
         (size.saturating_sub(in_use) * 100).checked_div(size)
     }
 

@@ -97,7 +97,8 @@ fn identity(cert: &Path, key_file: &Path) -> Result<Identity, PemError> {
     let key = private_key(key_file, &text)?;
     let leaf = chain.first().map(|leaf| &leaf[..]).unwrap_or_default();
     let key = signing_key(leaf, key.secret_der()).map_err(|error| {
-        let (key, cert) = (key_file.display(), cert.display());
+        let key = key_file.display();
+        let cert = cert.display();
         PemError(match error {
             KeyError::Mismatch => format!("the key {key} does not match the certificate {cert}"),
             KeyError::Unsupported => format!(

@@ -57,7 +57,8 @@ pub async fn run(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> 
 
 /// One confirmation covers all clusters. As for one cluster, it is needed only because old backups may be deleted.
 async fn back_up_fleet(context: &Context, args: &BackupArgs) -> Result<Exit, Failure> {
-    let (fleet, mut args) = (Fleet::load(context)?, args.clone());
+    let fleet = Fleet::load(context)?;
+    let mut args = args.clone();
     if args.act.is_dry_run() {
         return fleet.run(async move |context| back_up_cluster(context, &args).await).await;
     }

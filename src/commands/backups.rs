@@ -245,7 +245,8 @@ impl<'a> BackupCommands<'a> {
 
     async fn list(&self) -> Result<Exit, Failure> {
         other_stores::warn_of_newer(self.context, &self.settings).await;
-        let (found, copies) = (self.list_backups().await?, self.copies().await?);
+        let found = self.list_backups().await?;
+        let copies = self.copies().await?;
         let ui = &self.context.ui;
         let cluster = &self.settings.cluster;
         if ui.is_json() {

@@ -148,7 +148,8 @@ async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     context.ui.status(None);
     let silent = states.iter().all(|(_, state)| state.is_err());
     states.push((HERE.to_owned(), Ok(client_certificates(&settings.cluster.tls))));
-    let (overview, now) = (Overview::of(&states), context.now());
+    let overview = Overview::of(&states);
+    let now = context.now();
     let within = SignedDuration::try_from(args.within.0).unwrap_or(SignedDuration::MAX);
     let ui = &context.ui;
     if ui.is_json() {
@@ -202,7 +203,8 @@ fn client_certificates(tls: &TlsFiles) -> CertificatesState {
 
 async fn replace(context: &Context, args: &ReplaceCaArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
-    let (name, text) = (args.ca.display(), read_text_file(&args.ca)?);
+    let name = args.ca.display();
+    let text = read_text_file(&args.ca)?;
     let found = Certificate::all_from_pem(&text);
     let [new] = found.as_slice() else {
         return Err(Failure::usage(format!("cannot use {name}: it contains {} certificates, expected 1", found.len())));
@@ -241,7 +243,8 @@ fn require_trust(tls: &TlsFiles, new: &str, file: &Path) -> Result<(), Failure> 
     if decode_pem(new).iter().all(|new| decode_pem(&trusted).contains(new)) {
         return Ok(());
     }
-    let (own, file) = (own.display().to_string(), file.display().to_string());
+    let own = own.display().to_string();
+    let file = file.display().to_string();
     Err(Failure::refused(format!("cannot replace the CA: {own} does not contain the new CA"))
         .cause("This machine and all other clients must trust both CAs first. Nothing was changed.")
         .hint(format!("cat {} >>{}", quote(&file), quote(&own))))

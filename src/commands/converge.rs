@@ -147,8 +147,8 @@ fn differences(observed: &Observed, members: Option<u32>, version: Option<Wanted
         let learners: Vec<String> = learners.filter_map(name).collect();
         if voters != members as usize || !learners.is_empty() {
             let learners: Vec<String> = learners.iter().map(|name| format!(", and the learner {name}")).collect();
-            let (wanted, voters) =
-                (format_count(members.into(), "member", "members"), format_count(voters as u64, "voter", "voters"));
+            let wanted = format_count(members.into(), "member", "members");
+            let voters = format_count(voters as u64, "voter", "voters");
             found.push(format!("declared: {wanted}; found: {voters}{}", learners.concat()));
         }
     }

@@ -62,7 +62,8 @@ pub struct InitArgs {
 
 impl Connect for Secrets {
     fn connect(&self, cluster: &ClusterConfig) -> Result<Box<dyn Transport>, DiscoveryError> {
-        let (credentials, sudo) = (self.credentials.clone(), self.sudo_password.clone());
+        let credentials = self.credentials.clone();
+        let sudo = self.sudo_password.clone();
         Ok(Box::new(RealTransport::of_cluster(cluster, credentials, sudo).map_err(DiscoveryError::Tls)?))
     }
 }
@@ -94,7 +95,8 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
         return confirm_and_write(context, args, &place, &draft, &Borrowed::default()).await;
     }
     let questions = Questions::new(context, args);
-    let (mut borrowed, mut seed) = (Borrowed::default(), None);
+    let mut borrowed = Borrowed::default();
+    let mut seed = None;
     let node = Box::pin(control_plane::begin(context, args, &inherited)).await?;
     let (mut draft, secrets, observed) = if let Some(node) = node {
         node

@@ -88,7 +88,9 @@ fn build_argv(args: &RehearseArgs) -> Result<Vec<String>, Failure> {
 
 fn headline(context: &Context, settings: &Settings, chosen: &Rehearsed) -> String {
     let manifest = &chosen.kept.manifest;
-    let (name, age, cluster) = (&manifest.name, manifest.age(context.now()), &settings.cluster.name);
+    let name = &manifest.name;
+    let age = manifest.age(context.now());
+    let cluster = &settings.cluster.name;
     let members = format_count(chosen.members as u64, "member", "members");
     let place = format!("on this machine, with {members} on etcd {}", chosen.binaries.version);
     if chosen.is_file() {

@@ -242,13 +242,15 @@ fn without_schema(text: &str) -> String {
 }
 
 fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> {
-    let (topics, pages) = (topics::list_topics(), reference::list_pages());
+    let topics = topics::list_topics();
+    let pages = reference::list_pages();
     if names.is_empty() {
         context.ui.reference(&topics, &pages, true);
         return Ok(Exit::Done);
     }
     let known: Vec<&str> = topics.iter().map(|topic| topic.name).chain(pages.iter().map(|page| page.name)).collect();
-    let (mut chosen_topics, mut chosen_pages) = (Vec::new(), Vec::new());
+    let mut chosen_topics = Vec::new();
+    let mut chosen_pages = Vec::new();
     for name in names {
         if !known.contains(&name.as_str()) {
             let entries = topics::find_entries(&topics, name);

@@ -131,7 +131,8 @@ fn sort_out<'a>(
     observed: &Observed,
     services: &'a [(&'a str, Result<ServiceState, CallError>)],
 ) -> (Vec<Inspected<'a>>, Vec<(String, String)>) {
-    let (mut members, mut not_checked) = (Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut not_checked = Vec::new();
     for (host, service) in services {
         let row = observed.on_host(host).filter(|row| row.member.is_some());
         if row.is_none() && observed.member_list_known {

@@ -104,7 +104,9 @@ fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
     for file in files {
         let file = file.map_err(|error| unread(end, &error))?;
         let path = String::from_utf8(file.path_bytes().into_owned()).map_err(|_| at(end, "a file without a name"))?;
-        let (kind, size, offset) = (file.header().entry_type(), file.size(), file.raw_file_position());
+        let kind = file.header().entry_type();
+        let size = file.size();
+        let offset = file.raw_file_position();
         let sparse = kind == EntryType::GNUSparse;
         let stored = if sparse { file.header().entry_size().unwrap_or(size) } else { size };
         end = stored

@@ -44,7 +44,8 @@ pub struct Inspected {
 impl Inspected {
     /// A file whose content is not known.
     pub fn unread(form: Form, size: u64, blake3: String) -> Self {
-        let (content, unapplied) = (BackupContent::default(), Unapplied::default());
+        let content = BackupContent::default();
+        let unapplied = Unapplied::default();
         Self { form, size, sha256: None, blake3, content, identity: None, v2_data: false, forced: None, unapplied }
     }
 }

@@ -314,7 +314,8 @@ fn log_json(log: &ReplayedLog) -> String {
             ("deletes_directory", deletes_directory),
         ])
     };
-    let (state, unapplied) = (log.state, log.unapplied);
+    let state = log.state;
+    let unapplied = log.unapplied;
     object(&[
         ("identity", &optional(log.identity, |(member, cluster)| format!("[{member},{cluster}]"))),
         ("state", &object(&[("term", &state.term), ("vote", &state.vote), ("commit", &state.commit)])),

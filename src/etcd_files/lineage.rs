@@ -32,7 +32,8 @@ impl ClusterFilter for &Lineage {
     }
 
     fn has_reached(self, backup: &Manifest) -> bool {
-        let (id, revision) = (backup.source.cluster_id, backup.content.store_revision());
+        let id = backup.source.cluster_id;
+        let revision = backup.content.store_revision();
         let is_abandoned = self.accepted.is_some_and(|state| state.abandons(id, backup.taken, revision));
         id == self.present && revision <= self.revision && !is_abandoned
     }

@@ -63,7 +63,8 @@ impl LiveKeys {
 
     pub(super) fn count(self) -> Result<u64, Damage> {
         let count_sorted = |sorter: io::Result<Sorter>| -> io::Result<u64> {
-            let (mut sorted, mut count) = (sorter?.sorted()?, 0);
+            let mut sorted = sorter?.sorted()?;
+            let mut count = 0;
             while let Some((hash, mark)) = sorted.next().transpose()? {
                 count += u64::from(!mark.deleted && sorted.peek() != Some(hash.as_slice()));
             }

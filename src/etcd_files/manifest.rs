@@ -270,7 +270,8 @@ impl Manifest {
 
     /// The warning for such a backup.
     pub fn damage_warning(&self) -> Option<String> {
-        let (name, damage) = (&self.name, self.damage.as_ref().filter(|_| self.was_taken_damaged())?);
+        let name = &self.name;
+        let damage = self.damage.as_ref().filter(|_| self.was_taken_damaged())?;
         Some(format!(
             "Backup {name} is damaged and cannot be restored ({damage}). To recover the readable data, run: etcdops backups salvage {name}"
         ))

@@ -97,7 +97,8 @@ pub fn unpack_hint(file: &Path, then: &str) -> Option<String> {
     let program = Foreign::of(&source)?.program?;
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let name = if Path::new(stem.as_ref()).extension().is_some() { stem.into_owned() } else { format!("{stem}.db") };
-    let (from, to) = (quote(&file.display().to_string()), quote(&name));
+    let from = quote(&file.display().to_string());
+    let to = quote(&name);
     Some(format!("{program} {from} >{to} && {then} {to}"))
 }
 

@@ -149,7 +149,8 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
     found: &mut Summary,
     scan: &mut LeaseScan,
 ) -> Result<bool, Damage> {
-    let (mut late, mut last) = (false, 0);
+    let mut late = false;
+    let mut last = 0;
     for bucket in buckets {
         let keys = bucket.name == b"key";
         let read = database.each(bucket, visited, |page, key, value| {

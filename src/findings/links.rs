@@ -89,7 +89,8 @@ impl Links {
         let possible = self.can_elect(&left, needed, Untested::Working);
         let pairs = left.iter().enumerate().flat_map(|(at, one)| left[at + 1..].iter().map(move |other| (one, other)));
         let outcomes = pairs.map(|(one, other)| self.check_both_directions(one, other));
-        let (mut gaps, mut broken) = (Vec::new(), Vec::new());
+        let mut gaps = Vec::new();
+        let mut broken = Vec::new();
         for outcome in outcomes {
             match outcome {
                 Outcome::NotChecked(gap) if possible => gaps.push(gap),

@@ -150,7 +150,8 @@ impl<'a> Homes<'a> {
             Shell::Ssh { destination, .. } if owner_there == Some(host.name.as_str()) => destination.clone(),
             _ => self.machine_of(host),
         };
-        let (name, of) = (&host.name, &owner.name);
+        let name = &host.name;
+        let of = &owner.name;
         let (line, wrong) = if right == *destination {
             // Several members share this machine.
             if let Some(found) = self.in_another_service(host, service, units) {

@@ -96,7 +96,8 @@ fn record_comparison(
     cluster: &ClusterConfig,
     transport: &dyn Transport,
 ) {
-    let (observed, now) = (&evidence.observed, transport.now());
+    let observed = &evidence.observed;
+    let now = transport.now();
     if record.is_none() && comparison.differs() {
         *record = Some(LastKnown::from_current(&evidence.current_state(cluster, now)));
     }

@@ -111,7 +111,8 @@ pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> MemberListView
     if lists_agree(own, common) {
         return MemberListView::Same;
     }
-    let (mine, theirs) = (comparable_fields(own), comparable_fields(common));
+    let mine = comparable_fields(own);
+    let theirs = comparable_fields(common);
     let named = |id: Id| {
         let member = own.iter().chain(common).find(|member| member.id == id);
         member.map_or_else(|| id.to_string(), |member| format!("{id} ({})", member_label(member)))

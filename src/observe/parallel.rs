@@ -25,7 +25,8 @@ pub async fn query_in_parallel(
 
 /// Returns the distinct items, and each original item's index among them.
 fn deduplicate<T: Clone + PartialEq>(items: &[T]) -> (Vec<T>, Vec<usize>) {
-    let (mut distinct, mut indexes): (Vec<T>, Vec<usize>) = (Vec::new(), Vec::new());
+    let mut distinct: Vec<T> = Vec::new();
+    let mut indexes: Vec<usize> = Vec::new();
     for item in items {
         let index = distinct.iter().position(|other| other == item);
         indexes.push(index.unwrap_or(distinct.len()));

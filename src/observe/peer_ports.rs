@@ -68,7 +68,8 @@ where
         let state = || listener.map_or(ListenerState::Ended, |(_, state)| state.get());
         let mut attempts = 1;
         loop {
-            let (before, response) = (state(), execute(query).await);
+            let before = state();
+            let response = execute(query).await;
             let is_late = before != ListenerState::Ended && before == state();
             if !is_late || !was_refused(&response) || attempts == MAX_ATTEMPTS {
                 return response;
@@ -97,7 +98,8 @@ where
             None => (listener_results.await, responses),
         },
     };
-    let (mut listener_results, mut responses) = (listener_results.into_iter(), responses.into_iter());
+    let mut listener_results = listener_results.into_iter();
+    let mut responses = responses.into_iter();
     queries
         .iter()
         .filter_map(|query| if is_open_ended_listener(query) { listener_results.next() } else { responses.next() })

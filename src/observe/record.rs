@@ -137,7 +137,9 @@ impl LastKnown {
 
     /// Builds a record of the current state, keeping the history that still matters after the `closed` losses.
     fn carry_forward(&self, current: &CurrentState<'_>, closed: &[UnexplainedLoss]) -> Self {
-        let (hashes, earlier, applied_runs) = (self.hashes.clone(), self.earlier.clone(), self.applied_runs.clone());
+        let hashes = self.hashes.clone();
+        let earlier = self.earlier.clone();
+        let applied_runs = self.applied_runs.clone();
         let mut now = Self { hashes, earlier, applied_runs, accepted: self.accepted, ..Self::from_current(current) };
         // A diverged minority may be ahead. Its revision would make that of the majority look like a loss.
         if self.hashes.difference.is_some() {
@@ -167,7 +169,8 @@ impl LastKnown {
     pub fn superseded_by(&self, by: &RunSummary) -> Self {
         let mut earlier = self.earlier.clone();
         earlier.add(self.cluster_id, &self.members);
-        let (at, applied_runs) = (rfc3339(by.last), vec![by.run.clone()]);
+        let at = rfc3339(by.last);
+        let applied_runs = vec![by.run.clone()];
         Self { schema: SCHEMA.to_owned(), cluster: self.cluster.clone(), at, earlier, applied_runs, ..Self::default() }
     }
 

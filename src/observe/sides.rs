@@ -33,7 +33,8 @@ pub(super) fn find_serving_sides(cluster: &ClusterConfig, endpoints: &[EndpointR
 }
 
 fn side_from_endpoint(cluster: &ClusterConfig, endpoint: &EndpointResponses) -> Option<ServingSide> {
-    let (status, members) = (endpoint.status_ok()?, endpoint.member_list().unwrap_or_default());
+    let status = endpoint.status_ok()?;
+    let members = endpoint.member_list().unwrap_or_default();
     // The endpoint may be a load balancer.
     let own = members.iter().find(|member| member.id.0 == status.member_id);
     let host = own.and_then(|member| cluster.host_of_member(member)).or_else(|| cluster.host_of_url(&endpoint.url));

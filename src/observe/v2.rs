@@ -45,7 +45,8 @@ pub async fn find_content(sources: &V2Sources, transport: &dyn Transport) -> V2C
         content.disk.hidden.extend(disk.hidden);
         content.disk.has_traces |= disk.has_traces;
     }
-    let (mut readable, mut has_all_visible_keys) = (None, false);
+    let mut readable = None;
+    let mut has_all_visible_keys = false;
     for ((endpoint, kind), listing) in wanted.into_iter().zip(listings) {
         let Ok(listing) = listing else { continue };
         content.add_listing(kind, &listing);

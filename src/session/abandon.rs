@@ -30,8 +30,9 @@ pub(crate) async fn record_abandonment(
     let record = Record::from_event(event).map_err(to_failure)?;
     journal.append(&record).map_err(to_failure)?;
     let state = State::from_events(&stored.plan, stored.events.iter().chain([&*record]));
-    let (run, text, summary) =
-        (stored.id.clone(), format!("{}\n", record.line()), summary::summarize_run(&stored.plan, &state));
+    let run = stored.id.clone();
+    let text = format!("{}\n", record.line());
+    let summary = summary::summarize_run(&stored.plan, &state);
     let op = op::AppendJournal {
         run,
         attempt: None,

@@ -266,7 +266,8 @@ fn load_runbook(
     name: &str,
 ) -> Result<crate::engine::runbook::types::Runbook, Failure> {
     let entry = catalogue.entry(name)?;
-    let (colour, columns) = (context.ui.screen.color_talk, context.ui.screen.talk_columns);
+    let colour = context.ui.screen.color_talk;
+    let columns = context.ui.screen.talk_columns;
     let shown = |found: &[yaml::Diagnostic]| {
         Failure::usage(format!("runbook {name} is invalid"))
             .snippet(yaml::render(found, &entry.source, colour, columns))

@@ -40,10 +40,12 @@ pub(super) async fn refresh_state(
         evidence = observe_with_evidence(cluster, transport, cluster.call_timeout, Depth::Brief).await;
     }
 
-    let (observed, current) = (&evidence.observed, evidence.current_state(cluster, context.now()));
+    let observed = &evidence.observed;
+    let current = evidence.current_state(cluster, context.now());
     let is_outdated = last_record(&cluster.name)
         .is_some_and(|before| !observed.is_identified() || !current.unresolved_losses(&before).is_empty());
-    let (mut is_changed, mut placement) = (false, Placement::default());
+    let mut is_changed = false;
+    let mut placement = Placement::default();
     let is_unclear = !observed.quorum_verified || !spare_hosts_serving(cluster, observed).is_empty();
     if (is_outdated || is_unclear) && settings.knows_hosts {
         let runs = runs::load_known_runs(context, (cluster, observed), dead, transport).await;

@@ -45,7 +45,8 @@ pub(crate) async fn offer_cleanup(
     decisions.retain(|decision| decision.data_dir.run.as_deref() == Some(run.as_str()));
     let ui = &context.ui;
     for decision in &decisions {
-        let (host, data_dir) = (&decision.host, &decision.data_dir);
+        let host = &decision.host;
+        let data_dir = &decision.data_dir;
         ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, format_bytes(data_dir.size), decision.reason));
     }
     let removable: Vec<&CleanupDecision> = decisions.iter().filter(|decision| decision.is_removable).collect();

@@ -210,7 +210,8 @@ fn describe_availability(cluster: &str, observed: &Observed) -> String {
     let model = observed.model();
     match model.fault_tolerance().filter(|_| observed.member_list_known && !summary::is_unverified(observed)) {
         Some(spare) => {
-            let (up, voters) = (model.healthy_voters(), model.voter_count());
+            let up = model.healthy_voters();
+            let voters = model.voter_count();
             format!("{cluster} is still serving: {up} of {voters} voters up, can lose {spare}.")
         }
         None => summary::sentence(cluster, observed),

@@ -50,7 +50,8 @@ fn hosts_to_start(hint: &Hint) -> Option<&[String]> {
 fn advice_after_failure(hint: &Hint, attempts: &[&RunSummary]) -> Option<Hint> {
     let hosts = hosts_to_start(hint)?;
     let newest = attempts.iter().find(|attempt| hosts.iter().any(|host| attempt.hosts.contains(host)))?;
-    let (at, outcome) = (newest.last, newest.progress.ended?);
+    let at = newest.last;
+    let outcome = newest.progress.ended?;
     if outcome == RunOutcome::Done || !newest.kind().only_starts {
         return None;
     }

@@ -121,7 +121,8 @@ impl<'a> Fleet<'a> {
     where
         C: AsyncFn(&Context) -> Result<Exit, Failure> + Send + Sync + 'static,
     {
-        let (ui, command) = (&self.context.ui, Arc::new(command));
+        let ui = &self.context.ui;
+        let command = Arc::new(command);
         self.context.sudo_password(None).await?;
         let task = async |name: &str, context: Context| {
             let (ui, output) = ui.capture_cluster(name);
@@ -132,7 +133,8 @@ impl<'a> Fleet<'a> {
             Outcome { cluster: name.to_owned(), result, output }
         };
         let mut pending = pin!(self.for_each(Parallelism::COMMANDS, &task));
-        let (mut outcomes, total) = (Vec::new(), count(self.names.len(), "cluster"));
+        let mut outcomes = Vec::new();
+        let total = count(self.names.len(), "cluster");
         loop {
             ui.status(Some(&format!("Finished {} of {total}", outcomes.len())));
             let Some(outcome) = pending.next().await else { break };

@@ -86,8 +86,9 @@ pub(crate) async fn update_after_run(
     plan: &Plan,
     update: UpdateMode,
 ) -> Result<Option<NextStep>, Failure> {
-    let (ui, cluster, write) =
-        (&context.ui, &plan.cluster, matches!(update, UpdateMode::Write | UpdateMode::WriteOnly));
+    let ui = &context.ui;
+    let cluster = &plan.cluster;
+    let write = matches!(update, UpdateMode::Write | UpdateMode::WriteOnly);
     if cluster.statefulset.is_some() {
         // The inventory does not list the pods.
         return Ok(None);
@@ -150,7 +151,8 @@ async fn save(
     (text, edited): (&str, &str),
     update: UpdateMode,
 ) -> Result<Option<NextStep>, Failure> {
-    let (ui, is_writable) = (&context.ui, can_replace(Path::new(file)));
+    let ui = &context.ui;
+    let is_writable = can_replace(Path::new(file));
     // After a run without changes, the plan has not said what the inventory lacks.
     if update != UpdateMode::Ask || ui.options.verbose > 0 || !plan.changes_anything() || !is_writable {
         ui.eprint(&format!("\n{}", edit::diff(file, text, edited)));
@@ -276,10 +278,12 @@ fn compute_change(
     let all = |model: &Model| -> Vec<String> {
         model.members.iter().flat_map(|member| all_client_urls(cluster, member)).collect()
     };
-    let (old_urls, current_urls) = (all(before), all(after));
+    let old_urls = all(before);
+    let current_urls = all(after);
     // A learner serves no clients, so it is added only after its promotion.
     let voted: Vec<String> = before.voters().flat_map(|member| all_client_urls(cluster, member)).collect();
-    let (mut added_urls, mut without_tls) = (Vec::new(), Vec::new());
+    let mut added_urls = Vec::new();
+    let mut without_tls = Vec::new();
     let is_among =
         |member: &ModelMember, known: &[String]| all_client_urls(cluster, member).iter().any(|url| known.contains(url));
     // An earlier run may have added a voter without updating the file. A file that lists only a load balancer lacks no voter.

@@ -65,7 +65,8 @@ pub(crate) fn refuse_other_cluster(
     {
         return Ok(());
     }
-    let (name, hosts) = (&cluster.name, and_list(&spare_hosts_serving(cluster, observed)));
+    let name = &cluster.name;
+    let hosts = and_list(&spare_hosts_serving(cluster, observed));
     Err(Failure::refused(format!("cannot confirm that the cluster on {hosts} is {name}"))
         .cause("None of its members is at an endpoint of the inventory.")
         .cause("nothing was changed")

@@ -63,7 +63,8 @@ pub(crate) async fn offer_to_add(
 
 /// Returns `None` if `host` is not a valid host name or the URL is malformed.
 fn replace_url_host(url: &str, host: &str) -> Option<String> {
-    let (scheme, port) = (url.split_once("://")?.0, url.trim_end_matches('/').rsplit_once(':')?.1);
+    let scheme = url.split_once("://")?.0;
+    let port = url.trim_end_matches('/').rsplit_once(':')?.1;
     let is_name = host.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c)) && !host.starts_with('-');
     is_name.then(|| format!("{scheme}://{host}:{port}"))
 }

@@ -22,7 +22,9 @@ struct OtherStore {
 
 /// Also returns the errors of the inventories that cannot be read.
 fn find_stores(surroundings: &ProcessEnv, settings: &Settings) -> (Vec<OtherStore>, Vec<Failure>) {
-    let (own, mut stores, mut failures) = (&settings.cluster, Vec::new(), Vec::new());
+    let own = &settings.cluster;
+    let mut stores = Vec::new();
+    let mut failures = Vec::new();
     if own.name == crate::playground::layout::CLUSTER
         && settings.file.as_ref().map(PathBuf::from) == surroundings.playground
     {
@@ -43,7 +45,8 @@ fn find_stores(surroundings: &ProcessEnv, settings: &Settings) -> (Vec<OtherStor
     let locate = |cluster: &ClusterConfig| std::path::absolute(cluster.backup_store_dir()?).ok();
     stores.retain_mut(|OtherStore { cluster, .. }| {
         // The credentials of unrelated clusters are not used.
-        let (has_same_name, is_same) = (own.name == cluster.name, is_same_cluster(own, cluster));
+        let has_same_name = own.name == cluster.name;
+        let is_same = is_same_cluster(own, cluster);
         let is_own = |to: &str| has_same_name && own.backups.copies.iter().any(|place| place.to == to);
         cluster.backups.copies.retain(|place| (has_same_name || is_same) && !is_own(&place.to));
         cluster.backups.store.get_or_insert_with(|| surroundings.backups.clone());
@@ -59,7 +62,8 @@ pub(super) fn warn_of_hidden_inventory(context: &Context, settings: &Settings) {
     let Some(used) = settings.file.as_ref().filter(|_| !is_named && !context.ui.options.quiet) else { return };
     for other in find_stores(&surroundings, settings).0 {
         if let Some(hidden) = other.inventory.filter(|_| is_same_cluster(&settings.cluster, &other.cluster)) {
-            let (hidden, name) = (hidden.display(), &settings.cluster.name);
+            let hidden = hidden.display();
+            let name = &settings.cluster.name;
             context.ui.warn(&format!("{used} hides {hidden}, which stores the backups of {name} elsewhere"));
         }
     }
@@ -67,7 +71,8 @@ pub(super) fn warn_of_hidden_inventory(context: &Context, settings: &Settings) {
 
 /// The local and off-site backups of an entry, and the errors of the locations that cannot be listed.
 async fn list_backups(cluster: &ClusterConfig) -> (BackupList, Vec<String>) {
-    let (mut all, mut errors) = (BackupList::default(), Vec::new());
+    let mut all = BackupList::default();
+    let mut errors = Vec::new();
     let Some(store) = BackupStore::for_cluster(cluster) else { return (all, errors) };
     let read = |store: &BackupStore| list(store.directory()).map_err(|error| error.to_string());
     let local = match store.clone().unless_hung(STORE_TIMEOUT, read) {
@@ -109,7 +114,8 @@ async fn find_hidden_backup(context: &Context, settings: &Settings) -> Option<(O
     if listed.is_empty() {
         return None;
     }
-    let (own, known) = (list_backups(cluster).await.0, last_known(&cluster.name));
+    let own = list_backups(cluster).await.0;
+    let known = last_known(&cluster.name);
     let newer = listed.into_iter().filter_map(|(other, backup_list)| {
         let theirs = KnownBackups { cluster: &other.cluster, backup_list: &backup_list };
         let backup = find_newer(KnownBackups { cluster, backup_list: &own }, theirs, &known, context.now())?.clone();

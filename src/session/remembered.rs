@@ -100,8 +100,8 @@ pub(super) async fn save_after_run(context: &Context, plan: &Plan, observed: &Ob
         return;
     }
     let restored = if rewrites { record_restore(context, plan, observed) } else { None };
-    let (current, before) =
-        (CurrentState { cluster, observed, keys: None, now: context.now() }, last_record(&cluster.name));
+    let current = CurrentState { cluster, observed, keys: None, now: context.now() };
+    let before = last_record(&cluster.name);
     let record =
         LocalRuns::read(context).for_cluster(cluster).updated_record(before.as_ref(), &current, &|_, _, _| false);
     let Some(mut record) = record else { return };

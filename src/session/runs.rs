@@ -82,7 +82,8 @@ pub(crate) async fn query_leftovers(
     let asked = hosts.map(async |host| {
         (host.name.clone(), query_host(&host.name, query.clone(), transport, LEFTOVERS_TIMEOUT).await)
     });
-    let (mut pending, mut responses): (FuturesUnordered<_>, Vec<HostLeftovers>) = (asked.collect(), Vec::new());
+    let mut pending: FuturesUnordered<_> = asked.collect();
+    let mut responses: Vec<HostLeftovers> = Vec::new();
     let began = transport.now();
     while responses.iter().all(|(_, left)| left.is_err()) {
         let Some(response) = pending.next().await else { return responses };

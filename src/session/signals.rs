@@ -35,7 +35,8 @@ fn install_handlers(ui: &Arc<Ui>) -> Arc<Interrupt> {
     let interrupt = Arc::new(Interrupt::default());
     for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
         let Ok(mut signals) = signal(kind) else { continue };
-        let (interrupt, ui) = (Arc::clone(&interrupt), Arc::clone(ui));
+        let interrupt = Arc::clone(&interrupt);
+        let ui = Arc::clone(ui);
         tokio::spawn(async move {
             while signals.recv().await.is_some() {
                 if kind == SignalKind::hangup() {

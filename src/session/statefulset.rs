@@ -74,7 +74,8 @@ pub(crate) fn print_procedure(
 /// Does nothing for other clusters.
 pub(crate) async fn load_pods_and_secrets(settings: &mut Settings) -> Result<(), Failure> {
     let Some(set) = settings.cluster.statefulset.clone() else { return Ok(()) };
-    let (timeout, cluster) = (settings.query_timeout().0, &mut settings.cluster);
+    let timeout = settings.query_timeout().0;
+    let cluster = &mut settings.cluster;
 
     let (template, secrets) = tokio::join!(read_template(&set, timeout), load_secrets(&set, cluster, timeout));
     let template = template?;
@@ -121,7 +122,8 @@ pub(crate) async fn read_template(set: &StatefulSet, timeout: Duration) -> Resul
 }
 
 async fn read_object(set: &StatefulSet, kind: &str, name: &str, timeout: Duration) -> Result<Value, Failure> {
-    let (kubectl, resource) = (Kubectl::new(set), kind.to_lowercase());
+    let kubectl = Kubectl::new(set);
+    let resource = kind.to_lowercase();
     let subject = format!("{kind} {}/{name}", set.namespace);
     let object = kubectl.within(timeout, kubectl.get(&resource, name)).await;
     object.map_err(|error| kubectl_failure(set, &format!("read the {subject}"), &error))?.ok_or_else(|| {

@@ -54,7 +54,8 @@ fn find_known_sign(service: &ServiceState) -> Option<(&'static Sign, &str)> {
             return Some((sign, reason));
         }
     }
-    let (mut got_ready, mut was_stopped) = (false, false);
+    let mut got_ready = false;
+    let mut was_stopped = false;
     service.last_finished_log().iter().rev().find_map(|line| {
         got_ready |= line.contains(READY);
         was_stopped |= STOPPING.iter().any(|pattern| line.contains(pattern));
@@ -280,7 +281,8 @@ fn find_cause_on_disk(service: &ServiceState, is_new: bool) -> Option<Explanatio
     if is_new || logged_cause(service, is_new).is_some_and(|cause| cause.reason != Reason::DataLost) {
         return None;
     }
-    let (directory, files) = (missing_data_dir(service, is_new)?, service.start_environment.needs.stored.as_ref()?);
+    let directory = missing_data_dir(service, is_new)?;
+    let files = service.start_environment.needs.stored.as_ref()?;
     let has = files.missing().filter(|_| files.has_db || !files.wal.is_empty())?;
     let text = format!("etcd is not running, and the data directory {directory} has {has}");
     Some(new_explanation(Reason::DataLost, text, signs::replace_empty()))

@@ -73,7 +73,8 @@ pub(crate) fn description(schema: &Schema) -> String {
 pub(crate) fn parse_parameters<T: DeserializeOwned + JsonSchema>(given: &Value) -> Result<T, String> {
     let with = if given.is_null() { Value::Object(serde_json::Map::new()) } else { given.clone() };
     let built = serde_json::from_value(with).or_else(|error| {
-        let (mut with, schema) = (given.clone(), schema_for!(T).to_value());
+        let mut with = given.clone();
+        let schema = schema_for!(T).to_value();
         coerce_to_strings(&mut with, &schema, &schema);
         serde_json::from_value(with).map_err(|_| error)
     });

@@ -93,7 +93,9 @@ impl<'a> LinkTests<'a> {
                 Outcome::Passed => return Outcome::Passed,
                 Outcome::NotChecked(found) => gap = Some(found),
                 Outcome::Failed(fault) => {
-                    let (from, to, url) = (host.clone(), member_label(to).to_owned(), link.url.clone());
+                    let from = host.clone();
+                    let to = member_label(to).to_owned();
+                    let url = link.url.clone();
                     result = Outcome::Failed(BrokenLink { from, to, url, address: link.address, fault });
                 }
             }
@@ -136,7 +138,8 @@ impl<'a> LinkTests<'a> {
     fn find_listener_mismatch(&self, to: &MemberState, url: &str) -> Option<LinkFault> {
         // A container may publish its port under another number.
         let service = self.service(to.host.as_deref()?).filter(|service| service.config.container.is_none())?;
-        let (listens, wanted) = (service.setting(FOR_PEERS)?, parse_url(url)?);
+        let listens = service.setting(FOR_PEERS)?;
+        let wanted = parse_url(url)?;
         let mut own = listens.split(',').filter_map(parse_url);
         let serves = own.any(|own| (own.is_https, own.port) == (wanted.is_https, wanted.port));
         (!serves).then(|| LinkFault::ListensElsewhere(listens.to_owned()))
@@ -144,7 +147,8 @@ impl<'a> LinkTests<'a> {
 
     /// The fault if another member listens at the address that the URL resolves to, and the destination does not.
     fn find_misdirected_link(&self, from: &str, to: &MemberState, link: &PeerLinkState) -> Option<LinkFault> {
-        let (address, port) = (link.address?, parse_url(&link.url)?.port);
+        let address = link.address?;
+        let port = parse_url(&link.url)?.port;
         let source = self.service(from)?;
         let listens = |service: &ServiceState| {
             let same_machine = service.start_environment.addresses == source.start_environment.addresses;
@@ -180,8 +184,11 @@ pub fn distinct_values<'a>(links: &[&'a BrokenLink], field: impl Fn(&'a BrokenLi
 pub fn diagnose(links: &[&BrokenLink]) -> (Option<String>, Hint) {
     let Some(first) = links.iter().min_by_key(|link| &link.fault) else { return (None, Hint::default()) };
     let alike: Vec<&BrokenLink> = links.iter().copied().filter(|link| link.fault == first.fault).collect();
-    let (sources, targets) = (distinct_values(&alike, |link| &link.from), distinct_values(&alike, |link| &link.to));
-    let (from, to, url) = (and_list(&sources), and_list(&targets), &first.url);
+    let sources = distinct_values(&alike, |link| &link.from);
+    let targets = distinct_values(&alike, |link| &link.to);
+    let from = and_list(&sources);
+    let to = and_list(&targets);
+    let url = &first.url;
     let leads = first.address.map_or_else(|| url.clone(), |address| format!("{url} ({address})"));
     let check_name = || Hint::text(format!("Check DNS and /etc/hosts on {from}."));
     let check_files =

@@ -77,7 +77,8 @@ async fn read_served_certificate(pod: &Host, dialer: &Dialer) -> Result<Certific
         return Ok(CertificatesState::default());
     };
     let served = dialer.server_certificate(url, &pod.name).await.map_err(|error| error.in_call("connect", url))?;
-    let (setting, path) = ("cert-file".to_owned(), "the client port".to_owned());
+    let setting = "cert-file".to_owned();
+    let path = "the client port".to_owned();
     let file = CertificateState { setting, path, pem: encode_pem(&[served]), ..CertificateState::default() };
     Ok(CertificatesState { files: vec![file], ..CertificatesState::default() })
 }

@@ -79,7 +79,8 @@ impl Tethered {
     /// Waits for the exit. What the process has started, such as a browser for a login, keeps running. Fails at once if
     /// either stream has more than `limit` bytes.
     pub(super) async fn finish(mut self, limit: u64) -> io::Result<Output> {
-        let (stdout, stderr) = (self.child.stdout.take(), self.child.stderr.take());
+        let stdout = self.child.stdout.take();
+        let stderr = self.child.stderr.take();
         let (stdout, stderr, status) =
             tokio::try_join!(read_limited(stdout, limit), read_limited(stderr, limit), self.child.wait())?;
         drop(self.tether);

@@ -211,7 +211,8 @@ pub fn explain(error: &rustls::Error, name: &str, own: Option<&OwnCertificate>) 
         && (rejects_client(*alert) || *alert == AlertDescription::CertificateExpired)
         && let Some(ca) = own.and_then(OwnCertificate::expired_ca)
     {
-        let (subject, end) = (ca.subject.escape_debug(), clock::rfc3339(ca.not_after));
+        let subject = ca.subject.escape_debug();
+        let end = clock::rfc3339(ca.not_after);
         let text = format!("server rejected the client certificate, whose CA `{subject}` has expired ({end})");
         return DialError::new(Fault::Tls, text).with_symptom(Symptom::CaExpired);
     }

@@ -53,7 +53,8 @@ impl TracedRequest {
 impl Drop for TracedRequest {
     fn drop(&mut self) {
         let Some((file, opened)) = TRACE.get() else { return };
-        let (start, duration) = ((self.started - *opened).as_secs_f64(), self.started.elapsed().as_secs_f64());
+        let start = (self.started - *opened).as_secs_f64();
+        let duration = self.started.elapsed().as_secs_f64();
         redact(&mut self.description);
         let line = format!("{start:8.3} {duration:7.3} {}\n", self.description.replace('\n', " "));
         // A full disk must not stop a recovery.

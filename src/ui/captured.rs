@@ -47,7 +47,8 @@ impl Write for Buffer {
 impl Ui {
     /// The `Ui` for one of the clusters of `--all`. [`Self::replay_cluster`] prints its output.
     pub fn capture_cluster(&self, name: &str) -> (Arc<Self>, Captured) {
-        let (captured, screen) = (Captured::default(), Screen { live: false, ..self.screen });
+        let captured = Captured::default();
+        let screen = Screen { live: false, ..self.screen };
         let ui =
             Self::with_streams(self.options, screen, Box::new(captured.data.clone()), Box::new(captured.talk.clone()));
         (Arc::new(Self { flags: self.cluster_flags().of_cluster(name).into(), ..ui }), captured)
@@ -57,8 +58,11 @@ impl Ui {
     pub fn replay_cluster(&self, name: &str, captured: &Captured) {
         let data = if self.is_json() { String::new() } else { captured.data() };
         // The captured text is already sanitized, so any color code in it is ours.
-        let (data, talk) = (mark_trusted_colours(&data), mark_trusted_colours(&captured.talk()));
-        let (data, talk, heading) = (data.trim_matches('\n'), talk.trim_matches('\n'), format!("==> {name} <=="));
+        let data = mark_trusted_colours(&data);
+        let talk = mark_trusted_colours(&captured.talk());
+        let data = data.trim_matches('\n');
+        let talk = talk.trim_matches('\n');
+        let heading = format!("==> {name} <==");
         if self.options.quiet {
             data.lines().for_each(|line| self.data(&format!("{name}\t{line}")));
         } else if !data.is_empty() {

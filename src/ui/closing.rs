@@ -26,7 +26,8 @@ pub struct Closing<'a> {
 impl Closing<'_> {
     /// `Replaced etcd-3 with etcd-4 in 11s. prod is healthy: 3 of 3 members up.`
     pub fn result(&self, width: usize) -> String {
-        let (plan, took) = (self.plan, duration(self.took));
+        let plan = self.plan;
+        let took = duration(self.took);
         let result = match &plan.summary.result {
             Some(result) if is_idle(plan) => format!("{result}."),
             Some(result) => format!("{result} in {took}."),

@@ -34,7 +34,8 @@ fn table(report: &Report, paint: Paint, max_width: Option<usize>) -> String {
 
 /// The whole screen, without a line feed at its end.
 pub fn screen(ui: &Ui, report: &Report) -> String {
-    let (paint, width) = (ui.paint(), ui.screen.prose_width());
+    let paint = ui.paint();
+    let width = ui.screen.prose_width();
     let prose = |sentence: &str| text::wrap("", &text::escape_line(sentence), width);
     let mut parts = vec![prose(&format!("Sampled {} for {}s.", report.cluster, report.seconds))];
     let summaries: Vec<String> = report.findings.iter().map(|finding| prose(&finding.summary)).collect();

@@ -145,7 +145,8 @@ pub fn nagios_line(rows: &[ClusterRow], codes: &[u8]) -> (String, u8) {
     let code = [2, 3, 1].into_iter().find(|code| codes.contains(code)).unwrap_or(0);
     let unhealthy = rows.iter().zip(codes).filter(|(_, code)| **code != 0);
     let states = unhealthy.map(|(row, _)| {
-        let (health, problem) = (&row.health, first_problem(row));
+        let health = &row.health;
+        let problem = first_problem(row);
         // Something else than the members needs attention.
         let is_other = health.verdict == ClusterVerdict::Healthy && health.alert.is_none() && !problem.is_empty();
         format!("{}: {}", row.cluster, if is_other { problem } else { health.state() })

@@ -97,7 +97,8 @@ fn columns() -> Vec<MemberColumn> {
 }
 
 fn health_table(observed: &Observed, ui: &Ui) -> String {
-    let (max_width, verbose) = (ui.screen.data_columns, ui.options.verbose > 0);
+    let max_width = ui.screen.data_columns;
+    let verbose = ui.options.verbose > 0;
     let is_wide = max_width.is_none_or(|max_width| max_width >= WIDE);
     let mut shown = columns();
     shown.retain(|one| (is_wide || !one.wide) && (verbose || !one.detail));

@@ -55,7 +55,8 @@ impl HistoryView<'_> {
     }
 
     fn show_nothing(&self, ui: &Ui) {
-        let (oldest, newest) = (self.query.revisions.start(), self.query.revisions.end());
+        let oldest = self.query.revisions.start();
+        let newest = self.query.revisions.end();
         let Some((key, similar)) = self.query.selection.key.as_ref().zip(self.similar) else {
             let other = if self.history.hidden > 0 { "unusual " } else { "" };
             ui.data(&format!("No {other}deletions or overwrites found between revisions {oldest} and {newest}."));

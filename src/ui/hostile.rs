@@ -121,7 +121,9 @@ fn health() -> Health {
 
 #[test]
 fn read_only_views() {
-    let (cluster, observed, health) = (hostile(&sample::cluster()), observed(), health());
+    let cluster = hostile(&sample::cluster());
+    let observed = observed();
+    let health = health();
     for columns in [50, 100, 300] {
         let show = |view: &str, print: &dyn Fn(&Ui)| {
             let (ui, captured) = ui(columns);
@@ -190,7 +192,8 @@ fn backups_and_recovery() {
 
 #[test]
 fn plans_and_runs() {
-    let (plan, events) = (hostile(&sample::plan()), hostile(&sample::events()));
+    let plan = hostile(&sample::plan());
+    let events = hostile(&sample::events());
     for columns in [50, 300] {
         let (ui, captured) = ui(columns);
         ui.data(&plan_view::render(&plan, &View::new(columns, Paint { on: true })));

@@ -88,7 +88,9 @@ impl Lines {
         let steps = self.plan.as_ref().map_or(&[][..], |plan| &plan.steps);
         let index = steps.iter().position(|planned| planned.path == step);
         index.map_or_else(String::new, |index| {
-            let (number, count, digits) = (index + 1, steps.len(), steps.len().to_string().len());
+            let number = index + 1;
+            let count = steps.len();
+            let digits = steps.len().to_string().len();
             format!("{number:>digits$}/{count} ")
         })
     }
@@ -132,7 +134,9 @@ impl Lines {
     /// A successful step in one line. If its calls have several messages, these follow below.
     pub(super) fn finished(&self, at: Timestamp, events: &[Event]) {
         let mut text: Vec<String> = Vec::new();
-        let (mut title, mut took, mut all_before) = (String::new(), String::new(), true);
+        let mut title = String::new();
+        let mut took = String::new();
+        let mut all_before = true;
         let calls = events.iter().filter(|event| matches!(event.kind, EventKind::CallEnded { .. })).count();
         for event in events {
             match &event.kind {
@@ -161,7 +165,8 @@ impl Lines {
     }
 
     fn call_ended(&self, at: Timestamp, step: &str, host: Option<&str>, end: &CallEnd) {
-        let (paint, on) = (self.ui.paint(), prefix(host));
+        let paint = self.ui.paint();
+        let on = prefix(host);
         match end {
             CallEnd::Done { already: true, output } => {
                 let text = message(output).and_then(|message| message.lines().next());
@@ -243,8 +248,11 @@ impl Lines {
     fn about_run(&self, event: &Event) {
         match &event.kind {
             EventKind::Created { plan, operator, .. } => {
-                let (run, title, cluster) = (&plan.run, &plan.title, &plan.cluster.name);
-                let (who, day) = (&operator.who, event.at.strftime("%Y-%m-%d"));
+                let run = &plan.run;
+                let title = &plan.title;
+                let cluster = &plan.cluster.name;
+                let who = &operator.who;
+                let day = event.at.strftime("%Y-%m-%d");
                 self.timed(event.at, &format!("run {run}: {title} (cluster {cluster}, by {who}, {day} UTC)"));
             }
             EventKind::Confirmed { how, from, .. } => {

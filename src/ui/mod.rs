@@ -124,7 +124,8 @@ impl Ui {
     /// Like `new`, but adds `flags` to suggested commands.
     pub fn for_cluster(options: OutputOptions, flags: ClusterFlags) -> Arc<Self> {
         let screen = Screen::detect(options.color);
-        let (data, stderr) = (Box::new(std::io::stdout()), Box::new(std::io::stderr()));
+        let data = Box::new(std::io::stdout());
+        let stderr = Box::new(std::io::stderr());
         Arc::new(Self { flags: Mutex::new(flags), ..Self::with_streams(options, screen, data, stderr) })
     }
 

@@ -208,7 +208,8 @@ fn list(view: &View<'_>, name: &str, items: impl Iterator<Item = String>) -> Str
 fn summary(plan: &Plan, view: &View<'_>) -> String {
     let open = || plan.steps.iter().filter(|step| !view.done.contains(&step.path));
     let of = |risk: Risk| open().filter(|step| step.risk == risk).count();
-    let (changes, destroys) = (of(Risk::Change), of(Risk::Destroy));
+    let changes = of(Risk::Change);
+    let destroys = of(Risk::Destroy);
     if changes + destroys == 0 {
         return format!("{}: nothing is changed.", text::count(open().count(), "step"));
     }

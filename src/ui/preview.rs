@@ -34,7 +34,8 @@ impl Ui {
 
 /// The first lines that fit, and their number of rows. A row that has scrolled out of the window cannot be erased.
 fn fitting(text: &str, most: usize, columns: usize) -> (String, usize) {
-    let (mut lines, mut rows) = (String::new(), 0);
+    let mut lines = String::new();
+    let mut rows = 0;
     for line in text.lines() {
         let takes = text::width(line).div_ceil(columns.max(1)).max(1);
         if rows + takes > most {

@@ -237,7 +237,8 @@ fn line_with(question: &Question, plan_key: Option<&str>) -> String {
 
 /// The question with its detail, wrapped between words; names stay whole.
 pub(super) fn shown(question: &Question, ui: &Ui, offers_plan: bool) -> DrawnQuestion {
-    let (width, paint) = (ui.screen.talk_width(), ui.paint_stderr());
+    let width = ui.screen.talk_width();
+    let paint = ui.paint_stderr();
     let sentence = paragraph("", &question.text, width);
     let mut lines: Vec<String> = sentence.lines().map(|line| paint.bold(line)).collect();
     lines.insert(0, String::new());

@@ -198,7 +198,8 @@ fn lost(plan: &Plan, calls: &[CallRow]) -> Vec<String> {
 }
 
 fn remains(stored: &StoredRun) -> Vec<String> {
-    let (plan, state) = (&stored.plan, &stored.state);
+    let plan = &stored.plan;
+    let state = &stored.state;
     let doubtful = left_behind::describe_unknown_outcomes(stored).into_iter();
     let mut remains: Vec<String> =
         doubtful.map(|call| format!("Check a step whose outcome is unknown: {call}")).collect();

@@ -27,7 +27,9 @@ fn done(already: bool) -> CallEnd {
 
 /// The record of a run that failed in its third step.
 pub(super) fn events() -> Vec<Event> {
-    let (leader, stop, start) = ("restart[etcd-2]/leader", "restart[etcd-2]/stop", "restart[etcd-2]/start");
+    let leader = "restart[etcd-2]/leader";
+    let stop = "restart[etcd-2]/stop";
+    let start = "restart[etcd-2]/start";
     let on = Some("etcd-2");
     let waiting =
         |text: &str| EventKind::Waiting { step: start.to_owned(), host: on.map(str::to_owned), text: text.to_owned() };

@@ -42,7 +42,8 @@ impl Screen {
         let columns = std::env::var("COLUMNS").ok().and_then(|text| text.parse().ok());
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         apply_to_backup_stores(color);
-        let (out, err) = (std::io::stdout(), std::io::stderr());
+        let out = std::io::stdout();
+        let err = std::io::stderr();
         Self {
             data_columns: columns.or_else(|| Some(size_of(&out)?.0)).map(|width| width.max(NARROWEST)),
             data_rows: size_of(&out).map_or(ROWS, |(_, rows)| rows),

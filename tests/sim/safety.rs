@@ -121,7 +121,8 @@ fn judge_refusal(scenario: &Scenario, tally: &Tally, refusals: &[Refusal], untou
 
 fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
     let world = scenario.world.fork();
-    let (before, changes) = (world.essence(), world.changes());
+    let before = world.essence();
+    let changes = world.changes();
     let plan = match scenario.job().plan(&world, 1) {
         Ok(plan) => plan,
         Err(refusals) => {
@@ -199,7 +200,8 @@ fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
 fn given_back_inside(plan: &Plan) -> Vec<String> {
     let mut found = Vec::new();
     for hold in plan.holds() {
-        let (take, give) = (&plan.steps[hold.acquire], &plan.steps[hold.release]);
+        let take = &plan.steps[hold.acquire];
+        let give = &plan.steps[hold.release];
         for inside in &plan.steps[hold.acquire + 1..hold.release] {
             let same = |call: &PlannedCall| {
                 let own = |given: &PlannedCall| given.host == call.host && given.action == call.action;

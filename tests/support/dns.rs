@@ -22,7 +22,8 @@ pub async fn serve(records: Records) -> SocketAddr {
 }
 
 fn build_response(query: &[u8], records: &Records) -> Vec<u8> {
-    let (mut end, mut labels) = (12, Vec::new());
+    let mut end = 12;
+    let mut labels = Vec::new();
     while query[end] != 0 {
         let next = end + 1 + usize::from(query[end]);
         labels.push(String::from_utf8_lossy(&query[end + 1..next]).to_lowercase());

@@ -155,7 +155,8 @@ impl Etcds {
     /// Starts a node; one with data takes no notice of `members` and `state`.
     #[expect(clippy::disallowed_methods, reason = "tests start etcd themselves")]
     pub fn launch(&mut self, index: usize, members: &str, state: &str) {
-        let (url, peer_url) = (self.url(index), self.peer_url(index));
+        let url = self.url(index);
+        let peer_url = self.peer_url(index);
         let node = &self.nodes[index];
         let mut command = Command::new(binary_dir(&self.version).join("etcd"));
         // Hashing passwords at the usual cost would take longer than the tests that log in.

@@ -110,10 +110,12 @@ impl Recorder {
     pub fn start(storage: &Storage) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let recorder = Self { address: listener.local_addr().unwrap().to_string(), requests: Arc::default() };
-        let (server, requests) = (storage.address(), recorder.requests.clone());
+        let server = storage.address();
+        let requests = recorder.requests.clone();
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let (server, requests) = (server.clone(), requests.clone());
+                let server = server.clone();
+                let requests = requests.clone();
                 std::thread::spawn(move || relay(&client, &TcpStream::connect(server)?, &requests));
             }
         });
@@ -126,7 +128,8 @@ impl Recorder {
 }
 
 fn relay(client: &TcpStream, mut server: &TcpStream, requests: &Mutex<Vec<String>>) -> io::Result<()> {
-    let (mut responses, mut back) = (server.try_clone()?, client.try_clone()?);
+    let mut responses = server.try_clone()?;
+    let mut back = client.try_clone()?;
     std::thread::spawn(move || io::copy(&mut responses, &mut back).and_then(|_| back.shutdown(Shutdown::Both)));
     let mut client = BufReader::new(client);
     loop {

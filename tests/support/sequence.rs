@@ -49,7 +49,8 @@ impl Setup {
     pub fn inventory_hosts(self, mistyped: Option<usize>) -> String {
         let listed = self.own_hosts().into_iter().chain(self.lists_neighbor.then_some(self.neighbor()));
         let line = |number| {
-            let (name, ssh) = (host(number), host(if mistyped == Some(number) { self.neighbor() } else { number }));
+            let name = host(number);
+            let ssh = host(if mistyped == Some(number) { self.neighbor() } else { number });
             format!(
                 "      {name}: {{ssh: {ssh}, peer_url: \"http://{name}:2380\", client_url: \"http://{name}:2379\"}}\n"
             )

@@ -88,7 +88,9 @@ impl Terminal {
 
 /// The lines that a terminal of this width shows in the end, as far as the program moves its cursor.
 pub fn screen(shown: &str, columns: usize) -> Vec<String> {
-    let (mut lines, mut row, mut column) = (vec![Vec::new()], 0_usize, 0_usize);
+    let mut lines = vec![Vec::new()];
+    let mut row = 0_usize;
+    let mut column = 0_usize;
     let mut letters = shown.chars().peekable();
     while let Some(letter) = letters.next() {
         match letter {

@@ -39,7 +39,8 @@ impl Writer {
     /// Returns once the watcher has received a write and the lease was renewed. `version` is the lab's, exactly.
     pub fn start(lab: &Lab, version: &str, hosts: &[&str]) -> Self {
         let home = lab.bastion().home();
-        let (go, log) = (home.join("writer.go"), home.join("writer.log"));
+        let go = home.join("writer.go");
+        let log = home.join("writer.log");
         fs::write(&go, "").unwrap();
         let pki = lab.dir().join("pki");
         let scheme = if pki.exists() { "https" } else { "http" };

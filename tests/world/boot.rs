@@ -77,11 +77,13 @@ impl State {
 
     fn run_process(&mut self, host: usize, settings: BTreeMap<String, Setting>, member_data: usize, stuck: bool) {
         self.next_pid += 1;
-        let (pid, now) = (self.next_pid, self.now);
+        let pid = self.next_pid;
+        let now = self.now;
         let get = |key: &str| settings.get(key).map_or("", |setting| setting.value.as_str());
         let debug = get("log-level") == "debug" || get("debug") == "true";
         let data = &self.data_dirs[member_data];
-        let (cluster, member) = (data.cluster, data.member);
+        let cluster = data.cluster;
+        let member = data.member;
         let version = self.hosts[host].version;
         self.hosts[host].trusted = self.hosts[host].trusts_at_start();
         self.say(host, format!("starting etcd {version}, log-level {}", if debug { "debug" } else { "info" }));
@@ -200,7 +202,8 @@ impl State {
         if let Some(snapshot) = forced {
             data.force(snapshot);
             if self.unpacked.remove(&member_data) {
-                let (cluster, kept) = (data.cluster, &data.applied.writes);
+                let cluster = data.cluster;
+                let kept = &data.applied.writes;
                 self.acknowledged.retain(|(number, by)| *by != cluster || kept.binary_search(number).is_ok());
             }
         }
@@ -340,7 +343,8 @@ pub(super) fn founder(
 }
 
 fn same(one: &[String], other: &[String]) -> bool {
-    let (mut one, mut other) = (one.to_vec(), other.to_vec());
+    let mut one = one.to_vec();
+    let mut other = other.to_vec();
     one.sort();
     other.sort();
     one == other

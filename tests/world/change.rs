@@ -103,7 +103,8 @@ impl State {
             return Err((Fault::Refused, reason));
         }
         // Existing lines stay unchanged: attempts that share their past share its lines.
-        let (mut kept, mut new) = (before, text.as_str());
+        let mut kept = before;
+        let mut new = text.as_str();
         let after = |text, line: &str| str::strip_prefix(text, line)?.strip_prefix('\n');
         while let Some(rest) = lines.get(kept).and_then(|line| after(new, line)) {
             (kept, new) = (kept + 1, rest);

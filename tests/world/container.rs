@@ -9,8 +9,10 @@ const UNIT_FILE: &str = "/etc/systemd/system/etcd.service";
 
 /// The same host with a container instead of a binary; a host without a member knows no cluster yet.
 pub(super) fn host(mut host: SimHost, voters: &[String]) -> SimHost {
-    let (name, version) = (&host.name, host.version);
-    let (peer, client) = (peer_url(name), client_url(name));
+    let name = &host.name;
+    let version = host.version;
+    let peer = peer_url(name);
+    let client = client_url(name);
     let cluster =
         if voters.contains(name) { format!(" --initial-cluster={}", founders(voters)) } else { String::new() };
     let text = format!(

@@ -63,7 +63,8 @@ impl State {
             let planes = self.hosts.iter_mut().filter_map(|host| host.control_plane.as_mut());
             planes.filter(|plane| plane.pods == Pods::Running).for_each(|plane| plane.pods = Pods::Stale);
         }
-        let (now, target) = (self.now, &mut self.hosts[host]);
+        let now = self.now;
+        let target = &mut self.hosts[host];
         let Some(plane) = &mut target.control_plane else { return };
         let run = target.marker.as_ref().map(|Marker { run, .. }| run.to_string());
         plane.last_activity = now;
@@ -85,7 +86,8 @@ impl State {
 
     /// The host's watchdog.
     pub(super) fn watch_control_plane(&mut self, host: usize) {
-        let (now, target) = (self.now, &mut self.hosts[host]);
+        let now = self.now;
+        let target = &mut self.hosts[host];
         let Some(plane) = target.control_plane.as_mut().filter(|plane| matches!(plane.pods, Pods::Held(_))) else {
             return;
         };

@@ -199,7 +199,8 @@ impl SimHost {
         let Some(entry) = self.files.get_mut(path) else {
             return Err((Fault::Missing, format!("{path} does not exist")));
         };
-        let (owner, data) = (entry.owner.clone(), entry.data.take());
+        let owner = entry.owner.clone();
+        let data = entry.data.take();
         let aside = self.files.entry(inside).or_insert_with(|| FileEntry::dir(&owner));
         aside.data = aside.data.or(data);
         Ok(())

@@ -50,7 +50,8 @@ impl State {
             return Err(fault);
         }
         let tries = |key: &str| key.rsplit_once('.').map(|(call, _)| call.to_owned());
-        let (jobs, this) = (&self.hosts[host].jobs, tries(&key(tag)));
+        let jobs = &self.hosts[host].jobs;
+        let this = tries(&key(tag));
         let runs = |job: &Job| matches!(job.state, DetachedState::Running { .. });
         if jobs.iter().any(|(key, job)| runs(job) && tries(key) == this) {
             self.violate(format!("{what} was begun on {name} beside an earlier try of it"));

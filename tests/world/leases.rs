@@ -63,7 +63,8 @@ impl State {
             return Err((Fault::Refused, "etcd is not fenced here any more".to_owned()));
         }
         let place = self.current_data(host).ok_or((Fault::Missing, "the WAL segment was not found".to_owned()))?;
-        let (data, appendix) = (&mut self.data_dirs[place], &append.appendix);
+        let data = &mut self.data_dirs[place];
+        let appendix = &append.appendix;
         let kept = usize::try_from(appendix.first).unwrap() - 1;
         assert!((data.applied.index..=data.entries.len()).contains(&kept), "entry {} does not fit", appendix.first);
         let id = |request: &Vec<u8>| Request::decode(request.as_slice()).unwrap().header.unwrap().id;

@@ -106,7 +106,8 @@ impl State {
     /// Makes the database of a data directory restorable under this digest.
     fn keep_database(&mut self, data: usize, sha256: String) {
         let data = &self.data_dirs[data];
-        let (writes, bumped) = (data.applied.writes.clone(), data.applied.bumped);
+        let writes = data.applied.writes.clone();
+        let bumped = data.applied.bumped;
         let content = Snapshot {
             writes,
             bumped,

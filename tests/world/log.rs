@@ -18,7 +18,8 @@ impl State {
             if !process.leads {
                 continue;
             }
-            let (source, id) = (process.data, process.member);
+            let source = process.data;
+            let id = process.member;
             let now = self.now;
             for follower in 0..self.hosts.len() {
                 if !self.follows(follower, leader, id) {

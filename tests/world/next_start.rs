@@ -16,7 +16,8 @@ impl State {
     /// What the inspection finds of a host's data files. They are listed only after an accident.
     pub(super) fn needs(&self, host: usize) -> Needs {
         let stored = self.current_data(host).and_then(|data| self.deleted.get(&data)).map(|deleted| {
-            let (has_db, has_wal) = (*deleted != DataFile::Database, *deleted != DataFile::Wal);
+            let has_db = *deleted != DataFile::Database;
+            let has_wal = *deleted != DataFile::Wal;
             let stray = |is_there: bool| (!is_there).then(|| StrayFile { path: String::new(), deleted: true });
             let open = OpenFiles { db: has_db, wal: has_wal, stray_db: stray(has_db), stray_wal: stray(has_wal) };
             let wal = has_wal.then(|| format!("{0:016x}-{0:016x}.wal", 0)).into_iter().collect();

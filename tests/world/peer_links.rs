@@ -31,7 +31,8 @@ impl State {
     /// Each running peer of the host's member, and whether the member has a stream to it.
     fn streams(&self, host: usize) -> impl Iterator<Item = (Id, bool)> {
         (0..self.hosts.len()).filter(move |other| *other != host).filter_map(move |other| {
-            let (own, peer) = (self.hosts[host].process.as_ref()?, self.hosts[other].process.as_ref()?);
+            let own = self.hosts[host].process.as_ref()?;
+            let peer = self.hosts[other].process.as_ref()?;
             Some((Id(peer.member), own.links.contains_key(&other) && !self.failing_dials.contains(&(host, other))))
         })
     }

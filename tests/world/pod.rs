@@ -21,7 +21,8 @@ const AGAIN: u64 = 10_000;
 
 /// The manifest as kubeadm writes it, without TLS.
 fn manifest(name: &str, version: Version, cluster: &str) -> String {
-    let (peer, client) = (peer_url(name), client_url(name));
+    let peer = peer_url(name);
+    let client = client_url(name);
     format!(
         "apiVersion: v1
 kind: Pod

@@ -110,7 +110,8 @@ impl State {
             let Some(process) = &self.hosts[host].process else {
                 continue;
             };
-            let (member, cluster) = (process.member, process.cluster);
+            let member = process.member;
+            let cluster = process.cluster;
             let told = (0..self.hosts.len()).any(|other| {
                 let Some(peer) = &self.hosts[other].process else {
                     return false;
@@ -239,8 +240,12 @@ impl State {
         let (Some(mine), Some(theirs)) = (&self.hosts[host].process, &self.hosts[leader].process) else {
             return;
         };
-        let (data, source, member, was_in_sync) = (mine.data, theirs.data, mine.member, mine.in_sync);
-        let (have, want) = (self.data_dirs[data].entries.len(), self.data_dirs[source].entries.len());
+        let data = mine.data;
+        let source = theirs.data;
+        let member = mine.member;
+        let was_in_sync = mine.in_sync;
+        let have = self.data_dirs[data].entries.len();
+        let want = self.data_dirs[source].entries.len();
         let known = self.data_dirs[source].applied.members.get(&member);
         if have == 0 && known.is_some_and(etcdops::cluster::member::Member::started) {
             let line = format!(
@@ -263,7 +268,8 @@ impl State {
         } else {
             self.pace.resync
         };
-        let (now, term) = (self.now, self.data_dirs[source].term);
+        let now = self.now;
+        let term = self.data_dirs[source].term;
         self.data_dirs[data].term = term;
         if let Some(process) = &mut self.hosts[host].process {
             process.leader = id;

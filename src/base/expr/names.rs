@@ -74,7 +74,9 @@ pub(super) fn find_closing_braces(text: &str) -> Option<usize> {
 pub(super) fn replace_slices(text: &str) -> Option<String> {
     let tokens = tokenize(text);
     let word = |position: usize| tokens.get(position).map_or("", |range| &text[range.clone()]);
-    let (mut brackets, mut rewritten, mut done) = (Vec::new(), String::new(), 0);
+    let mut brackets = Vec::new();
+    let mut rewritten = String::new();
+    let mut done = 0;
     for (position, range) in tokens.iter().enumerate() {
         match word(position) {
             open @ ("(" | "[" | "{") => brackets.push(open),

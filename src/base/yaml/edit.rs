@@ -91,7 +91,8 @@ pub fn add_entry(text: &str, mapping: &str, key: &str, inner: Option<&str>, body
     let positions = positions(text)?;
     let starts = entries.keys().filter_map(|key| positions.key(&format!("{mapping}{}", pointer([key.as_str()]))));
     let starts: Vec<usize> = starts.map(|span| span.start).collect();
-    let (first, last) = (*starts.iter().min()?, *starts.iter().max()?);
+    let first = *starts.iter().min()?;
+    let last = *starts.iter().max()?;
     entries.insert(key.to_owned(), serde_yaml::from_str(&flow).ok()?);
     if is_flow_style(text, mapping)? {
         return apply_verified_edit(text, &(first..first), [format!("{name}: {flow}, ")], &wanted);
@@ -102,7 +103,8 @@ pub fn add_entry(text: &str, mapping: &str, key: &str, inner: Option<&str>, body
         None => format!("{indent}{name}: {body}\n"),
     };
     // After the last entry if that has only one line, otherwise before the first.
-    let (end, start) = (line_span(text, &(last..last)).end, line_span(text, &(first..first)).start);
+    let end = line_span(text, &(last..last)).end;
+    let start = line_span(text, &(first..first)).start;
     apply_verified_edit(text, &(end..end), [entry.clone()], &wanted)
         .or_else(|| apply_verified_edit(text, &(start..start), [entry], &wanted))
 }

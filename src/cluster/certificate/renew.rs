@@ -128,7 +128,8 @@ fn renewed_extensions(old: &[Element<'_>], missing: &[&String], ca: &X509Certifi
     let mut has_names = false;
     for extension in old {
         let parts = elements(extension.content)?;
-        let (id, value) = (parts.first()?.content, parts.last()?);
+        let id = parts.first()?.content;
+        let value = parts.last()?;
         if id == SUBJECT_NAMES {
             has_names = true;
             let names = elements(value.content)?;
@@ -167,7 +168,8 @@ fn subject_names(old: &[u8], missing: &[&String], critical: &[u8]) -> Vec<u8> {
 fn validity(ca: &X509Certificate<'_>, terms: Terms<'_>) -> Result<Vec<u8>, String> {
     let moment = |seconds| Timestamp::from_second(seconds).map_err(|error| error.to_string());
     let length = SignedDuration::try_from(terms.valid_for.0).map_err(|error| error.to_string())?;
-    let (from, until) = (terms.now.saturating_sub(BACKDATED), terms.now.saturating_add(length));
+    let from = terms.now.saturating_sub(BACKDATED);
+    let until = terms.now.saturating_add(length);
     let (Ok(from), Ok(until)) = (from, until) else {
         return Err("the time is out of range".to_owned());
     };

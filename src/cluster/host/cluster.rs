@@ -256,7 +256,8 @@ impl ClusterConfig {
 
     /// Whether the voters on these hosts alone are a quorum.
     pub fn quorum_on<'m>(&self, voters: impl Iterator<Item = &'m Member>, hosts: &[String]) -> bool {
-        let (mut all, mut there) = (0, 0);
+        let mut all = 0;
+        let mut there = 0;
         for voter in voters {
             all += 1;
             let host = self.host_of_member(voter);

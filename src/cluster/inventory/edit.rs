@@ -148,7 +148,8 @@ fn unclear(what: &str) -> String {
 /// One hunk, as `diff -u` shows it: from the first line that differs to the last, with three lines around it.
 pub fn diff(name: &str, old: &str, new: &str) -> String {
     const AROUND: usize = 3;
-    let (before, after): (Vec<&str>, Vec<&str>) = (old.lines().collect(), new.lines().collect());
+    let before: Vec<&str> = old.lines().collect();
+    let after: Vec<&str> = new.lines().collect();
     let first = before.iter().zip(&after).take_while(|(one, other)| one == other).count();
     let most = before.len().min(after.len()) - first;
     let pairs = before.iter().rev().zip(after.iter().rev());

@@ -64,7 +64,8 @@ pub(super) async fn run(context: &Context, args: &GetArgs) -> Result<Exit, Failu
     ui.status(None);
     match ui.options.format {
         Format::Json => {
-            let (key, value) = (escape_invalid_utf8(&entry.key), escape_invalid_utf8(&entry.value));
+            let key = escape_invalid_utf8(&entry.key);
+            let value = escape_invalid_utf8(&entry.value);
             ui.json(&json!({ "schema": KEYS, "backup": backup, "key": key, "value": value }));
         }
         Format::Yaml => entry.print_yaml(ui)?,
@@ -144,7 +145,8 @@ impl Entry<'_> {
         let object = match Value::parse(&self.value) {
             Value::Object(object) => object,
             Value::Encrypted { provider, key_name } => {
-                let (provider, key_name) = (escape_line(&provider), escape_line(&key_name));
+                let provider = escape_line(&provider);
+                let key_name = escape_line(&key_name);
                 return Err(refusal("the value is encrypted")
                     .cause(format!("Only an API server that has the {provider} key {key_name} can decrypt it."))
                     .hint(self.restore_hint()));

@@ -70,7 +70,8 @@ pub(super) async fn list(
         json_lists(ui, &head, [("keys", Box::new(keys) as ListedKeys<'_>)]).map_err(damaged)?;
         return Ok(Exit::Done);
     }
-    let (mut lines, mut count) = (LineBuffer::new(|lines| ui.data(lines)), 0);
+    let mut lines = LineBuffer::new(|lines| ui.data(lines));
+    let mut count = 0;
     while let Some((key, _)) = keys.next_present().map_err(damaged)? {
         lines.push(escape_key(&key));
         count += 1;
@@ -91,14 +92,16 @@ pub(super) async fn diff(
     let new = &reader.find(Some(names[1]))?;
     let ui = &context.ui;
     ui.status(Some("Comparing backups"));
-    let (one, other) = (reader.open(old, revision)?, reader.open(new, None)?);
+    let one = reader.open(old, revision)?;
+    let other = reader.open(new, None)?;
     let both = [&old.manifest.name, &new.manifest.name];
     let damaged = |damage: Damage| {
         Failure::refused(format!("cannot read backup {} or {}: {damage}", both[0], both[1]))
             .hint(etcdops("backups verify").args(both).to_string())
     };
     let selection = selection.resolve(ui, &[&one, &other], Among::Present).map_err(damaged)?;
-    let (mut counts, mut by_kind) = ([0; KINDS.len()], Sorter::default());
+    let mut counts = [0; KINDS.len()];
+    let mut by_kind = Sorter::default();
     let mut lines = LineBuffer::new(|lines| ui.data(lines));
     // A program that reads the list gets every key.
     let mut resources =

@@ -65,9 +65,12 @@ impl BackupCommands<'_> {
         if backups.copies.is_empty() {
             return Err(self.no_places());
         }
-        let (backup_list, copies) = (self.list_backups().await?, self.copies().await?);
+        let backup_list = self.list_backups().await?;
+        let copies = self.copies().await?;
         let ui = &self.context.ui;
-        let (mut work, mut leaving, mut only) = (0, Vec::new(), Deletions::new());
+        let mut work = 0;
+        let mut leaving = Vec::new();
+        let mut only = Deletions::new();
         for (place, found) in backups.copies.iter().zip(&copies) {
             let Ok(there) = &found.found else { continue };
             let due = due(&backup_list.backups, &there.backups, place.rules(&backups.keep), self.context.now());

@@ -22,7 +22,8 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     let Some(path) = settings.cluster.tls.cert.clone() else {
         return Err(Failure::usage("this machine uses no client certificate").hint("etcdops config show"));
     };
-    let (name, old) = (path.display().to_string(), read_text_file(&path)?);
+    let name = path.display().to_string();
+    let old = read_text_file(&path)?;
     if old.contains("PRIVATE KEY") {
         return Err(Failure::refused(format!("cannot renew {name}: the file also contains the private key"))
             .hint("move the key to a separate file"));

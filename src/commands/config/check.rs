@@ -126,7 +126,8 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     }));
     let (hosts, examined) = tokio::join!(hosts, examine(cluster, transport, Request::new(timeout, Depth::Brief)));
     let observed = examined.evidence.observed.clone();
-    let (mut found, mut services) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut services = Vec::new();
     for (host, service_state) in cluster.hosts.iter().zip(hosts) {
         if peers::is_balancer(cluster, &observed, host) {
             found.push(finding(&host.name, "endpoint", CheckVerdict::Ok, "a load balancer or proxy, not a host"));

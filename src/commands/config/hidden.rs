@@ -7,7 +7,8 @@ use crate::findings::{Check, CheckResult, Gap, Outcome};
 use crate::procedures::health::examine::Examined;
 
 pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
-    let (evidence, report) = (&examined.evidence, &examined.health.report);
+    let evidence = &examined.evidence;
+    let report = &examined.health.report;
     // A host that does not respond has an error of its own.
     let responded = |name: &&String| examined.hosts.iter().any(|(host, response)| host == *name && response.is_ok());
     let mut found = Vec::new();

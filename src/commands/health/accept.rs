@@ -16,7 +16,8 @@ pub(super) fn finish(
     record: Option<&LastKnown>,
     obstacle: Option<String>,
 ) {
-    let (ui, cluster) = (&context.ui, &settings.cluster);
+    let ui = &context.ui;
+    let cluster = &settings.cluster;
     let name = &cluster.name;
     if let Some(reason) = obstacle {
         return ui.warn(&format!("cannot accept the state of {name}: {reason}"));

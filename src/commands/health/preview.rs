@@ -48,7 +48,8 @@ impl<'a> Preview<'a> {
     }
 
     fn draw(&self, evidence: &Evidence, health: &Health, message: &str) {
-        let (ui, cluster) = (&self.context.ui, &self.settings.cluster);
+        let ui = &self.context.ui;
+        let cluster = &self.settings.cluster;
         let health = with_flags(health, &ui.cluster_flags());
         ui.preview(&preview_text(ui, cluster, &evidence.with_last_known_members(cluster), &health, message));
     }

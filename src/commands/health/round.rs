@@ -80,7 +80,8 @@ pub(super) async fn examine(
     let started = Instant::now();
     let cluster = &settings.cluster;
     rounds.backup_store.query(settings);
-    let (before, no_record) = (last_record(&cluster.name), why_no_record(&cluster.name));
+    let before = last_record(&cluster.name);
+    let no_record = why_no_record(&cluster.name);
     let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(LocalRuns::read(context)));
     // Hosts report their runs during the examination. Pods are not inspected there.
     let in_lease =

@@ -78,12 +78,14 @@ struct Screen<'a> {
 impl Screen<'_> {
     /// Runs one check and draws its result.
     async fn update(&mut self, rounds: &mut Rounds) -> Exit {
-        let (context, settings) = (self.context, self.settings);
+        let context = self.context;
+        let settings = self.settings;
         let (evidence, health) = tokio::select! {
             found = examine(context, settings, self.transport, settings.query_timeout(), rounds, Mode::Again) => found,
             never = self.show_overdue() => match never {},
         };
-        let (at, observed) = (context.now(), evidence.with_last_known_members(&settings.cluster));
+        let at = context.now();
+        let observed = evidence.with_last_known_members(&settings.cluster);
         self.events.record(&settings.cluster.name, &observed, &health, at);
         let health = with_flags(&health, &context.ui.cluster_flags());
         let code = exit(Format::Table, &health);

@@ -13,7 +13,8 @@ use crate::ui::paint::Tone;
 use crate::ui::table::{Cell, Column, Table};
 
 pub(super) async fn run(launcher: &Launcher<'_>) -> Result<Exit, Failure> {
-    let (ui, root) = (&launcher.context.ui, launcher.root);
+    let ui = &launcher.context.ui;
+    let root = launcher.root;
     let Some(mut status) = playground::status(root).map_err(|error| failure(&error))? else {
         return Err(Failure::refused("no playground found").hint("etcdops playground up"));
     };

@@ -84,7 +84,8 @@ pub(super) async fn run(launcher: &Launcher<'_>, args: &TourArgs) -> Result<Exit
 
 /// Returns a sample playground as the first stop expects it. Any other one is replaced.
 async fn prepare_playground(launcher: &Launcher<'_>, yes: bool) -> Result<PlaygroundState, Failure> {
-    let (context, root) = (launcher.context, launcher.root);
+    let context = launcher.context;
+    let root = launcher.root;
     let existing = PlaygroundState::load(root).map_err(|error| failure(&error))?;
 
     if let Some(state) = &existing

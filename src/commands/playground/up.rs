@@ -63,7 +63,8 @@ pub(super) async fn run(launcher: &Launcher<'_>, args: &UpArgs) -> Result<Exit, 
 
 /// Creates or restarts the playground, and adds the sample if that is requested.
 pub(super) async fn bring_up(launcher: &Launcher<'_>, args: &UpArgs) -> Result<Up, Failure> {
-    let (context, root) = (launcher.context, launcher.root);
+    let context = launcher.context;
+    let root = launcher.root;
     let exists = PlaygroundState::load(root).map_err(|error| failure(&error))?.is_some();
     let default_spares = (args.sample && !exists).then_some(SAMPLE_SPARES);
     let options = Options {

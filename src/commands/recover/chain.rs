@@ -64,7 +64,8 @@ impl<'a> Restore<'a> {
     }
 
     fn conversions(&self) -> [Option<Conversion>; 3] {
-        let (logical, disable_auth) = (self.args.logical, self.args.disable_auth);
+        let logical = self.args.logical;
+        let disable_auth = self.args.disable_auth;
         [
             Some(Conversion::Extract),
             logical.then_some(Conversion::Logical),

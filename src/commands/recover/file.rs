@@ -13,7 +13,8 @@ use crate::session::{Exit, Failure};
 
 /// Adds the file to the backup store, which verifies it, unless it is already there or the plan is only shown.
 pub(super) async fn locate(restorer: &Restorer<'_>, file: &Path) -> Result<Chosen, Failure> {
-    let (ui, shown) = (&restorer.context.ui, file.display().to_string());
+    let ui = &restorer.context.ui;
+    let shown = file.display().to_string();
     let add = Add { name: name_after_file(file), from: shown.clone(), reuse: true, ..Add::default() };
     let name = if restorer.options.is_dry_run() {
         let (backup, is_stored) = restorer.backup_store()?.preview(&add).map_err(|error| refused(file, &error))?;

@@ -145,7 +145,8 @@ impl Restorer<'_> {
         if let Some(known) = conversion.existing(store, &from.manifest) {
             return Ok(Chosen::Named(known.manifest.name.clone()));
         }
-        let (name, content) = (conversion.name(source), conversion.describe(source));
+        let name = conversion.name(source);
+        let content = conversion.describe(source);
         if self.only_previews() {
             self.context.ui.info(&format!("Without --plan, {content} is saved as {name} first."));
             return Ok(Chosen::Previewed(Box::new(conversion.preview(from))));

@@ -100,7 +100,8 @@ impl ChosenDataDir {
             restorable.data.members = last_known(&restorer.settings.cluster.name).members;
             restorable.data.members.retain(|member| on_disk.voters.contains(&member.id));
         }
-        let (data_dir, loss) = (&restorable.data, assessment.restore_loss(on_disk));
+        let data_dir = &restorable.data;
+        let loss = assessment.restore_loss(on_disk);
         let kept = assessment.highest_revision_for(data_dir.cluster).saturating_sub(loss.revisions);
         if let Some(choice) =
             assessment.history_choice((host, data_dir), &restorer.options.dead).filter(|_| named.is_none())
@@ -193,7 +194,8 @@ impl ChosenDataDir {
         plan: &Plan,
         (agreement, limit): (Agreement, LossLimit),
     ) -> Result<Exit, Failure> {
-        let (args, manifest) = (restore.args, restore.backup_of(plan).await?.manifest);
+        let args = restore.args;
+        let manifest = restore.backup_of(plan).await?.manifest;
         let name = &manifest.name;
         let is_unplanned_estimate =
             manifest.has_estimated_writes() && !self.loss.other.contains(&OtherLoss::EstimatedReplay);

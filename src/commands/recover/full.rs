@@ -261,7 +261,8 @@ async fn check_writes(restorer: &Restorer<'_>, sequence: &Sequence) -> Result<Ex
 
 /// The cluster has quorum, and no member can be started, replaced or added.
 fn report_no_work(restorer: &Restorer<'_>, survey: &Survey, sequence: &Sequence) -> Result<Exit, Failure> {
-    let (ui, name) = (&restorer.context.ui, &restorer.settings.cluster.name);
+    let ui = &restorer.context.ui;
+    let name = &restorer.settings.cluster.name;
     if let Some(gap) = sequence.gaps.first() {
         let (advice, command) = gap.advice(sequence.size, &survey.goal);
         let failure = Failure::refused(format!(

@@ -18,7 +18,8 @@ use crate::ui::recover_view::{self, Listing};
 
 pub(super) async fn run(restorer: &Restorer<'_>) -> Result<Exit, Failure> {
     let Restorer { context, options, settings, .. } = *restorer;
-    let (ui, cluster) = (&context.ui, &settings.cluster);
+    let ui = &context.ui;
+    let cluster = &settings.cluster;
     check_names(options, cluster)?;
     let mut survey = Survey::take(restorer, &[]).await?;
     let is_down = needs_recovery(&survey.health, &survey.found);
@@ -89,7 +90,9 @@ async fn offer(
 ) -> Result<Choices, Failure> {
     let lock = survey.refuse_unfinished_run(restorer).await.err();
     let refusal = if lock.is_none() { full::check_offer(restorer, survey).await } else { None };
-    let (context, cluster, found) = (restorer.context, &restorer.settings.cluster, &survey.found);
+    let context = restorer.context;
+    let cluster = &restorer.settings.cluster;
+    let found = &survey.found;
     let mut choices = survey.planner(restorer).list_choices();
     if let Some(refusal) = refusal {
         let lines = [format!("The checks refuse a full recovery: {}", refusal.message)]
@@ -105,7 +108,8 @@ async fn offer(
         if let Some(backup) =
             found.upgrade_backup(restorer.transport).await.filter(|(_, backup)| backup.data_dir.revision > least)
         {
-            let (known, store) = (found.known(survey.record.as_ref()), backup_list_of(cluster).unwrap_or_default());
+            let known = found.known(survey.record.as_ref());
+            let store = backup_list_of(cluster).unwrap_or_default();
             found.offer_upgrade_backup(&mut choices, &backup, cluster, (&known, &store), context.now());
         }
     }
@@ -134,9 +138,12 @@ fn needs_recovery(health: &Health, found: &Findings) -> bool {
 }
 
 fn report_no_recovery(restorer: &Restorer<'_>, survey: &Survey, choices: &Choices) -> Exit {
-    let (context, cluster) = (restorer.context, &restorer.settings.cluster.name);
+    let context = restorer.context;
+    let cluster = &restorer.settings.cluster.name;
     let repair = choices.full.as_ref();
-    let (ui, health, found) = (&context.ui, &survey.health, &survey.found);
+    let ui = &context.ui;
+    let health = &survey.health;
+    let found = &survey.found;
     let mut grave = health.report.problems().filter(|problem| problem.severity == Severity::Critical);
     // The health checks may then describe the cluster that has to be fenced.
     let is_misled = survey.planner(restorer).plan_full().is_ok_and(|sequence| !sequence.fence_first.is_empty());

@@ -11,7 +11,9 @@ use crate::transport::query_host;
 
 /// Fetches the backup in the directory `path`, unless the backup store has it or the plan is only shown.
 pub(super) async fn locate(restorer: &Restorer<'_>, host: &str, path: &str) -> Result<Chosen, Failure> {
-    let (ui, cluster, transport) = (&restorer.context.ui, &restorer.settings.cluster, restorer.transport);
+    let ui = &restorer.context.ui;
+    let cluster = &restorer.settings.cluster;
+    let transport = restorer.transport;
     let refused = |reason: &str| {
         Failure::refused(format!("cannot restore {host}:{path}: {reason}"))
             .cause("nothing was changed")

@@ -15,7 +15,9 @@ use crate::ui::transfer_progress::TransferProgress;
 /// Fetches the backup with this name or URL, or else the newest. `None`: no off-site copy is involved.
 pub(super) async fn locate(restorer: &Restorer<'_>, wanted: Option<&str>) -> Result<Option<Chosen>, Failure> {
     let Restorer { context, options, settings, transport, .. } = *restorer;
-    let (ui, cluster, is_by_url) = (&context.ui, &settings.cluster, wanted.is_some_and(is_url));
+    let ui = &context.ui;
+    let cluster = &settings.cluster;
+    let is_by_url = wanted.is_some_and(is_url);
     if cluster.backups.copies.is_empty() && !is_by_url {
         return Ok(None);
     }

@@ -63,7 +63,9 @@ impl Survey {
 
     pub(super) async fn take_quietly(restorer: &Restorer<'_>, dead: &[String]) -> Result<Self, Failure> {
         let Restorer { context, settings, transport, .. } = *restorer;
-        let (ui, cluster, timeout) = (&context.ui, &settings.cluster, settings.query_timeout());
+        let ui = &context.ui;
+        let cluster = &settings.cluster;
+        let timeout = settings.query_timeout();
         if ui.screen.live {
             ui.status(Some(&recover_view::checking(&cluster.name)));
         }
@@ -127,7 +129,8 @@ impl Survey {
 
 /// The goal of a full recovery. Without `want`, the inventory declares one member for each host under `endpoints`.
 fn goal(restorer: &Restorer<'_>) -> Goal {
-    let (settings, cluster) = (restorer.settings, &restorer.settings.cluster);
+    let settings = restorer.settings;
+    let cluster = &restorer.settings.cluster;
     let is_listed = |host: &&Host| host.client_url.as_ref().is_some_and(|url| cluster.endpoints.contains(url));
     // Endpoints that are derived from the hosts include those of spare hosts.
     let is_derived = cluster.discovery.is_none() && matches!(settings.origins.of("endpoints"), Origin::Discovered(_));

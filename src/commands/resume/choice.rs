@@ -68,7 +68,8 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, 
     open.retain(|row| {
         let recovery = recovery_since(&rows, row, has_replaced);
         if let Some(recovery) = recovery {
-            let (run, recovery) = (&row.id, &recovery.id);
+            let run = &row.id;
+            let recovery = &recovery.id;
             let text = format!(
                 "skipping run {run}, which predates the recovery {recovery}. To abandon it: etcdops runs abandon {run}"
             );

@@ -35,7 +35,8 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     } else {
         (run.to_owned(), from.map(str::to_owned))
     };
-    let (run, from) = (name.as_str(), from.as_deref());
+    let run = name.as_str();
+    let from = from.as_deref();
     let run = match from {
         None => match find(&context.runs(), Some(run)) {
             Ok(stored) => AdoptedRun::from_local(stored),

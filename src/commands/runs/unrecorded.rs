@@ -22,7 +22,8 @@ pub(super) async fn give_up(
 ) -> Result<Exit, Failure> {
     let hosts = cluster.hosts.iter().map(|host| host.name.as_str());
     let queries = hosts.map(async |host| (host, lock::read_marker(transport, host).await));
-    let (mut standing, mut silent): (Vec<(&str, Marker)>, Vec<String>) = (Vec::new(), Vec::new());
+    let mut standing: Vec<(&str, Marker)> = Vec::new();
+    let mut silent: Vec<String> = Vec::new();
     for (host, marker) in join_all(queries).await {
         match marker {
             Ok(Some(marker)) if marker.run == *run => standing.push((host, marker)),

@@ -162,7 +162,8 @@ impl<'a> Scope<'a> {
         let mut offset = 0;
         for (expression, start) in template.expressions() {
             let value = self.eval_interpolation(expression, depth)?;
-            let (open, close) = (start - "${{".len(), start + expression.as_str().len() + "}}".len());
+            let open = start - "${{".len();
+            let close = start + expression.as_str().len() + "}}".len();
             if !is_deferred && open == 0 && close == text.len() {
                 return Ok(value);
             }

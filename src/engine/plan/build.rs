@@ -140,7 +140,8 @@ pub fn build_plan(request: &Request<'_>, observations: &Observations) -> BuildRe
 
 /// The queries for the runbook's facts that can start before the cluster responds.
 pub fn list_prefetch_queries(request: &Request<'_>) -> Vec<Query> {
-    let (observations, observed) = (Observations::default(), Observed::default());
+    let observations = Observations::default();
+    let observed = Observed::default();
     let _scope = Builder::new(request, &observations, &observed).create_scope(request.runbook, request.parameters);
     observations.take_missing()
 }

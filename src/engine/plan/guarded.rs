@@ -110,7 +110,8 @@ impl<'p> GuardedCall<'p> {
         let mut links = report.links.clone();
         for untested in model.members.iter().filter(|member| !is_tested(member)) {
             for other in &model.members {
-                let (one, other) = (link_name(untested, &report.links), link_name(other, &report.links));
+                let one = link_name(untested, &report.links);
+                let other = link_name(other, &report.links);
                 links.tested.insert((other.clone(), one.clone()), Outcome::Passed);
                 links.tested.insert((one, other), Outcome::Passed);
             }

@@ -100,7 +100,8 @@ fn describe_lost_writes(call: &PlannedCall) -> Option<String> {
 /// The downtime that the quorum model predicts for these steps, if the cluster is in the state `now` before them.
 pub fn predict_downtime(now: &Model, open: &[PendingStep<'_>]) -> Downtime {
     let serves_now = now.has_quorum() || now.is_quorum_unreachable();
-    let (mut down, mut back) = ((!serves_now).then_some(0), None);
+    let mut down = (!serves_now).then_some(0);
+    let mut back = None;
     for (index, step) in open {
         let Some(after) = step.model_after.as_ref().map(Model::forecast) else {
             continue;

@@ -184,7 +184,8 @@ fn parse_parameter(
     value: &Value,
     cache: &ExpressionCache<'_>,
 ) -> Result<Value, Refusal> {
-    let (config, model) = (cache.sources.config, &cache.model);
+    let config = cache.sources.config;
+    let model = &cache.model;
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let wrong = |what: &str| Err(format!("parameter `{name}`: `{text}` is not {what}").into());
     match parameter.kind {

@@ -326,8 +326,8 @@ impl ExpressionCache<'_> {
     fn backups_value(&self) -> Value {
         let backups = self.sources.backup_list();
         let all: Vec<Value> = backups.backups.iter().map(|stored| self.backup_value(stored)).collect();
-        let (lineage, now) =
-            (Lineage::of(backups, self.sources.config, &self.known), self.sources.run.reference_time());
+        let lineage = Lineage::of(backups, self.sources.config, &self.known);
+        let now = self.sources.run.reference_time();
         let verified = backups.newest_verified(&lineage, now);
         let v2 = backups.newest_v2(&lineage, now);
         json!({

@@ -58,7 +58,8 @@ fn begin_from<'a>(
 ) -> LocalBoxFuture<'a, RunResult> {
     Box::pin(async move {
         let plan = confirmation.plan();
-        let (transport, own) = (context.transport, (&context.operator, context.interrupt));
+        let transport = context.transport;
+        let own = (&context.operator, context.interrupt);
         let recorder = Recorder::new(plan, transport, State::default(), context.journal, context.renderer);
         let created = EventKind::Created {
             schema: journal_schema(plan).to_owned(),
@@ -116,7 +117,8 @@ async fn lock_and_drive(
     (operator, interrupt): (&Operator, &Interrupt),
     origin: PlanOrigin,
 ) -> RunResult {
-    let (plan, transport) = (recorder.plan, recorder.transport);
+    let plan = recorder.plan;
+    let transport = recorder.transport;
     let mut locked = LockedHosts::default();
     if plan.locks_hosts() {
         let (mut earlier, began) = recorder.with_state(|state| (state.locked.clone(), state.changes_began));
@@ -165,7 +167,8 @@ async fn acquire_lock(
     resumed: bool,
     earlier: &mut BTreeSet<String>,
 ) -> Result<LockedHosts, (LockError, Vec<String>)> {
-    let (plan, transport) = (recorder.plan, recorder.transport);
+    let plan = recorder.plan;
+    let transport = recorder.transport;
     let mut freed = BTreeSet::new();
     loop {
         let taken = lock::lock_hosts(plan, operator, resumed, transport).await;

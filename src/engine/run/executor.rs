@@ -297,7 +297,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
         let attempt = call_state.last_attempt() + 1;
         let before =
             call_state.before.clone().unwrap_or_else(|| self.action.capture_before(&self.context(), observations));
-        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        let step = self.step.path.clone();
+        let host = self.call.host.clone();
         self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before })?;
         if let Some(end) = self.record_on_hosts().await? {
             return Ok(Flow::End(end));
@@ -377,7 +378,8 @@ impl<'d, 'a, 'r> CallExecutor<'d, 'a, 'r> {
     }
 
     fn show_waiting(&self, text: &str) {
-        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        let step = self.step.path.clone();
+        let host = self.call.host.clone();
         self.driver.recorder.show(EventKind::Waiting { step, host, text: text.to_owned() });
     }
 }

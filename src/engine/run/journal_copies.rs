@@ -14,8 +14,8 @@ pub enum Relation {
 
 /// Compares line by line. An incomplete last line is not a record.
 pub fn compare_journals(own: &str, other: &str) -> Relation {
-    let (own, other): (Vec<&str>, Vec<&str>) =
-        (trim_partial_line(own).lines().collect(), trim_partial_line(other).lines().collect());
+    let own: Vec<&str> = trim_partial_line(own).lines().collect();
+    let other: Vec<&str> = trim_partial_line(other).lines().collect();
     let common = own.iter().zip(&other).take_while(|(one, two)| one == two).count();
     match (common == own.len(), common == other.len()) {
         (true, true) => Relation::Same,

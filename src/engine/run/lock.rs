@@ -177,7 +177,8 @@ impl Locker<'_> {
             Ok(Some(other))
                 if other.run != self.plan.run || !self.adopt && other.attempt() != self.marker.attempt() =>
             {
-                let (host, marker) = (host.to_owned(), Box::new(other));
+                let host = host.to_owned();
+                let marker = Box::new(other);
                 (LockedHosts::default(), Some(LockError::HeldByOtherRun { host, marker }))
             }
             // The marker was written, and only the reply was lost.
@@ -291,7 +292,8 @@ pub(super) fn report_remaining_markers(ending: RunResult, plan: &Plan, hosts: &[
     if hosts.is_empty() {
         return ending;
     }
-    let (run, hosts) = (&plan.run, hosts.join(", "));
+    let run = &plan.run;
+    let hosts = hosts.join(", ");
     let ending = match ending.outcome {
         RunOutcome::Done => RunResult::new(ending.outcome, format!("the run is done, but failed to unlock {hosts}")),
         _ => ending.causes([format!("Failed to unlock {hosts}.")]),

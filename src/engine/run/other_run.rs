@@ -113,7 +113,8 @@ impl OtherRun {
 
     /// The suggested commands, one per line, in order of preference.
     pub fn hint(&self) -> Hint {
-        let (resume, abandon) = (self.command("resume"), self.command("runs abandon"));
+        let resume = self.command("resume");
+        let abandon = self.command("runs abandon");
         match &self.progress {
             // `runs show` would fail, because another account has the journal.
             RunProgress::Running if self.from.is_some() => {
@@ -164,7 +165,8 @@ impl EarlierRun {
     /// Returns `None` for a refused run, which changed nothing. `from` is the host that provided the journal, unless it
     /// is local.
     pub fn from_stored(stored: &StoredRun, from: Option<&str>) -> Option<Self> {
-        let (run, state) = (&stored.id, &stored.state);
+        let run = &stored.id;
+        let state = &stored.state;
         let who = state.operator.as_ref().map(|by| format!(" by {}", by.who)).unwrap_or_default();
         let show = from.map_or_else(|| format!("etcdops runs show {run}"), |_| "etcdops health".to_owned());
         let (how, hint) = match state.ended {
@@ -201,7 +203,8 @@ async fn fetch_journal_copies<'h>(
 }
 
 pub(super) async fn find_lock_holder((host, marker): (&str, &Marker), recorder: &Recorder<'_>) -> OtherRun {
-    let (plan, transport) = (recorder.plan, recorder.transport);
+    let plan = recorder.plan;
+    let transport = recorder.transport;
     let others = plan.cluster.hosts.iter().map(|other| other.name.as_str());
     let others = others.filter(|other| *other != host && !plan.dead.iter().any(|dead| dead == other));
     let others = others.filter(|other| !lock::is_unresponsive(plan, transport, other));

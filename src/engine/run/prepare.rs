@@ -131,7 +131,9 @@ impl<'a> QueryScheduler<'a> {
     /// Peer port tests start as one batch, because the listener and its clients must run at the same time. Batches
     /// never overlap, because a port has only one listener. A later batch restarts the listeners that it needs.
     fn start_queries(&mut self, queries: Vec<Query>) {
-        let (cluster, transport, time_limit) = (self.request.cluster, self.transport, self.time_limit);
+        let cluster = self.request.cluster;
+        let transport = self.transport;
+        let time_limit = self.time_limit;
         let new = queries.into_iter().filter(|query| !self.started.contains(query));
         let (peer_tests, single): (Vec<Query>, Vec<Query>) = new.partition(is_peer_test);
         self.started.extend(single.iter().cloned());
@@ -183,7 +185,8 @@ impl<'a> QueryScheduler<'a> {
     fn begin_guess(&mut self, known: &Observations) {
         if !self.has_begun_guess && !known.is_empty() {
             self.has_begun_guess = true;
-            let (cluster, transport) = (self.request.cluster, self.transport);
+            let cluster = self.request.cluster;
+            let transport = self.transport;
             self.pending.push(Box::pin(async move {
                 QueryBatch::Guess(Box::new(observe::observe(cluster, transport, GUESS_TIMEOUT, Depth::Brief).await))
             }));

@@ -41,7 +41,8 @@ pub(super) async fn dispatch_in_parallel(
         join_all(health.iter().map(|query| dispatch_query(query, cluster, transport, limit))),
         Box::pin(observe::parallel::query_in_parallel(&others, cluster, transport, limit))
     );
-    let (mut health, mut others) = (health.into_iter(), others.into_iter());
+    let mut health = health.into_iter();
+    let mut others = others.into_iter();
     queries.iter().filter_map(|query| if is_health(query) { health.next() } else { others.next() }).collect()
 }
 

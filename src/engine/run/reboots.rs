@@ -18,7 +18,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Waits for each rebooting host to respond, up to the timeout of its step.
 pub(super) async fn wait_for_hosts(recorder: &Recorder<'_>, interrupt: &Interrupt) {
-    let (plan, transport) = (recorder.plan, recorder.transport);
+    let plan = recorder.plan;
+    let transport = recorder.transport;
     for (step, call) in plan.calls().filter(|(_, call)| call.effects().reboots()) {
         let Some(host) = call.host.as_deref() else { continue };
         let begun = recorder.with_state(|state| {

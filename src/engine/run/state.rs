@@ -63,7 +63,8 @@ pub(super) fn find_early_releases(plan: &Plan, state: &State) -> Vec<Hold> {
 /// The open holds that an earlier process acquired. A reboot or an unrecorded release may have undone them.
 pub(super) fn find_holds_to_recheck(plan: &Plan, state: &State) -> Vec<Hold> {
     let is_taken = |hold: &Hold| {
-        let (acquire, release) = (&plan.steps[hold.acquire].path, &plan.steps[hold.release].path);
+        let acquire = &plan.steps[hold.acquire].path;
+        let release = &plan.steps[hold.release].path;
         state.has_finished_call(acquire) && !state.has_started(release)
     };
     open_holds(plan, state).filter(is_taken).collect()
@@ -289,7 +290,8 @@ impl State {
     /// Resets holds that were released before their steps were done, so that they are reacquired.
     fn reset_released_holds(&mut self, plan: &Plan) {
         for hold in find_early_releases(plan, self) {
-            let (acquire, release) = (&plan.steps[hold.acquire].path, &plan.steps[hold.release].path);
+            let acquire = &plan.steps[hold.acquire].path;
+            let release = &plan.steps[hold.release].path;
             if self.is_done(release) {
                 self.steps.remove(acquire);
                 self.steps.remove(release);

@@ -84,7 +84,8 @@ impl Store {
     /// # Errors
     /// [`StoreError::Busy`] and [`StoreError::JournalChanged`]: nothing was written.
     pub fn open(&self, run: &RunId, expected_len: u64, copy: Option<&str>) -> Result<FileJournal, StoreError> {
-        let (dir, path) = (self.run_dir(run), self.journal_path(run));
+        let dir = self.run_dir(run);
+        let path = self.journal_path(run);
         files::create_private_dir(&dir)?;
         let lock = std::fs::File::open(&dir).map_err(|source| JournalError::Read { path: dir, source })?;
         // On a file system without locks only the markers on the hosts protect the run.

@@ -145,7 +145,8 @@ impl Driver<'_, '_> {
         broken.extend(self.outage.take());
         let enforced = self.promises.are_enforced;
         let revision = progress.revision.filter(|_| broken.is_empty());
-        let (step, unverified) = (expected.path().to_owned(), with(Severity::Unverified));
+        let step = expected.path().to_owned();
+        let unverified = with(Severity::Unverified);
         self.recorder.record(EventKind::Verified { step, enforced, broken, unverified, revision })?;
         if enforced {
             self.revert_change(&expected, &issues).await?;
@@ -159,7 +160,8 @@ impl Driver<'_, '_> {
         expected: &ExpectedState<'_>,
         progress: &mut Progress,
     ) -> Result<Vec<Issue>, Halt> {
-        let (limit, mut pause) = (add_duration(self.transport.now(), TIME_LIMIT), FIRST_PAUSE);
+        let limit = add_duration(self.transport.now(), TIME_LIMIT);
+        let mut pause = FIRST_PAUSE;
         let mut first_seen: BTreeMap<(Promise, Severity), Timestamp> = BTreeMap::new();
         let mut watchdog = Watchdog::new(self, expected.step());
         loop {
@@ -249,7 +251,8 @@ impl Driver<'_, '_> {
     pub(super) fn detect_wrong_cluster(&self, step: &PlannedStep, observed: &Observed) -> Option<UnmetPromise> {
         let replacement = self.promises.replacement.filter(|_| self.promises.are_enforced)?;
         let after = self.plan.steps.iter().position(|known| known.path == step.path).filter(|at| *at > replacement)?;
-        let (checkpoint, before) = (Checkpoint { after, change: None }, InitialState::default());
+        let checkpoint = Checkpoint { after, change: None };
+        let before = InitialState::default();
         let expected = ExpectedState::at_checkpoint(self.plan, &self.promises, &checkpoint, &before);
         expected.check_cluster_ids(observed).first().map(|issue| expected.to_unmet_promise(issue))
     }

@@ -129,7 +129,8 @@ impl<'a> Linter<'a> {
 
 /// The positions of each `{{ … }}` without a `$` before it.
 fn find_bare_braces(text: &str) -> Vec<Range<usize>> {
-    let (mut ranges, mut end) = (Vec::new(), 0);
+    let mut ranges = Vec::new();
+    let mut end = 0;
     while let Some(start) = text[end..].find("{{").map(|offset| end + offset)
         && let Some(length) = text[start..].find("}}")
     {

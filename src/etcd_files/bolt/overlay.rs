@@ -24,7 +24,8 @@ impl Patch {
         }
         file.read_at(offset, old)?;
         let meta = self.meta_page * self.page_size;
-        let (start, end) = (offset.max(meta), (offset + old.len() as u64).min(meta + self.page_size));
+        let start = offset.max(meta);
+        let end = (offset + old.len() as u64).min(meta + self.page_size);
         if start < end {
             let index = |position: u64| usize::try_from(position - offset).map_err(io::Error::other);
             self.meta.as_slice().read_at(start - meta, &mut old[index(start)?..index(end)?])?;

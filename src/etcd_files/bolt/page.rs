@@ -144,7 +144,8 @@ impl<'b> Page<'b> {
         let mut past = HEAD + self.count * ELEMENT;
         (0..self.count).map(move |number| {
             let head = &self.bytes[HEAD + number * ELEMENT..];
-            let (key_size, value_size) = (u32_at(head, 8), u32_at(head, 12));
+            let key_size = u32_at(head, 8);
+            let value_size = u32_at(head, 12);
             let both = self.part(number, [key_size, value_size], u32_at(head, 4), &mut past)?;
             let (key, value) = both.split_at(key_size as usize);
             let is_bucket = u32_at(head, 0) & IS_BUCKET != 0;

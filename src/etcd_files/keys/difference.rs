@@ -25,7 +25,8 @@ pub fn difference<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
     let hasher = RandomState::new();
     let mut before = Keys::read_with_hashes(from, selection, &hasher)?;
     let mut after = Keys::read_with_hashes(to, selection, &hasher)?;
-    let (mut old, mut new) = (before.next_present()?, after.next_present()?);
+    let mut old = before.next_present()?;
+    let mut new = after.next_present()?;
     loop {
         let order = match (&old, &new) {
             (None, None) => return Ok(()),

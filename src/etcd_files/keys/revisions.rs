@@ -12,7 +12,8 @@ use crate::etcd_files::source::ReadAt;
 pub fn revisions<S: ReadAt + ?Sized>(source: &S) -> Result<RangeInclusive<u64>, Damage> {
     let database = Database::open(source)?;
     let main = |written: Option<Vec<u8>>| written.as_deref().and_then(Revision::read).map_or(0, |(at, _)| at.main);
-    let (mut oldest, mut newest) = (1, 1);
+    let mut oldest = 1;
+    let mut newest = 1;
     for bucket in &database.buckets(&mut database.nothing_visited())? {
         if bucket.name == b"key" {
             newest = main(database.last_key(bucket)?);

@@ -179,7 +179,8 @@ impl SortedPart {
                 if file.buffer().is_empty() && file.get_ref().at == file.get_ref().end {
                     return Ok(None);
                 }
-                let (mut length, mut mark) = ([0; 4], [0; MARK]);
+                let mut length = [0; 4];
+                let mut mark = [0; MARK];
                 file.read_exact(&mut length)?;
                 file.read_exact(&mut mark)?;
                 let mut key = vec![0; usize::try_from(u32::from_le_bytes(length)).map_err(io::Error::other)?];

@@ -30,7 +30,8 @@ pub fn without_owners(value: &[u8]) -> Option<Vec<u8>> {
 /// Removes a nested field from a protobuf message. All other fields keep their bytes.
 fn without_field(message: &[u8], path: &[u64]) -> Option<Vec<u8>> {
     let (wanted, inner) = path.split_first()?;
-    let (mut rest, mut kept) = (message, Vec::with_capacity(message.len()));
+    let mut rest = message;
+    let mut kept = Vec::with_capacity(message.len());
     while !rest.is_empty() {
         let start = rest;
         let tag = proto::varint(&mut rest)?;

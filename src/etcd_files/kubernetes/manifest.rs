@@ -70,7 +70,8 @@ fn secret(message: Message<'_>) -> Vec<(&'static str, Json)> {
 }
 
 fn config_map(message: Message<'_>) -> Vec<(&'static str, Json)> {
-    let (mut data, mut binary_data) = (Map::new(), encoded(message, BINARY_DATA));
+    let mut data = Map::new();
+    let mut binary_data = encoded(message, BINARY_DATA);
     for (key, value) in message.entries(DATA) {
         // A protobuf client can store any bytes in `data`, but YAML cannot.
         match std::str::from_utf8(value) {

@@ -44,7 +44,9 @@ impl Encryption {
     pub fn of(value: &[u8]) -> Option<Self> {
         let rest = value.strip_prefix(ENCRYPTED)?;
         let mut parts = rest[..rest.len().min(MAX_PREFIX)].splitn(3, |byte| *byte == b':');
-        let (provider, version, rest) = (parts.next()?, parts.next()?, parts.next()?);
+        let provider = parts.next()?;
+        let version = parts.next()?;
+        let rest = parts.next()?;
         let provider = if version == b"v1" { provider.to_vec() } else { [provider, version].concat() };
         Some(Self {
             provider: String::from_utf8_lossy(&provider).into_owned(),

@@ -241,7 +241,8 @@ pub(super) fn from_log(
 
 /// The keys that no request of the log names, but that are deleted with a range or a lease, for certain or perhaps.
 fn without_request(replay: &Replay<'_>, certain: &CertainStates<'_>) -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
-    let (mut gone, mut uncertain) = (Vec::new(), Vec::new());
+    let mut gone = Vec::new();
+    let mut uncertain = Vec::new();
     for (key, latest) in certain.found.latest.iter().filter(|(key, _)| !replay.keys.contains_key(&***key)) {
         let is_later = |index: &u64| *index > replay.base.applied || !certain.is_last(latest);
         let has = |deletes: &[(u64, Delete)]| deletes.iter().any(|(index, delete)| delete.has(key) && is_later(index));

@@ -177,7 +177,8 @@ fn count_lost_keys(replicas: &[Replica<'_>], lost: &[RevisionRange], max_revisio
         return (0, false);
     };
     let compacted = replicas.iter().map(|replica| replica.compacted).max().unwrap_or_default();
-    let (mut keys, mut estimated) = (0_u64, false);
+    let mut keys = 0_u64;
+    let mut estimated = false;
     for span in lost.iter().filter(|span| span.from.main <= max_revision) {
         let Some(length) = span.length() else { continue };
         // The end of a gap comes from a damaged page, and may be any number.

@@ -222,7 +222,9 @@ impl<'a> Replica<'a> {
             applied: 0,
             small: BTreeMap::new(),
         };
-        let (mut has_keys, mut meta_age, mut keys_age) = (false, 0, 0);
+        let mut has_keys = false;
+        let mut meta_age = 0;
+        let mut keys_age = 0;
         for (age, tree) in replica.database.trees.iter().enumerate() {
             let mut visited = replica.database.nothing_visited();
             let (buckets, gaps) = tree.readable_buckets(&mut visited);

@@ -34,7 +34,8 @@ impl Bootstrap<'_> {
     }
 
     pub(super) fn segment_with_checksum(&self) -> (Vec<u8>, u32) {
-        let (mut frames, mut crc) = (Vec::new(), 0);
+        let mut frames = Vec::new();
+        let mut crc = 0;
         let mut record = |kind: u64, data: Proto| push_frame(&mut frames, &mut crc, kind, data.0);
         record(kind::CRC, Proto::default());
         record(kind::METADATA, Proto::default().number(1, self.member).number(2, self.cluster));

@@ -81,7 +81,8 @@ impl<'a, S: ReadAt> Entries<'a, S> {
     /// `None`: the segment is damaged.
     fn segment(&mut self, number: usize) -> Option<()> {
         let source = self.segments[number];
-        let (mut at, mut sum) = (0, 0);
+        let mut at = 0;
+        let mut sum = 0;
         while let Some((length, next)) = frame(source, at) {
             let offset = at + HEAD as u64;
             let bytes = part(source, offset, length)?;

@@ -62,7 +62,8 @@ impl Homes<'_> {
         } else {
             return None;
         };
-        let (name, unit) = (&host.name, &host.service.unit);
+        let name = &host.name;
+        let unit = &host.service.unit;
         Some(Misplaced {
             host: name.clone(),
             text: format!(

@@ -51,7 +51,8 @@ impl<'a> Homes<'a> {
         if service.runs(&host.service, server) {
             return None;
         }
-        let (name, listed) = (&host.name, ServiceName::of(&host.service, service.kind));
+        let name = &host.name;
+        let listed = ServiceName::of(&host.service, service.kind);
         if let Some(right) = &server.service {
             let text = format!("etcd on {name} runs in {right}, not in {listed}");
             return Some(self.correction(host, text, (Wrong::Service, right), (service, units)));
@@ -78,7 +79,8 @@ impl<'a> Homes<'a> {
         let keys = service_keys(host, right);
         let is_shared = self.cluster.hosts.iter().all(|other| other.service.assumed)
             && self.services_of_others(host, service_state, Some(units)).iter().all(|(_, service)| service == right);
-        let (line, cluster_line) = (format!("{}: {{{keys}}}", host.name), is_shared.then_some(keys));
+        let line = format!("{}: {{{keys}}}", host.name);
+        let cluster_line = is_shared.then_some(keys);
         Misplaced { host: host.name.clone(), text, line, cluster_line, wrong, stop_outside: None }
     }
 

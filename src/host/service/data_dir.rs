@@ -37,7 +37,8 @@ impl ServiceState {
             let message = format!("etcd has {file} open, which is not in the host's {data}");
             return doubt(message, "set data-dir in the unit to the host directory that etcd really uses");
         }
-        let (now, next) = (self.start_environment.runs_on.as_ref()?, &self.start_environment.data.as_ref()?.path);
+        let now = self.start_environment.runs_on.as_ref()?;
+        let next = &self.start_environment.data.as_ref()?.path;
         let message = format!("etcd runs on {now}, but its next start uses {next}");
         doubt(message, &format!("set data-dir back to {now}, or stop etcd and move the data")).filter(|_| now != next)
     }
@@ -51,7 +52,8 @@ impl ServiceState {
             lines.rev().filter_map(|line| line.trim().strip_prefix("BindPaths=")).take_while(|list| !list.is_empty());
         lists.flat_map(str::split_whitespace).find_map(|entry| {
             let mut parts = entry.trim_matches('"').trim_start_matches('-').split(':');
-            let (source, target) = (parts.next()?, Path::new(parts.next()?));
+            let source = parts.next()?;
+            let target = Path::new(parts.next()?);
             (Path::new(source) != target && Path::new(path).starts_with(target)).then_some(source)
         })
     }

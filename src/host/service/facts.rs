@@ -52,7 +52,8 @@ fn boot_to_start(records: &Frame) -> Option<u64> {
 
 /// Returns the expiry times of revert timers, and the times at which the host abandoned them, both by name.
 pub fn parse_revert_timers(frame: &Frame) -> (BTreeMap<String, String>, BTreeMap<String, String>) {
-    let (mut due, mut given_up) = (BTreeMap::new(), BTreeMap::new());
+    let mut due = BTreeMap::new();
+    let mut given_up = BTreeMap::new();
     for (first, second) in titled(frame, "lease") {
         let Some((name, when)) = first.trim().split_once(' ') else {
             continue;

@@ -48,7 +48,8 @@ fn source(bytes: &[u8]) -> Option<ConfigText> {
         _ => ConfigKind::EtcdFile,
     };
     let exists = line()? == "yes";
-    let (path, target) = (line()?.to_owned(), line()?.to_owned());
+    let path = line()?.to_owned();
+    let target = line()?.to_owned();
     let text = parts.next().filter(|text| exists && text.len() <= MAX_SIZE);
     Some(ConfigText {
         target: if target.is_empty() { path.clone() } else { target },

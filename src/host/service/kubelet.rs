@@ -14,7 +14,8 @@ pub fn reason(line: &str) -> Option<String> {
     let (_, message) = line.split_once("] ")?;
     let (summary, error) = message.split_once(" err=").unwrap_or((message, ""));
     let plain = |text: &str| text.split(" pod=").next().unwrap_or_default().replace(['\\', '"'], "").trim().to_owned();
-    let (summary, error) = (plain(summary), plain(error));
+    let summary = plain(summary);
+    let error = plain(error);
     let reason = match error.strip_prefix("failed to StartContainer for ").and_then(|rest| rest.split_once(" with ")) {
         Some((_, cause)) => cause.to_owned(),
         None if error.is_empty() => summary,

@@ -56,7 +56,8 @@ impl ServiceManager for Standalone {
             volumes: volumes.as_array().map_or(&[][..], Vec::as_slice),
             has_fixed_policy: records.is_yes("fixed_policy"),
         };
-        let (files, runs) = (Files::of(records), running_version(records));
+        let files = Files::of(records);
+        let runs = running_version(records);
         let config = standalone::read(&inspected, runs, &|path, kind| files.get(path, kind));
         service.version = runs.or_else(|| config.container.as_ref()?.version());
         service.user.clone_from(&config.user);

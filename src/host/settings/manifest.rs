@@ -139,7 +139,8 @@ pub fn read(
         }
     }
     let arguments: Vec<Argument> = container.argv.iter().map(|word| literal_argument(&word.text)).collect();
-    let (pod, mut unread) = (container.volumes.container(), Vec::new());
+    let pod = container.volumes.container();
+    let mut unread = Vec::new();
     let (mut inside, _) = settings(&environment, &arguments, version, Some(&pod), file, &mut unread);
     pod.resolve_data_dir(&mut inside);
     if let Some(doubt) = unread.first() {
@@ -189,7 +190,8 @@ pub(super) fn edits(
     let path = &manifest.path;
     let before = manifest.text.clone().ok_or_else(|| format!("{path} is not a text file"))?;
     let unclear = |key: &str| unsupported_syntax_error(format!("{key} in {path}"));
-    let (mut after, mut message) = (before.clone(), Vec::new());
+    let mut after = before.clone();
+    let mut message = Vec::new();
     for key in without {
         after = remove(&after, key).ok_or_else(|| unclear(key))?;
         message.push(format!("{key} made a comment"));

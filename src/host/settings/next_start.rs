@@ -127,7 +127,8 @@ pub struct StartFault {
 impl StartFault {
     /// A reason why etcd will not start.
     fn fatal(place: Option<FileLocation>, message: String, remedy: impl Into<String>) -> Self {
-        let (check, code) = (Check::Configuration, Code::NextStartUnsafe);
+        let check = Check::Configuration;
+        let code = Code::NextStartUnsafe;
         Self { outcome: StartOutcome::Fails, place, message, remedy: remedy.into(), check, code }
     }
 
@@ -330,7 +331,8 @@ fn older_than_data(ground: &Ground, around: &KnownCluster) -> Option<StartFault>
 
 /// etcd supports upgrades only from one minor version to the next.
 fn skips_version(start: &Start<'_>) -> Option<StartFault> {
-    let (installed, running) = (start.ground.version?, start.around.oldest_running?);
+    let installed = start.ground.version?;
+    let running = start.around.oldest_running?;
     let next = (running.major, running.minor.saturating_add(1));
     (start.runs() && installed.series() > next).then(|| {
         let message = format!(

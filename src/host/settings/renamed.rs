@@ -152,7 +152,8 @@ pub fn for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, 
     for (key, setting) in &config.settings {
         let Some(flag) = config.flag_for(key) else { continue };
         let Some(replacement) = replacement(&flag, setting, to) else { continue };
-        let (value, is_on) = (setting.value.trim(), is_true(&setting.value, &setting.from));
+        let value = setting.value.trim();
+        let is_on = is_true(&setting.value, &setting.from);
         wanted.without.push(key.clone());
         let mut set_if_absent = |new: &str, value: &str| {
             if config.setting_for(new).is_none() {

@@ -171,7 +171,8 @@ pub fn nanoseconds(text: &str) -> Option<u64> {
         return Some(0);
     }
     let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
-    let (mut rest, mut total) = (text, 0_u128);
+    let mut rest = text;
+    let mut total = 0_u128;
     loop {
         let (number, tail) = rest.split_at(rest.find(|letter: char| !is_numeric(letter))?);
         let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));

@@ -40,7 +40,8 @@ pub fn read(text: &str) -> Vec<Directive> {
     let mut open: Option<OpenLine> = None;
     let mut at = 0;
     for raw in text.split_inclusive('\n') {
-        let (start, end) = (at, at + raw.len());
+        let start = at;
+        let end = at + raw.len();
         at = end;
         let line = raw.trim_end_matches(['\n', '\r']);
         if line.trim_start().starts_with(['#', ';']) {

@@ -107,7 +107,8 @@ pub(super) fn guess_direct_urls(member: &Member, all: &[Member]) -> Vec<String> 
         return Vec::new();
     }
     let with_peer_host = |peer: &String, shared: &String| {
-        let (peer, mut url) = (url::Url::parse(peer).ok()?, url::Url::parse(shared).ok()?);
+        let peer = url::Url::parse(peer).ok()?;
+        let mut url = url::Url::parse(shared).ok()?;
         url.set_host(peer.host_str()).ok()?;
         Some(url.as_str().trim_end_matches('/').to_owned())
     };

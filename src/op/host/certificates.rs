@@ -173,7 +173,8 @@ pub fn parse_response(
 ) -> Option<CertificatesState> {
     let now = Timestamp::from_second(frame.number("now")?).ok()?;
     let certificates = titled(frame, "certificates");
-    let (gone, closed) = (frame.all_texts("gone"), frame.all_texts("closed"));
+    let gone = frame.all_texts("gone");
+    let closed = frame.all_texts("closed");
     // etcd makes its own certificate only when it starts.
     let not_made = |(setting, path): &&ConfiguredFile| setting.ends_with("auto-tls") && gone.contains(path);
     let files = named.iter().filter(|one| !not_made(one)).map(|(setting, path)| {

@@ -90,7 +90,9 @@ fn format_target(url: &str) -> Option<String> {
 /// Reads `NETWORK FILES ADDRESS TOOL STATUS OUTPUT`.
 fn parse_link(url: &str, line: &str, service: &ServiceState) -> Option<PeerLinkState> {
     let mut fields = line.splitn(4, ' ');
-    let (network, files, resolved) = (fields.next()?, fields.next()?, fields.next()?);
+    let network = fields.next()?;
+    let files = fields.next()?;
+    let resolved = fields.next()?;
     let probe = Probe::parse(fields.next()?)?;
     let has_certificate = tls_file(&service.settings, "peer-", "cert-file").is_some();
     let lacks_files = files != "own" && (has_certificate || service.process_read_error.is_some());

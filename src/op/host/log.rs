@@ -59,7 +59,8 @@ pub struct LogState {
 /// The newest lines are last. A line begins with its time in RFC 3339; a line without a time stays after the one before it.
 pub(super) fn parse_log(frame: &Frame) -> LogState {
     let zone = frame.text("zone").and_then(|text| parse_utc_offset(&text));
-    let (mut found, mut reach) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut reach = Vec::new();
     for source in frame.all_texts("searched") {
         let source = source.trim_end();
         let (lines, end) = source.rsplit_once('\n').unwrap_or(("", source));

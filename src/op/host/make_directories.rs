@@ -21,7 +21,8 @@ impl MakeDirectories {
     pub fn for_service(service: &ServiceState, is_wanted: impl Fn(&str) -> bool) -> Option<Self> {
         let missing = service.directories.to_create().iter();
         let directories: Vec<NewDirectory> = missing.filter(|one| is_wanted(&one.path)).cloned().collect();
-        let (user, group) = (service.user.clone(), service.directories.group.clone());
+        let user = service.user.clone();
+        let group = service.directories.group.clone();
         (!directories.is_empty()).then_some(Self { directories, user, group })
     }
 }

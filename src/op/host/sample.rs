@@ -93,7 +93,8 @@ impl HostQuery for Sample {
         };
         let centiseconds = growth("clock").first().copied().filter(|length| *length > 0.0);
         let seconds = centiseconds.ok_or("the host did not report its uptime")? / 100.0;
-        let (throttling, cpu) = (growth("throttling"), growth("cpu"));
+        let throttling = growth("throttling");
+        let cpu = growth("cpu");
         let groups = throttling.as_chunks::<2>().0.iter().filter(|[periods, _]| *periods >= MIN_PERIODS);
         let mut sample = HostSample {
             seconds,

@@ -7,7 +7,8 @@ use crate::op::comparison::host_or_endpoint;
 
 /// Whether a backup is suspect only because of a loss or a split, and comes from the data that the cluster has now.
 pub fn has_accepted_data(manifest: &Manifest, evidence: &Evidence) -> bool {
-    let (observed, source) = (&evidence.observed, &manifest.source);
+    let observed = &evidence.observed;
+    let source = &manifest.source;
     let Some(member) = source.member_id.and_then(|id| observed.by_id(id)) else { return false };
     let is_kept =
         evidence.comparison.as_ref().filter(|found| found.differs()).is_none_or(|found| {

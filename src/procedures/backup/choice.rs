@@ -64,7 +64,8 @@ impl BackupList {
     /// A warning if a backup has over a fifth fewer keys than the verified one before it.
     pub fn key_loss_warning(&self, backup: &StoredBackup) -> Option<String> {
         let before = self.before(backup)?;
-        let (now, then) = (backup.manifest.content.keys, before.manifest.content.keys);
+        let now = backup.manifest.content.keys;
+        let then = before.manifest.content.keys;
         if u128::from(now) * 5 >= u128::from(then) * 4 {
             return None;
         }

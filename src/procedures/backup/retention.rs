@@ -54,7 +54,8 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
         })
     };
     let taken = newest(|manifest| manifest.is_restorable() && manifest.source.cluster_id.is_some());
-    let (verified, restorable) = (newest(|_| true), taken.or_else(|| newest(Manifest::is_restorable)));
+    let verified = newest(|_| true);
+    let restorable = taken.or_else(|| newest(Manifest::is_restorable));
     if let Some(place) = verified {
         reasons[place].push("newest verified backup".to_owned());
     }

@@ -246,7 +246,8 @@ impl HostAccess<'_> {
     async fn why_not_in_use(&self) -> Result<Option<String>, CallError> {
         let until = Instant::now() + RELOAD_TIMEOUT;
         loop {
-            let (state, shown) = (self.ask(op::Certificates).await?, self.served_certificates().await?);
+            let state = self.ask(op::Certificates).await?;
+            let shown = self.served_certificates().await?;
             let reason = certificate_mismatch(&state.files, &shown);
             if reason.is_none() || Instant::now() >= until {
                 return Ok(reason);

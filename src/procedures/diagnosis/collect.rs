@@ -204,7 +204,8 @@ impl Sampler<'_> {
 
     /// Repeats a request throughout the window, one at a time.
     async fn probe(&self, to: CallTarget) -> Series {
-        let (start, mut series) = (self.transport.now(), Series::default());
+        let start = self.transport.now();
+        let mut series = Series::default();
         loop {
             let sent = self.transport.now();
             let reply = self.perform(to.clone(), TIMEOUT).await;

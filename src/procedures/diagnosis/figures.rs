@@ -28,7 +28,8 @@ impl Latency {
         let counted = probes.iter().filter(|probe| probe.outcome != Outcome::Failed);
         let mut all: Vec<f64> = counted.map(|probe| probe.ms).collect();
         all.sort_by(f64::total_cmp);
-        let (first, slowest) = (*all.first()?, *all.last()?);
+        let first = *all.first()?;
+        let slowest = *all.last()?;
         // The fastest response stands for the distance from this machine. A timeout does not.
         let fastest = if has_responded(probes) { first } else { 0.0 };
         let stalls: Vec<f64> = all.iter().map(|ms| ms - fastest).filter(|lost| *lost >= STALL_MS).collect();
@@ -50,7 +51,8 @@ pub fn has_responded(probes: &[Probe]) -> bool {
 impl MemberSamples {
     /// The metrics at both ends of the window, and the seconds between them. A restart in between resets all counters.
     fn pair(&self) -> Option<(&Metrics, &Metrics, f64)> {
-        let (before, after) = (self.before.as_ref()?, self.after.as_ref()?);
+        let before = self.before.as_ref()?;
+        let after = self.after.as_ref()?;
         (!self.has_restarted() && after.at > before.at).then_some((
             &before.metrics,
             &after.metrics,
@@ -93,7 +95,8 @@ impl MemberSamples {
     /// The lower and the higher value of a gauge at the two ends of the window.
     pub fn range(&self, series: &str) -> Option<(f64, f64)> {
         let (before, after, _) = self.pair()?;
-        let (before, after) = (before.value(series)?, after.value(series)?);
+        let before = before.value(series)?;
+        let after = after.value(series)?;
         Some((before.min(after), before.max(after)))
     }
 

@@ -75,7 +75,8 @@ fn steps<S: Serializer>(hint: &Hint, serializer: S) -> Result<S::Ok, S::Error> {
 
 impl Report {
     pub fn of(cluster: &str, samples: &Samples) -> Self {
-        let (findings, incidents) = (judge(samples), past::incidents(samples));
+        let findings = judge(samples);
+        let incidents = past::incidents(samples);
         let mut next_steps: Vec<Hint> = Vec::new();
         let first_aid = findings.iter().flat_map(|finding| finding.advice.lines());
         for step in first_aid.chain(incidents.iter().filter_map(|incident| prevention(samples, incident))) {

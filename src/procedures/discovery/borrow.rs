@@ -189,7 +189,8 @@ fn free_directory(parent: &Path, name: &str, files: &[CopiedFile]) -> PathBuf {
         let path = directory.join(file.name);
         path.symlink_metadata().is_ok() && !std::fs::read(&path).is_ok_and(|content| content == file.memory.content())
     };
-    let (mut directory, mut number) = (parent.join(name), 1);
+    let mut directory = parent.join(name);
+    let mut number = 1;
     while files.iter().any(|file| differs(&directory, file)) {
         number += 1;
         directory = parent.join(format!("{name}-{number}"));

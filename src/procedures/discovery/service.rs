@@ -71,7 +71,8 @@ pub(super) fn of_all(listed: &Service, found: &[FoundHost]) -> Vec<Choice> {
 
 /// `None`: the host's member is not running, or the host cannot be inspected.
 fn of_running(listed: &Service, found: &FoundHost) -> Option<Choice> {
-    let (member, service) = (found.member.as_ref()?, found.service.as_deref()?);
+    let member = found.member.as_ref()?;
+    let service = found.service.as_deref()?;
     let Some(server) = service.server_at(&MemberUrls::new(&member.peer_urls, &member.client_urls)) else {
         let ports = ports_in(member.peer_urls.iter().chain(&member.client_urls));
         let has_server = service.identity.servers.iter().any(|server| server.is_own);

@@ -103,11 +103,13 @@ impl Peer<'_> {
 
     /// The client certificate on the host that expires first. The API server's comes before the others, which may be unused.
     fn of_clients(&self) -> Option<Problem> {
-        let (now, host) = (self.now()?, self.host);
+        let now = self.now()?;
+        let host = self.host;
         let mut found = self.service.client_certificates();
         found.retain(|one| one.certificate.not_after.duration_since(now) <= SOON);
         let first = found.iter().min_by_key(|one| (!one.is_of_api_server, one.certificate.not_after))?;
-        let (path, end) = (first.path, first.certificate.not_after);
+        let path = first.path;
+        let end = first.certificate.not_after;
         let text = |verb: &str| format!("The client certificate {path} on {host} {verb} at {}.", rfc3339(end));
         let mut hint = Hint::from(etcdops("certs renew").arg(host));
         if self.service.traces.kubeadm {
@@ -127,7 +129,8 @@ impl Peer<'_> {
     /// The expiry and the path of each certificate that etcd or the API server relies on, and its subject if it is a CA.
     fn file_ends(&self) -> Vec<(Timestamp, &str, Option<String>)> {
         let used = tls_files(&self.service.config).filter(|(key, _)| self.uses_peer_tls() || !key.starts_with("peer-"));
-        let (mut ends, mut chains) = (Vec::new(), Vec::new());
+        let mut ends = Vec::new();
+        let mut chains = Vec::new();
         for (key, path) in used.filter(|(key, _)| !key.ends_with("key-file")) {
             let Some(pem) = self.certificates(path) else { continue };
             if key.ends_with("ca-file") {

@@ -127,7 +127,8 @@ impl EtcdState {
     /// Compares the cluster with its last known state again, with the runs that the hosts have reported.
     fn explain(&mut self, cluster: &ClusterConfig, request: Request<'_>, responses: &[HostResponse]) -> KnownRuns {
         let Some(own) = request.runs else { return KnownRuns::default() };
-        let (evidence, now) = (&mut self.evidence, self.around.now);
+        let evidence = &mut self.evidence;
+        let now = self.around.now;
         let runs = own.with_leftovers(cluster, &evidence.observed, &leftovers::from_responses(responses));
         let Some(first) = self.record.as_mut().filter(|record| !record.findings.is_empty()) else { return runs };
         let again = runs.updated_record(request.before, &evidence.current_state(cluster, now), request.is_explained);

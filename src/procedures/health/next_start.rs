@@ -133,7 +133,8 @@ fn listens_elsewhere(host: &str, service: &ServiceState, observed: &Observed) ->
     };
     let member = observed.on_host(host)?.member.as_ref();
     let listed = &member.filter(|member| member.started())?.peer_urls;
-    let (listens, own) = (setting("listen-peer-urls")?, setting("initial-advertise-peer-urls")?);
+    let listens = setting("listen-peer-urls")?;
+    let own = setting("initial-advertise-peer-urls")?;
     let is_known = |url: &String| own.contains(&url.trim_end_matches('/'));
     let is_served_by = |url: &String| listens.iter().any(|own| port(own) == port(url));
     if service.main_pid.is_none() || listed.iter().any(|url| is_known(url) || is_served_by(url)) {

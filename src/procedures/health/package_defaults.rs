@@ -26,7 +26,8 @@ pub(super) fn check(evidence: &Evidence, hosts: &[(String, ServiceState)]) -> Ve
 
 fn loopback_member(evidence: &Evidence, host: &str, service: &ServiceState) -> Option<Problem> {
     let listed = peer_urls(evidence.observed.on_host(host)?);
-    let (first, configured) = (listed.first()?, configured_url(service)?);
+    let first = listed.first()?;
+    let configured = configured_url(service)?;
     listed.iter().all(|url| is_loopback(url)).then(|| {
         warning(
             Code::PeerLinkDown,

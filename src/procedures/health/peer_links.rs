@@ -64,7 +64,9 @@ pub fn check(
             && tested.service(member_label(state)).is_some_and(|service| service.main_pid.is_none())
     };
     let members: Vec<&MemberState> = responsive_members(observed).filter(|state| !has_stopped(state)).collect();
-    let (mut links, mut broken, mut results) = (Links::default(), Vec::new(), Vec::new());
+    let mut links = Links::default();
+    let mut broken = Vec::new();
+    let mut results = Vec::new();
     for from in &members {
         for to in members.iter().filter(|to| member_label(to) != member_label(from)) {
             let outcome = match tested.check_link(from, to) {
@@ -210,10 +212,8 @@ fn headline(links: &[&BrokenLink]) -> String {
     let hub = hub(links).unwrap_or_default();
     let (outgoing, incoming): (Vec<&BrokenLink>, Vec<&BrokenLink>) =
         links.iter().copied().partition(|link| link.from == hub);
-    let (to, from) = (
-        and_list(&distinct_values(&outgoing, |link| &link.to)),
-        and_list(&distinct_values(&incoming, |link| &link.from)),
-    );
+    let to = and_list(&distinct_values(&outgoing, |link| &link.to));
+    let from = and_list(&distinct_values(&incoming, |link| &link.from));
     match (outgoing.is_empty(), incoming.is_empty()) {
         (true, _) => format!("{from} cannot reach {hub} {port}."),
         (_, true) => format!("{hub} cannot reach {to} {port}."),
@@ -287,7 +287,8 @@ impl Survey<'_> {
 
     /// How the links reduce the tolerance, if they do.
     fn quorum_risk(&self) -> Option<String> {
-        let (up, needed) = (self.voters_up(), self.observed.model().quorum_size());
+        let up = self.voters_up();
+        let needed = self.observed.model().quorum_size();
         let tolerance = self.links.tolerance(&up, needed).at_most;
         if tolerance >= up.len().saturating_sub(needed) {
             return None;

@@ -11,7 +11,8 @@ pub(super) fn check(hosts: &[UnitOnHost]) -> Vec<CheckResult> {
         hosts.iter().flat_map(|(host, service)| service.unmet_requirements.iter().map(|one| (host.as_str(), one)));
     let results = group_by_tool(found).into_iter().map(|(unmet, hosts)| {
         let names = and_list(&hosts);
-        let (text, hint) = (unmet.describe(&names), format!("On {names}: install {}", unmet.requirement.name));
+        let text = unmet.describe(&names);
+        let hint = format!("On {names}: install {}", unmet.requirement.name);
         let problem = if unmet.requirement.is_essential() {
             warning(Code::HostToolsMissing, format!("{text}. Repairs and recoveries are refused."), hint)
         } else {

@@ -29,7 +29,8 @@ fn makes_restart_unsafe(result: &CheckResult) -> bool {
 
 /// Lowers the tolerance and the verdict according to the findings on hosts.
 pub(super) fn apply(health: &mut Health, observed: &Observed) {
-    let (up, needed) = (healthy_voters(observed), health.quorum.needed);
+    let up = healthy_voters(observed);
+    let needed = health.quorum.needed;
     let results = &health.report.results;
     let can_restart =
         |host: &&String| !results.iter().any(|result| makes_restart_unsafe(result) && result.concerns(host));
@@ -69,7 +70,8 @@ pub fn is_at_risk(health: &Health) -> bool {
 
 /// Whether every check that could lower the tolerance has run.
 pub fn is_tolerance_verified(health: &Health, observed: &Observed) -> bool {
-    let (up, quorum) = (healthy_voters(observed), health.quorum);
+    let up = healthy_voters(observed);
+    let quorum = health.quorum;
     let leaves_doubt = |result: &CheckResult| {
         matches!(result.check, Check::Configuration | Check::DataFiles | Check::Certificates)
             && matches!(result.outcome, Outcome::NotChecked(Gap::Failed(_) | Gap::Unavailable(_)))

@@ -15,7 +15,8 @@ pub fn sentence(cluster: &str, observed: &Observed) -> String {
         return format!("The state of {cluster} is unknown: no member responds.");
     }
     let model = observed.model();
-    let (voters, healthy) = (model.voter_count(), count_up(observed));
+    let voters = model.voter_count();
+    let healthy = count_up(observed);
     let has_quorum = model.has_quorum() || observed.quorum_verified;
     let quorum =
         Quorum { voters, healthy, needed: quorum_size(voters), tolerates: healthy.saturating_sub(quorum_size(voters)) };

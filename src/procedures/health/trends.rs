@@ -140,7 +140,8 @@ fn process(reading: &Reading<'_>, state: &MemberState) -> Process {
 
 fn disk(reading: &Reading<'_>, state: &MemberState, before: Option<&Disk>) -> Option<Disk> {
     let metrics = reading.metrics(state)?;
-    let (started, total) = (metrics.value(START_TIME)?, metrics.timings(WAL_FSYNC, "")?);
+    let started = metrics.value(START_TIME)?;
+    let total = metrics.timings(WAL_FSYNC, "")?;
     let before = before.filter(|before| is_same_start(before.started, started));
     Some(match before.and_then(|before| Some((before, total.since(before.total)?))) {
         Some((before, recent)) if recent.count < 1.0 => *before,
@@ -214,7 +215,8 @@ fn changes(reading: &Reading<'_>, before: &Checkpoint, now: &Checkpoint) -> (Vec
     } else {
         etcdops("diagnose")
     });
-    let (mut problems, mut restarted) = (Vec::new(), Vec::new());
+    let mut problems = Vec::new();
+    let mut restarted = Vec::new();
     for (id, state) in reading.members() {
         let (Some(old), Some(new)) = (before.processes.get(&id), now.processes.get(&id)) else { continue };
         // A start by hand resets systemd's counter.

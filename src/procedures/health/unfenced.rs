@@ -75,7 +75,8 @@ impl Unfenced<'_> {
     }
 
     fn warning(&self, observed: &Observed, left: &[HostLeftovers]) -> Option<Problem> {
-        let (host, run) = (self.host(), &self.run.run);
+        let host = self.host();
+        let run = &self.run.run;
         let remove = || etcdops("remove-member").arg(host);
         let gone = Hint::when("If it is gone for good", remove().args(["--dead", host]));
         if self.entry.removed {

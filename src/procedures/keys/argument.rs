@@ -20,7 +20,8 @@ pub struct Resolved {
 /// Uses the literal reading if it matches a key in one of the sources, and otherwise the escapes. `escaped` rules out
 /// the literal reading. The sources are read only if the readings differ.
 pub fn resolve(given: &Selection, escaped: bool, sources: &[&DatabasePart], among: Among) -> Result<Resolved, Damage> {
-    let (literal, decoded) = (read_as(given, unescape_non_ascii), read_as(given, unescape_key));
+    let literal = read_as(given, unescape_non_ascii);
+    let decoded = read_as(given, unescape_key);
     if escaped || literal == decoded || !matches_key(&literal, sources, among)? {
         return Ok(Resolved { selection: decoded, warning: None });
     }

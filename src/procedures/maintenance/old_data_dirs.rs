@@ -50,7 +50,8 @@ pub fn problems(found: &[OldDataOnHost]) -> Vec<Problem> {
             .map(|data_dir| format!("{} ({})", data_dir.path, size::format_bytes(data_dir.size)))
             .collect();
         (!paths.is_empty()).then(|| {
-            let (total, paths) = (size::format_bytes(total), paths.join(", "));
+            let total = size::format_bytes(total);
+            let paths = paths.join(", ");
             notice(
                 Code::OldData,
                 format!("{host}: old data of earlier runs takes {total}: {paths}"),

@@ -101,7 +101,8 @@ impl Conversion {
     }
 
     pub fn op(self, from: &str) -> BackupStoreOp {
-        let (name, from) = (self.name(from), from.to_owned());
+        let name = self.name(from);
+        let from = from.to_owned();
         match self {
             Self::Extract => BackupStoreOp::Extract { from, name },
             Self::Rewind(revision) => BackupStoreOp::Rewind { from, revision, name },

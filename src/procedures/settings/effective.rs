@@ -146,7 +146,8 @@ fn canonical(name: &str, value: &str, service: &ServiceState) -> String {
 
 /// One setting on one member. Its value is not hidden.
 pub(super) fn on_member(name: &str, member: &Inspected<'_>) -> OnMember {
-    let (service, kind) = (member.service, catalog::kind_of(name));
+    let service = member.service;
+    let kind = catalog::kind_of(name);
     let key = service.config.key_for(name);
     let set = given(&service.settings, &key);
     let known = catalog::find(name).zip(member.version).filter(|(known, version)| known.is_in(*version));

@@ -32,7 +32,8 @@ impl<'a> MemberChange<'a> {
         change: &'a Change,
         observations: &'a Observations,
     ) -> Result<Self, &'a CallError> {
-        let (service, config) = (observations.service(host), observations.query_host(host, op::ReadConfig));
+        let service = observations.service(host);
+        let config = observations.query_host(host, op::ReadConfig);
         let status = observations.cluster().ok().and_then(|observed| observed.on_host(host));
         let unit = context.cluster.host(host).map_or("etcd", |host| host.service.unit.as_str());
         Ok(Self { host, unit, change, service: service?, config: config?, status })

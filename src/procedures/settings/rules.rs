@@ -124,7 +124,8 @@ fn timeouts(member: &MemberChange<'_>) -> Checked {
         return Ok(());
     }
     let number = |value: Option<String>, default: u64| value.and_then(|value| value.parse().ok()).unwrap_or(default);
-    let (heartbeat, election) = (number(member.next(HEARTBEAT), 100), number(member.next(ELECTION), 1000));
+    let heartbeat = number(member.next(HEARTBEAT), 100);
+    let election = number(member.next(ELECTION), 1000);
     let present = number(member.configured(HEARTBEAT), 100);
     let (reason, hint) = if election > 50_000 {
         (format!("{ELECTION} ({election} ms) exceeds etcd's limit of 50000 ms"), format!("lower {ELECTION}"))
@@ -151,7 +152,8 @@ fn compaction(member: &MemberChange<'_>) -> Checked {
         return Ok(());
     };
     let by_revision = |mode: Option<String>| mode.as_deref() == Some("revision");
-    let (was, will_be) = (by_revision(member.configured(MODE)), by_revision(member.next(MODE)));
+    let was = by_revision(member.configured(MODE));
+    let will_be = by_revision(member.next(MODE));
     let reason = if will_be && retention.parse::<u64>().is_err() {
         format!("{MODE}=revision needs a number of revisions, but {RETENTION} is {retention}")
     } else if was != will_be && !member.change.has(RETENTION) {

@@ -60,7 +60,8 @@ impl<'a> Replacement<'a> {
     ) -> Result<Procedure, Obstacle> {
         let commands = PodCommands::new(template, flags)?;
         let script = template.membership_script();
-        let (pod, set) = (&self.pod.name, &commands.set);
+        let pod = &self.pod.name;
+        let set = &commands.set;
 
         let mut procedure =
             Procedure::new(format!("Replace the member in pod {pod} of {set}, in context {}.", set.context));

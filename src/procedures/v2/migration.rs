@@ -94,7 +94,8 @@ impl<'a> Migration<'a> {
     /// Also returns the keys that v3 lacks.
     async fn compare(self, store: &V2Store) -> Result<(V2Report, Vec<Key<'_>>), CallError> {
         let keys: Vec<Key<'_>> = store.nodes.iter().filter(|(_, node)| node.is_live_key()).collect();
-        let (mut report, mut missing) = (store.summarize(), Vec::new());
+        let mut report = store.summarize();
+        let mut missing = Vec::new();
         for (&(path, node), state) in keys.iter().zip(self.read_copies(&keys).await?) {
             match state {
                 V3State::Equal { .. } => report.equal += 1,
@@ -135,7 +136,8 @@ impl<'a> Migration<'a> {
     async fn copy_keys(self, store: &V2Store, planned: &V2Mark, partial: bool) -> Result<V2Report, CallError> {
         self.check_unchanged(store, planned)?;
         let (before, missing) = self.compare(store).await?;
-        let (mut leases, mut done) = (BTreeMap::new(), 0);
+        let mut leases = BTreeMap::new();
+        let mut done = 0;
         for window in missing.chunks(WINDOW) {
             self.write_copies(window, &mut leases).await?;
             done += window.iter().map(|(path, node)| (path.len() + node.bytes().len()) as u64).sum::<u64>();

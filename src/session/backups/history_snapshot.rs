@@ -17,7 +17,8 @@ use std::cmp::Reverse;
 
 /// Saves a history snapshot in the backup store, and returns its name. It needs no quorum, and runs no retention rules.
 pub(crate) async fn save(context: &Context, settings: &Settings, transport: &RealTransport) -> Result<String, Failure> {
-    let (ui, cluster) = (&context.ui, &settings.cluster);
+    let ui = &context.ui;
+    let cluster = &settings.cluster;
     if cluster.backup_store_dir().is_none() {
         return Err(Failure::usage(format!("{} has no backup store", cluster.name))
             .hint("set one in the inventory: backups: {store: DIR}"));

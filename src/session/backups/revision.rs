@@ -26,7 +26,8 @@ pub(crate) fn choose<'s>(backup_list: &'s BackupList, newest: &'s StoredBackup, 
 
 /// Refuses a revision that the backup does not have. `flag` names a backup in the current command; it is `backup` for a positional argument.
 pub(crate) fn check(backup_list: &BackupList, backup: &StoredBackup, revision: u64, flag: &str) -> Result<(), Failure> {
-    let (name, available) = (&backup.manifest.name, backup.manifest.revisions());
+    let name = &backup.manifest.name;
+    let available = backup.manifest.revisions();
     if available.contains(&revision) {
         return Ok(());
     }

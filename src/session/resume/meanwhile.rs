@@ -60,7 +60,8 @@ pub(super) async fn query_again(
 
 /// Refuses a run whose cluster has been replaced by something else than the run itself.
 fn of_another_cluster(stored: &StoredRun, expected: &Model, now: &Observed) -> Option<Failure> {
-    let (planned, found) = (expected.cluster_id?, now.cluster_id?);
+    let planned = expected.cluster_id?;
+    let found = now.cluster_id?;
     // The plan of such a run may describe either side of the split.
     let fences_side = stored.plan.has_effect(Effects::fences_side);
     if planned == found || fences_side || left_behind::may_have_changed_cluster_id(&stored.plan, &stored.state) {
@@ -78,7 +79,8 @@ fn of_another_cluster(stored: &StoredRun, expected: &Model, now: &Observed) -> O
 /// The number of healthy voters, if it is another one.
 fn change_since(then: &Model, now: &Observed) -> Option<String> {
     let model = now.model();
-    let (before, healthy) = (then.healthy_voters(), model.healthy_voters());
+    let before = then.healthy_voters();
+    let healthy = model.healthy_voters();
     (now.member_list_known && before != healthy).then(|| {
         let leader = now.leader.and_then(|id| now.by_id(id)).map(|state| format!(", leader {}", name(state)));
         format!(

@@ -25,7 +25,8 @@ pub(crate) async fn share_settled_hosts(context: &Context, plan: &Plan, transpor
     let (Ok(stored), Ok(Some(text))) = (store.load(&plan.run), store.read_journal(&plan.run)) else { return };
     let summary = stored.summary();
     if !summary.changes.settled.is_empty() {
-        let (run, summary) = (plan.run.clone(), summary.into());
+        let run = plan.run.clone();
+        let summary = summary.into();
         let op = op::AppendJournal { run, attempt: None, requires_marker: false, from_seq: 1, text, summary };
         copy_to_hosts(plan, op, &plan.dead, transport).await;
     }

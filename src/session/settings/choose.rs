@@ -202,7 +202,8 @@ pub(super) fn select_cluster(
     }
     if let Some(given) = given {
         if let Some(file) = loaded.file.as_ref().filter(|_| !given.is_flag()) {
-            let (by, file) = (given.origin(), file.display());
+            let by = given.origin();
+            let file = file.display();
             notes.push(format!("Ignoring {file}: none of its clusters matches {by}."));
         }
         return Ok((ClusterEntry::empty(&given.name()), notes));

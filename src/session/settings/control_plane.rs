@@ -79,7 +79,8 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
     let live = manifest_directory(root);
     let directories = [live.clone(), PathBuf::from(format!("{}.etcdops", live.display())), live.join(".etcdops")];
     let is_denied = |error: &io::Error| error.kind() == ErrorKind::PermissionDenied;
-    let (mut files, mut denied_path) = (Vec::new(), None);
+    let mut files = Vec::new();
+    let mut denied_path = None;
     for (rank, directory) in directories.iter().enumerate() {
         match fs::read_dir(directory) {
             Ok(entries) => files.extend(entries.flatten().map(|entry| (rank, entry.path()))),

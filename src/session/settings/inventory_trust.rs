@@ -40,7 +40,9 @@ impl TrustedWriters {
 
     fn writable_by_others(&self, path: &Path) -> Option<String> {
         let metadata = fs::metadata(path).ok()?;
-        let (name, user, group) = (path.display(), metadata.uid(), metadata.gid());
+        let name = path.display();
+        let user = metadata.uid();
+        let group = metadata.gid();
         if !self.users.contains(&user) {
             return Some(format!("{name} is owned by another user (UID {user})."));
         }

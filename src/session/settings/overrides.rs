@@ -95,7 +95,8 @@ pub(super) fn endpoints_from_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEn
 
 /// Reads `PREFIX_ENDPOINTS` or `PREFIX_DISCOVERY_SRV`.
 pub(super) fn endpoints_from_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
-    let (of_urls, of_domain) = (format!("{prefix}_ENDPOINTS"), format!("{prefix}_DISCOVERY_SRV"));
+    let of_urls = format!("{prefix}_ENDPOINTS");
+    let of_domain = format!("{prefix}_DISCOVERY_SRV");
     let split = |text: &str| address::etcdctl_endpoints(text.split(','));
     let urls = inputs.variables.get(&of_urls).map(split);
     let domain = inputs.variables.get(&of_domain).map(str::to_owned);

@@ -69,7 +69,8 @@ struct FreezeState {
 
 /// If `waits` is set, also checks whether the agent is running.
 fn read_freeze_state(context: &StepContext<'_>, observations: &Observations, waits: bool) -> FreezeState {
-    let (host, freeze) = (context.host_name(), freeze_commands(context));
+    let host = context.host_name();
+    let freeze = freeze_commands(context);
     let frozen =
         freeze.and_then(|freeze| freeze.check.as_ref()).map(|_| observations.query_host(host, op::FreezeCheck));
     let busy = freeze.filter(|_| waits).and_then(FreezeCommands::busy_command);

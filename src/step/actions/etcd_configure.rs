@@ -89,7 +89,9 @@ impl EtcdConfigure {
                 refused.lines.push("(each as a flag or as a variable, wherever etcd gets its settings)".to_owned());
             }
             if config.container.is_some() || config.not_understood().is_some() {
-                let (reason, host, lines) = (refused.reason, context.host_name(), refused.lines.join("\n"));
+                let reason = refused.reason;
+                let host = context.host_name();
+                let lines = refused.lines.join("\n");
                 return format!("{reason}. Change by hand on {host}:\n{lines}");
             }
             format_refusal(context.host_name(), &refused)

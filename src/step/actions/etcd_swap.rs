@@ -58,7 +58,9 @@ impl<'a> DirectorySwap<'a> {
         let temporary = format!("{}.in", self.new);
         let [new, temporary, path] =
             [self.new, &temporary, self.path].map(|path| observations.stat(context.host_name(), path));
-        let (new, temporary, path) = (new?, temporary?, path?);
+        let new = new?;
+        let temporary = temporary?;
+        let path = path?;
         if new.kind.is_some() || temporary.kind.is_some() {
             return Ok(false);
         }
@@ -127,7 +129,8 @@ impl Action for EtcdSwap {
             .swaps(context)
             .iter()
             .map(|swap| {
-                let (old, new) = (relative_to(swap.path, &swap.old), relative_to(swap.path, swap.new));
+                let old = relative_to(swap.path, &swap.old);
+                let new = relative_to(swap.path, swap.new);
                 format!("keep {} as {old}, put {new} in its place", swap.path)
             })
             .collect();

@@ -74,7 +74,9 @@ impl Action for FileMoveAside {
             return unknown("the paths are not known yet");
         };
         let has_succeeded = observation::last_call_succeeded(context, observations);
-        let (path, to, inside) = (path?, to?, inside?);
+        let path = path?;
+        let to = to?;
+        let inside = inside?;
         let done = |new_path: Option<String>| Ok(json!({ "path": new_path }));
         if path.is_mount {
             return match (inside.kind.is_some(), path.empty) {

@@ -44,8 +44,8 @@ impl Action for FileOwn {
         let (Some(path), Some(owner)) = (self.path.known(), self.owner.known()) else {
             return unknown("the path is not known yet");
         };
-        let (stat, has_succeeded) =
-            (observations.stat(context.host_name(), path), observation::last_call_succeeded(context, observations));
+        let stat = observations.stat(context.host_name(), path);
+        let has_succeeded = observation::last_call_succeeded(context, observations);
         let stat = stat?;
         if stat.kind.is_none() {
             return conflict(format!("{path} does not exist"));

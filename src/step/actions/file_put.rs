@@ -118,7 +118,8 @@ impl Action for FilePut {
         let Some(path) = self.path(context) else {
             return unknown("the path is not known yet");
         };
-        let (stat, source) = (observations.stat(context.host_name(), &path), self.source(observations));
+        let stat = observations.stat(context.host_name(), &path);
+        let source = self.source(observations);
         let stat = stat?;
         let (_, sha256) = source.map_err(NotDone::Conflict)?;
         if stat.kind.as_deref() == Some("dir") {

@@ -101,10 +101,8 @@ impl Action for ServiceInspect {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (service, log) = (
-            observations.service(context.host_name()),
-            self.log_level.then(|| crate::step::log_level::read_level_changes(context, observations)),
-        );
+        let service = observations.service(context.host_name());
+        let log = self.log_level.then(|| crate::step::log_level::read_level_changes(context, observations));
         let service = service?;
         if let Some(reason) = service.process_read_error.as_ref().filter(|_| self.process) {
             return unknown(reason.clone());

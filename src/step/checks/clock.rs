@@ -86,7 +86,8 @@ impl Condition for ClocksAgree {
         for (host, clock) in observations.query_hosts(hosts_or_default(&self.of, context), &op::Clock) {
             let clock = clock?;
             let offset = clock.offset_ms - reference.offset_ms;
-            let (off, error) = (offset.abs(), clock.round_trip_ms / 2.0);
+            let off = offset.abs();
+            let error = clock.round_trip_ms / 2.0;
             worst = worst.max(off);
             let text = format!("{host} is {:.1} s off (± {:.1} s)", offset / 1000.0, error / 1000.0);
             if !self.agree(clock, reference) {

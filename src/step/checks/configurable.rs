@@ -104,8 +104,8 @@ impl Condition for Configurable {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let mut summaries = Vec::new();
-        let (configs, observed) =
-            (observations.query_hosts(self.hosts(context), &op::ReadConfig), observations.cluster().ok());
+        let configs = observations.query_hosts(self.hosts(context), &op::ReadConfig);
+        let observed = observations.cluster().ok();
         for (host, config) in configs {
             let config = config?;
             if !config.exists {

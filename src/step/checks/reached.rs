@@ -33,7 +33,8 @@ impl Condition for Reached {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let (observed, on) = (observations.cluster()?, &self.on);
+        let observed = observations.cluster()?;
+        let on = &self.on;
         if !observed.member_list_known {
             return Err(Unmet::Unknown("no member returned the member list".to_owned()));
         }
@@ -52,7 +53,8 @@ impl Condition for Reached {
         let mut hosts: Vec<_> = sources.iter().filter_map(|source| inspect(source.host.as_ref()?)).collect();
         hosts.extend(observations.service(on).ok().map(|service| (on.clone(), service.clone())));
         let tested = LinkTests { observed, hosts: &hosts };
-        let (mut results, mut broken) = (Vec::new(), Vec::new());
+        let mut results = Vec::new();
+        let mut broken = Vec::new();
         for source in sources {
             match tested.check_link(source, target) {
                 Outcome::Passed => results.push(format!("{} reaches {on}", member_label(source))),

@@ -194,7 +194,8 @@ fn refuse_fresh_start(host: &str, service: &ServiceState) -> Option<Verdict> {
         let saw = format!("{host}: the unit's {account} does not exist");
         return Some(refuse(saw, format!("create the {account} on {host}")));
     }
-    let (reason, data) = (service.create_data_error.as_ref()?, service.data_dir.clone()?);
+    let reason = service.create_data_error.as_ref()?;
+    let data = service.data_dir.clone()?;
     let user = service.user.as_deref().unwrap_or("root");
     let hint = match service.data_dir_link.clone() {
         Some(link) if !service.data_dir_exists => {

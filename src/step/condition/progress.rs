@@ -155,7 +155,8 @@ impl WaitContext<'_> {
 
     /// How etcd on this host has exited, as the end of a sentence, and the cause if it is known.
     pub(crate) fn explain_exit(&self, host: &str, unit: &ServiceState) -> (String, Option<Explanation>) {
-        let (ending, logged) = (describe_exit(unit, host), explain::specific_cause(unit, false));
+        let ending = describe_exit(unit, host);
+        let logged = explain::specific_cause(unit, false);
         let Some(observed) = logged.as_ref().and_then(|_| self.observed()) else {
             return (ending, logged);
         };

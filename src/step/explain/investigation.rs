@@ -160,7 +160,8 @@ impl<'a> Investigation<'a> {
 
     /// The data directory has the ID of a member that belongs on another host, as after the cloning of a machine.
     fn explain_copied_data(&self, service: &ServiceState) -> Option<Explanation> {
-        let (own, found) = (self.subject.member?, service.ids?.member);
+        let own = self.subject.member?;
+        let found = service.ids?.member;
         let original = self.others.iter().find(|other| other.member.is_some_and(|member| member.id == found))?;
 
         // With the settings of that member, SSH leads to its host.
@@ -201,7 +202,8 @@ impl<'a> Investigation<'a> {
             return Some(found);
         }
         // etcd is running, so `start` would do nothing.
-        let (start, restart) = (start(), etcdops("restart").arg(HOST));
+        let start = start();
+        let restart = etcdops("restart").arg(HOST);
         let hint =
             found.hint.map(str::to_owned, |command| if *command == start { restart.clone() } else { command.clone() });
         Some(Explanation {

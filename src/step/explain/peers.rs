@@ -61,7 +61,8 @@ pub(super) fn explain_rejected_join(case: &Investigation<'_>) -> Option<Explanat
         newest.map(|(sign_index, line)| Failure { sign_index, line, is_from_peer: true, peer: peer.host })
     });
     let found = explain_failure(&failures.min_by_key(|failure| failure.line.age)?);
-    let (health, restart) = (etcdops("health"), etcdops("restart").arg(HOST));
+    let health = etcdops("health");
+    let restart = etcdops("restart").arg(HOST);
     let is_last_step = |command: &Command| *command == health || *command == restart;
     let hint = if found.hint.commands().any(is_last_step) {
         found.hint.map(str::to_owned, |command| if is_last_step(command) { start() } else { command.clone() })

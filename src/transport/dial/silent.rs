@@ -22,7 +22,8 @@ impl Silent {
     /// The time limit for connecting to a port, `full` at most. From now on a response is expected from it.
     pub(super) fn timeout(&self, authority: &str, full: Duration) -> Duration {
         let mut all = lock(&self.ports);
-        let (silence, now) = (all.entry(authority.to_owned()).or_default(), Instant::now());
+        let silence = all.entry(authority.to_owned()).or_default();
+        let now = Instant::now();
         let timeout = silence.timeout(full, SILENCE_LIMITS, now);
         silence.attempt_started(now);
 

@@ -218,7 +218,9 @@ impl Service<http::Uri> for GrpcConnector {
     }
 
     fn call(&mut self, _uri: http::Uri) -> Self::Future {
-        let (dialer, target, notes) = (self.dialer.clone(), self.target.clone(), self.notes.clone());
+        let dialer = self.dialer.clone();
+        let target = self.target.clone();
+        let notes = self.notes.clone();
         let failed = Arc::clone(&self.failed);
         Box::pin(async move {
             let last = lock(&failed).clone();

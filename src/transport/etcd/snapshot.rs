@@ -32,7 +32,8 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn ProgressSink) -> 
     let mut client = link.client.clone();
     let (_, _, revision) = header(client.status().await.map_err(failed)?.header());
     let mut blobs = client.snapshot().await.map_err(failed)?;
-    let (mut throughput, mut waiting_since) = (Some(Throughput::default()), Instant::now());
+    let mut throughput = Some(Throughput::default());
+    let mut waiting_since = Instant::now();
     while let Some(mut blob) = blobs.message().await.map_err(failed)? {
         let waited = waiting_since.elapsed();
         if throughput

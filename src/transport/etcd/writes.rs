@@ -15,7 +15,8 @@ pub(super) async fn sample(client: &Client, length: Duration) -> Result<EtcdResp
     let mut watcher = client.watch_client().max_decoding_message_size(4 * MAX_BYTES);
     let mut stream = watcher.watch("", Some(WatchOptions::new().with_all_keys())).await?;
     let end = tokio::time::Instant::now() + length;
-    let (mut writes, mut bytes) = (Vec::new(), 0);
+    let mut writes = Vec::new();
+    let mut bytes = 0;
     while bytes < MAX_BYTES && writes.len() < MAX_WRITES {
         let Ok(message) = tokio::time::timeout_at(end, stream.message()).await else { break };
         // etcd cancels the watch of a user who may not read all keys.

@@ -46,14 +46,16 @@ impl HostCall<'_> {
     /// The state of the service. The last inspection is reused if it started at most `max_age` before this call and nothing was changed
     /// since.
     pub(super) async fn inspected(&self, max_age: Duration) -> Result<ServiceState, CallError> {
-        let (asked, changes) = (Instant::now(), &self.state.change_count);
+        let asked = Instant::now();
+        let changes = &self.state.change_count;
         let mut last = self.state.last_inspection.lock().await;
         let is_valid =
             |last: &&LastInspection| last.started + max_age >= asked && last.changes == changes.load(Ordering::Relaxed);
         if let Some(last) = last.as_ref().filter(is_valid) {
             return Ok(last.service.clone());
         }
-        let (started, changes) = (Instant::now(), changes.load(Ordering::Relaxed));
+        let started = Instant::now();
+        let changes = changes.load(Ordering::Relaxed);
         let service = self.inspect_again(false, None).await?;
         *last = Some(LastInspection { started, changes, service: service.clone() });
         Ok(service)
@@ -74,7 +76,8 @@ impl HostCall<'_> {
             inspect_service::IDENTIFY,
             boot::FUNCTIONS,
         ];
-        let (mut peer_links, mut leftovers) = (Vec::new(), None);
+        let mut peer_links = Vec::new();
+        let mut leftovers = None;
         loop {
             let known = lock(&self.state.binary_versions).clone();
             let inspect = Script::new(&functions, "op_inspect")

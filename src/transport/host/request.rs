@@ -129,7 +129,8 @@ impl HostCall<'_> {
         let script = self.scripts().direct(&op::Clock.into(), &ScriptVariables::new());
         // The first exchange may have to connect; only the second is timed.
         self.exchange(script.clone()).await?;
-        let (before, began) = (Instant::now(), clock::now());
+        let before = Instant::now();
+        let began = clock::now();
         let frame = self.exchange(script).await?;
         let round_trip_ms = before.elapsed().as_secs_f64() * 1000.0;
         let there: Option<i128> = frame.number("nanos");
@@ -216,7 +217,8 @@ impl HostCall<'_> {
     /// Waits for a free slot of the host. Earlier calls free theirs within their own time limits, so this keeps waiting as long as the host
     /// answers them: a host under load takes long for many queries.
     async fn slot(&self) -> Result<SemaphorePermit<'_>, CallError> {
-        let (begun, timeout) = (Instant::now(), self.left());
+        let begun = Instant::now();
+        let timeout = self.left();
         let mut next = pin!(self.state.slots.acquire());
         let slot = loop {
             let before = self.state.response_count.load(Ordering::Relaxed);

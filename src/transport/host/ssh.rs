@@ -192,7 +192,9 @@ impl Connection {
         settings: Option<&SshSettings>,
         limit: Duration,
     ) -> impl Future<Output = Result<Session, String>> + use<> {
-        let (target, control, settings) = (self.target.clone(), self.control.clone(), settings.cloned());
+        let target = self.target.clone();
+        let control = self.control.clone();
+        let settings = settings.cloned();
         async move {
             let _traced = TracedRequest::start("ssh", &target.destination, "log in");
             let dir = control.path().map_err(|error| error.to_string())?;

@@ -146,7 +146,8 @@ impl Exchange<'_> {
     pub(super) async fn run(&self, mut pipes: Pipes) -> (Result<Frame, ExchangeError>, Option<Pipes>) {
         let (stages, stage) = watch::channel(WireStage::Quiet);
         let mut message = Vec::new();
-        let (mut stdin, first) = (Some(pipes.stdin), pipes.first.take());
+        let mut stdin = Some(pipes.stdin);
+        let first = pipes.first.take();
         let result = {
             let send = self.send(&mut stdin, first.as_deref(), stage);
             let errors = self.read_errors(&mut pipes.stderr, &mut message, &stages);

@@ -116,7 +116,8 @@ impl Forwards {
         });
         let start = || {
             let (sender, receiver) = watch::channel(State::Opening);
-            let (kubectl, pod) = (self.kubectl.clone(), forward.pod.clone());
+            let kubectl = self.kubectl.clone();
+            let pod = forward.pod.clone();
             tokio::spawn(async move {
                 tokio::select! {
                     () = sender.closed() => {}
@@ -147,7 +148,8 @@ async fn run_forward(kubectl: &Kubectl, pod: &Host, state: &watch::Sender<State>
     let mut stderr = BufReader::new(stderr.take(MAX_OUTPUT)).lines();
     let client_port = format!(":{}:", port_of(&pod.client_url).unwrap_or_default());
     let refused = |message: &str| kubectl.error(Fault::Connect, message).with_symptom(Symptom::ConnectionRefused);
-    let (mut ports, mut messages) = (Vec::new(), String::new());
+    let mut ports = Vec::new();
+    let mut messages = String::new();
     let deadline = tokio::time::Instant::now() + OPEN_TIMEOUT;
     loop {
         let is_open = ports.len() == wanted.len();

@@ -95,8 +95,8 @@ impl Kubectl {
     pub(super) async fn spawn(&self, arguments: &[&str], input: &str) -> Result<Tethered, CallError> {
         let failed =
             |error: &dyn std::fmt::Display| self.error(Fault::Connect, format!("failed to run kubectl: {error}"));
-        let (context, namespace) =
-            (format!("--context={}", self.set.context), format!("--namespace={}", self.set.namespace));
+        let context = format!("--context={}", self.set.context);
+        let namespace = format!("--namespace={}", self.set.namespace);
         let files = std::env::join_paths(&self.set.kubeconfig).map_err(|error| failed(&error))?;
         let env = if files.is_empty() { Vec::new() } else { vec![("KUBECONFIG", files)] };
         let argv = [&["kubectl", &context, &namespace], arguments].concat();

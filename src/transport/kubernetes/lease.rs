@@ -155,7 +155,8 @@ impl Lease {
         change: impl Fn(&mut Record) -> Result<(), String>,
     ) -> Result<HostResponse, CallError> {
         let refused = |reason: String| self.kubectl.error(Fault::Refused, reason);
-        let (mut cached, mut conflicts) = (self.cached.lock().await, 0);
+        let mut cached = self.cached.lock().await;
+        let mut conflicts = 0;
         loop {
             let (mut lease, before) =
                 self.read(&mut cached).await.map_err(|error| CallError { maybe_done: false, ..error })?;

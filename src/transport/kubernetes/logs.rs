@@ -40,7 +40,8 @@ async fn fetch_both(kubectl: &Kubectl, pod: &str, query: &op::Log) -> Result<Vec
     let (previous, current) =
         tokio::join!(fetch_lines(kubectl, pod, query, true), fetch_lines(kubectl, pod, query, false));
     // Most pods have no previous container. During a back-off, both logs are the same.
-    let (mut lines, current) = (previous.unwrap_or_default(), current?);
+    let mut lines = previous.unwrap_or_default();
+    let current = current?;
     lines.retain(|(time, _)| current.first().is_none_or(|(start, _)| time < start));
     lines.extend(current);
     Ok(lines.split_off(lines.len().saturating_sub(query.lines as usize)))

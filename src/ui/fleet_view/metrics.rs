@@ -113,7 +113,8 @@ fn problems(row: &ClusterRow) -> Vec<(String, String)> {
             Severity::Warning => "warning",
             Severity::Notice => "notice",
         };
-        let (code, ignored) = (problem.code.to_string(), row.health.ignored.contains(&problem.code).to_string());
+        let code = problem.code.to_string();
+        let ignored = row.health.ignored.contains(&problem.code).to_string();
         let pairs = [("cluster", row.cluster.as_str()), ("code", &code), ("severity", severity), ("ignored", &ignored)];
         *counts.entry(labels(&pairs)).or_default() += 1;
     }

@@ -50,7 +50,8 @@ pub fn render(ui: &Ui, frame: &Frame<'_>) -> String {
         let waited = frame.overdue.map_or(0, |overdue| overdue.waited.as_secs());
         return format!("Checking {} ({waited}s). Press q to quit.", frame.cluster.name);
     };
-    let (paint, columns) = (ui.paint(), ui.screen.prose_width());
+    let paint = ui.paint();
+    let columns = ui.screen.prose_width();
     let mut parts = vec![format!(
         "{}  {}\n{}\n{}",
         rfc3339(check.at),

@@ -69,7 +69,8 @@ pub fn is_worth_showing(note: &str) -> bool {
 
 /// `●●○ 2 of 3`.
 pub(super) fn voters(model: &Model) -> String {
-    let (voters, up) = (model.voter_count(), model.with_waiting_up().healthy_voters());
+    let voters = model.voter_count();
+    let up = model.with_waiting_up().healthy_voters();
     let dots =
         if voters <= MAX_DOTS { format!("{}{} ", "●".repeat(up), "○".repeat(voters - up)) } else { String::new() };
     format!("{dots}{up} of {voters}")

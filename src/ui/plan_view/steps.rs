@@ -164,7 +164,8 @@ impl<'a> Drawn<'a> {
         let (Some(before), Some(after)) = (&step.model_before, &step.model_after) else {
             return;
         };
-        let (before, after) = (before.forecast(), after.forecast());
+        let before = before.forecast();
+        let after = after.forecast();
         let meanwhile = during(step, &before);
         if voters(&meanwhile) != voters(&before) && voters(&meanwhile) != voters(&after) {
             let text = strip(&meanwhile, self.view.paint);

@@ -75,7 +75,8 @@ fn destructive(plan: &Plan, open: &[PendingStep<'_>]) -> Vec<String> {
             let Some(loss) = call.loses.as_ref().filter(|loss| in_row != DataLoss::Lost((*loss).clone())) else {
                 continue;
             };
-            let (loss, host) = (escape_line(loss), call.host.as_deref().unwrap_or_default());
+            let loss = escape_line(loss);
+            let host = call.host.as_deref().unwrap_or_default();
             let pattern = if host.is_empty() { loss } else { loss.replace(host, HOST) };
             match losses.iter_mut().find(|(known, _)| *known == pattern) {
                 Some((_, hosts)) if !hosts.contains(&host) => hosts.push(host),

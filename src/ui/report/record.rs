@@ -14,7 +14,8 @@ const UNDER_STEP: &str = "                ";
 
 /// The whole screen.
 pub fn render(stored: &StoredRun, ui: &Ui) -> String {
-    let (plan, paint) = (&stored.plan, ui.paint());
+    let plan = &stored.plan;
+    let paint = ui.paint();
     let mut page = Page { ui, plan, lines: Vec::new() };
     let (state, tone) = runs_view::standing(&stored.state).label();
     page.lines.push(format!("{}: {}\n", paint.bold(&escape_controls(&plan.title)), paint.tone(tone, state)));
@@ -60,7 +61,8 @@ impl Page<'_> {
 
     /// One line for the step, followed by the outputs and errors of its calls.
     fn step(&mut self, index: usize, all: &[CallRow]) {
-        let (plan, paint) = (self.plan, self.ui.paint());
+        let plan = self.plan;
+        let paint = self.ui.paint();
         let Some(step) = plan.steps.get(index) else { return };
         if let Some(note) = step.calls.first().and_then(note) {
             self.add("  Note: ", &note);

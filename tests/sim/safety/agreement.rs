@@ -54,7 +54,8 @@ impl Case<'_> {
         let mut backups = BackupFound::of(&store, self.cluster, &known, run().reference_time());
         let world = self.world.fork();
         world.drive(findings.read_backups(&store, &mut backups, &world)).unwrap();
-        let (cluster, record) = (self.cluster, self.record.as_ref());
+        let cluster = self.cluster;
+        let record = self.record.as_ref();
         Planner { cluster, findings, backups: &backups, record, goal: &Goal::default() }.list_choices().all
     }
 

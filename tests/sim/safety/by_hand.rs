@@ -49,7 +49,9 @@ fn through_ssh(mut plan: Plan) -> Plan {
 
 /// The words of a line, as a shell takes them apart; up to its first redirection or pipe.
 fn words(line: &str) -> Vec<String> {
-    let (mut words, mut word, mut letters) = (Vec::new(), None::<String>, line.chars());
+    let mut words = Vec::new();
+    let mut word = None::<String>;
+    let mut letters = line.chars();
     while let Some(letter) = letters.next() {
         match letter {
             '\'' => word.get_or_insert_default().extend(letters.by_ref().take_while(|letter| *letter != '\'')),

@@ -117,7 +117,8 @@ impl Sweep<'_> {
         for number in 0..questions {
             self.tally.case();
             let world = self.scenario.world.fork();
-            let (before, changes) = (world.essence(), world.changes());
+            let before = world.essence();
+            let changes = world.changes();
             let record = Record::default();
             let ending = declined(&world, self.plan, &record, number);
             let begun = ending.is_some() || !record.events().is_empty();

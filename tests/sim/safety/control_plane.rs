@@ -84,7 +84,8 @@ fn a_failed_recovery_starts_the_control_plane_again() {
 #[test]
 fn an_api_server_that_came_back_too_early_does_not_keep_its_cache() {
     let (scenario, plan) = restore();
-    let (confirmation, record) = (agreed(&plan), Record::default());
+    let confirmation = agreed(&plan);
+    let record = Record::default();
     let (_, _, moments) = live_truly(&scenario.world.fork(), &confirmation, &record);
     let stops = record
         .events()

@@ -115,7 +115,8 @@ struct Undisturbed {
 }
 
 fn run_to_end(scenario: &Scenario, plan: &Plan, injection: Option<&Injection>) -> Option<(String, Record)> {
-    let (world, record) = (scenario.world.fork(), Record::default());
+    let world = scenario.world.fork();
+    let record = Record::default();
     world.allow_quorum_loss();
     let ending = live_through(&world, &Faulty::new(&world, injection), plan, &record);
     world.pass(super::REST);

@@ -80,7 +80,8 @@ fn the_member_that_is_named_leaves_and_not_the_one_that_is_called_as_its_host() 
 #[test]
 fn a_word_for_two_members_is_refused_with_the_ids_to_type() {
     let refused = |world: &World, cluster: &ClusterConfig, runbook: &str, word: &str| {
-        let (before, changes) = (world.essence(), world.changes());
+        let before = world.essence();
+        let changes = world.changes();
         let mut parameters = json!({ "member": word, "take_backup": false });
         if runbook == "update-member" {
             parameters["peer_url"] = json!("http://etcd-3:2390");

@@ -41,8 +41,10 @@ fn turns(
     let record = Record::default();
     let (ending, lies, moments) = live_truly(world, &agreed(&plan), &record);
     assert!(is_done(ending.as_ref()) && lies.is_empty(), "{ending:?} {lies:?}\n{}", record.text());
-    let (mut found, mut open) = (Vec::new(), false);
-    let (text, events) = (record.text(), record.events().clone());
+    let mut found = Vec::new();
+    let mut open = false;
+    let text = record.text();
+    let events = record.events().clone();
     for (event, moment) in events.iter().zip(moments) {
         match &event.kind {
             EventKind::CallStarted { step: at, host, .. } if at.ends_with(step) => {

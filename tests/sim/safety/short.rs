@@ -32,7 +32,9 @@ fn lost(plan: &Plan) -> Vec<String> {
 fn the_short_plan_has_every_loss_and_fits_on_a_screen() {
     let catalogue = Catalogue::open(std::path::Path::new("/nonexistent/etcdops/runbooks")).unwrap();
     let wanted = |it: &Outline| it.version == Version::new(3, 5, 35) && it.size <= 3 && !it.refused;
-    let (mut shown, mut lines, mut wrong) = (0, 0, Vec::new());
+    let mut shown = 0;
+    let mut lines = 0;
+    let mut wrong = Vec::new();
     for scenario in scenarios::build(&catalogue, Clusters::All, wanted) {
         let planned = scenario.job().plan(&scenario.world.fork(), 1);
         let plan = planned.unwrap_or_else(|refusals| panic!("{scenario}: {refusals:#?}"));

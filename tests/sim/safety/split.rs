@@ -70,7 +70,8 @@ fn a_side_is_fenced_after_every_fault_at_every_change() {
         live(&undisturbed, &agreed(&plan), &Record::default(), Fate::Peace);
         for change in beginning.changes() + 1..=undisturbed.changes() {
             for (when, mishap) in MISHAPS {
-                let (world, mut record) = (beginning.fork(), Record::default());
+                let world = beginning.fork();
+                let mut record = Record::default();
                 let what = format!("{mishap:?} {when:?} change {change}");
                 world.inject(change, when, mishap);
                 let ending = live(&world, &agreed(&plan), &record, Fate::Peace);

@@ -37,7 +37,8 @@ fn a_joiner_that_dies_for_good_does_not_keep_the_others_out() {
         scenario.world.allow_quorum_loss();
         let world = scenario.world.fork();
         let plan = scenario.job().plan(&world, 1).unwrap();
-        let (confirmation, record) = (agreed(&plan), Record::default());
+        let confirmation = agreed(&plan);
+        let record = Record::default();
         let (ending, _, moments) = live_truly(&world, &confirmation, &record);
         assert!(is_done(ending.as_ref()), "{scenario}: {ending:?}");
         let joins = |kind: &EventKind| matches!(kind, EventKind::StepStarted { step } if step == "grow[etcd-2]/join/joined/sync" || step == "frozen/grow[etcd-2]/join/joined/sync");

@@ -70,7 +70,8 @@ impl Lab {
 impl Account {
     /// Runs a shell script in the account's home directory, without a terminal.
     pub fn sh(&self, script: &str) -> Finished {
-        let (name, team) = (self.name, self.lab.join("team"));
+        let name = self.name;
+        let team = self.lab.join("team");
         let mut command = as_root_in(&self.lab);
         command.args(["setpriv", "--reuid", name, "--regid", name, "--init-groups", "env", "--ignore-environment"]);
         command.args([format!("HOME={}/{name}", team.display()), format!("PATH={}/bin:/usr/bin:/bin", team.display())]);

@@ -33,7 +33,8 @@ impl StatefulSet {
 
     fn start(scheme: &'static str, storage: &str) -> Self {
         let lab = Lab::up(&["--kubeadm", "--members", "1"]);
-        let (home, pki) = (lab.bastion().home(), lab.dir().join("pki").display().to_string());
+        let home = lab.bastion().home();
+        let pki = lab.dir().join("pki").display().to_string();
         let issue = format!(
             "openssl req -x509 -newkey rsa:2048 -nodes -keyout db.key -out db.crt -subj /CN=db -days 365 \
              -CA {pki}/ca.crt -CAkey {pki}/ca.key -addext basicConstraints=CA:FALSE \
@@ -91,7 +92,8 @@ impl StatefulSet {
         let pki = self.lab.dir().join("pki").display().to_string();
         let endpoints = Self::PORTS.map(|port| format!("{}://{port}", self.scheme)).join(",");
         let tls = format!("--cacert {pki}/ca.crt --cert {pki}/client.crt --key {pki}/client.key");
-        let (etcdctl, tls) = (binary_dir(USUAL).join("etcdctl"), if self.scheme == "https" { &tls } else { "" });
+        let etcdctl = binary_dir(USUAL).join("etcdctl");
+        let tls = if self.scheme == "https" { &tls } else { "" };
         let script = format!("{} --endpoints {endpoints} {tls} {arguments}", etcdctl.display());
         self.lab.bastion().command("sh", &["-c", &script]).output().unwrap().into()
     }

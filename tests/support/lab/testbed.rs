@@ -194,7 +194,8 @@ impl Testbed for RealHosts {
     type Paused = Process;
 
     fn apply(&mut self, number: usize, change: Change) {
-        let (lab, name) = (&self.lab, &host(number));
+        let lab = &self.lab;
+        let name = &host(number);
         let run = |script: &str| drop(lab.try_exec(name, script));
         let setup = self.setup;
         let restore = |token: &str| drop(lab.exec(name, &Self::restore_script(setup, name, token)));
@@ -354,7 +355,8 @@ impl Testbed for RealHosts {
 
     fn run_until(&mut self, account: usize, argv: &[&str], change: usize) -> Result<Process, Outcome> {
         let earlier = journal(&self.accounts[account]);
-        let (mut process, mut has_ended) = (self.spawn(account, argv), false);
+        let mut process = self.spawn(account, argv);
+        let mut has_ended = false;
         wait_until("the command reaches the change", || {
             has_ended = process.child.try_wait().unwrap().is_some();
             let own = journal(&self.accounts[account]).filter(|path| Some(path) != earlier.as_ref());

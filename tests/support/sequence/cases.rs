@@ -34,7 +34,8 @@ impl<T: Testbed> Runner<T> {
     /// Asserts that at least this many members serve, each with all acknowledged writes but the lost ones.
     #[track_caller]
     pub fn serves_all_but(&mut self, members: usize, lost: &Writes) {
-        let (truth, kept) = (self.testbed.truth(), &self.ledger - lost);
+        let truth = self.testbed.truth();
+        let kept = &self.ledger - lost;
         let is_right = truth.serving.len() >= members && truth.serving.iter().all(|host| truth.disks[host] == kept);
         assert!(is_right, "{}\nexpected {kept:?} in {truth:?}", self.transcript);
     }

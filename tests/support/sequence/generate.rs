@@ -166,7 +166,8 @@ impl Generator {
             events.extend(self.one_in(6).then_some(BackupTimer));
         }
         let command = self.command();
-        let (account, is_killed) = (command.account, command.is_killed);
+        let account = command.account;
+        let is_killed = command.is_killed;
         // Half of the disturbed recoveries are left for the next one to take over.
         let is_closed = command.pause_at.is_some_and(|at| at % 2 == 0 || !command.line.starts_with("recover"));
         events.push(Run(command));

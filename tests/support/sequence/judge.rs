@@ -79,7 +79,8 @@ impl Store {
 
 impl Case<'_> {
     pub fn judge(&self) -> Result<(), (Rule, String)> {
-        let (before, after) = (self.before, self.after);
+        let before = self.before;
+        let after = self.after;
         if matches!(self.outcome.code, Some(70 | 101)) {
             return Err((Rule::Crashed, String::new()));
         }
@@ -106,7 +107,8 @@ impl Case<'_> {
     }
 
     fn judge_losses(&self) -> Result<(), (Rule, String)> {
-        let (named, kept) = (self.named_loss(), self.after.on_disks());
+        let named = self.named_loss();
+        let kept = self.after.on_disks();
         let late = self.late - &kept;
         if !late.is_empty() && !self.covers_late_writes(&named) {
             return Err((Rule::LateWriteLost, format!("{late:?}, named: {named:?}")));

@@ -240,7 +240,8 @@ impl<T: Testbed> Runner<T> {
     pub(super) fn run(&mut self, invocation: &Invocation) -> Result<(), Violation> {
         self.testbed.settle();
         let Some(command) = self.command_line(invocation) else { return Ok(()) };
-        let (before, ledger) = (self.testbed.truth(), self.ledger.clone());
+        let before = self.testbed.truth();
+        let ledger = self.ledger.clone();
         self.forget_store_of_other_leader();
         let saved = if invocation.line.starts_with("clean") { self.testbed.list_saved_writes() } else { Writes::new() };
         self.last = self.execute(invocation, &command.split(' ').collect::<Vec<_>>())?;
@@ -303,7 +304,8 @@ impl<T: Testbed> Runner<T> {
     }
 
     fn check_service(&mut self, invocation: &Invocation, before: &Truth, after: &Truth) -> Result<(), (Rule, String)> {
-        let (line, is_done) = (invocation.line.as_str(), self.last.code == Some(0));
+        let line = invocation.line.as_str();
+        let is_done = self.last.code == Some(0);
         if invocation.pause_at.is_some() {
             return Ok(());
         }

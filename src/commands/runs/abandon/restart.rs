@@ -46,7 +46,8 @@ pub(super) struct Restarts(Vec<(String, Restart)>);
 
 impl Restarts {
     pub(super) async fn find(stored: &StoredRun, transport: &RealTransport) -> Self {
-        let (plan, state) = (&stored.plan, &stored.state);
+        let plan = &stored.plan;
+        let state = &stored.state;
         let owed = left_behind::find_release_steps(plan, state).into_iter().flat_map(PlannedStep::with_calls);
         let starts = owed
             .filter(|(_, call)| matches!(call.effects().service, Some(ServiceEffect::Starts { unfence: false, .. })));

@@ -48,7 +48,8 @@ impl Builder<'_> {
                 continue;
             }
             hosts.push(host.to_owned());
-            let (index, hosts) = (*index, hosts.join(", "));
+            let index = *index;
+            let hosts = hosts.join(", ");
             let refusal = Refusal {
                 hint: remedy.map(|remedy| format!("on {hosts}: {remedy}\nthen run the command again")),
                 ..Refusal::at(&planned.path, format!("{hosts}: {reason}"))

@@ -120,7 +120,8 @@ impl Builder<'_> {
             let mut alone = failed.clone();
             alone.with[field] = if named.is_array() { Value::Array(vec![host.clone()]) } else { host.clone() };
             // The result of an inspection names its host.
-            let (host, alone) = (host.get("host").unwrap_or(host).as_str()?, build_condition(&alone).ok()?);
+            let host = host.get("host").unwrap_or(host).as_str()?;
+            let alone = build_condition(&alone).ok()?;
             match self
                 .observations
                 .try_evaluate(|observations| alone.evaluate(&self.context(None, at), observations, None))?
@@ -173,7 +174,8 @@ impl Builder<'_> {
         let context = self.context(host, at);
         let text = self.replace_member_ids(&condition.describe(&context));
         let untouched = self.steps.iter().all(|step| step.model_before.is_none());
-        let (mut unresponsive, mut may_accept) = (Vec::new(), true);
+        let mut unresponsive = Vec::new();
+        let mut may_accept = true;
         let verdict = match condition.evaluate_on_model(&context, &self.model) {
             Some(verdict) if !untouched => verdict,
             _ => {
@@ -205,7 +207,8 @@ impl Builder<'_> {
             Err(Unmet::Unknown(reason)) => (format_not_checked(&reason), self.unreachable_hint(&unresponsive)),
         };
         let found = CheckedCondition { condition: named, text, saw, accepted: false };
-        let (missing_peer_url, refused_before) = (condition.missing_peer_url(&context), self.refusals.len());
+        let missing_peer_url = condition.missing_peer_url(&context);
+        let refused_before = self.refusals.len();
         let causes_others = condition.causes_other_refusals(&context, self.observations);
         self.report_unmet(at, found, hint, may_accept);
         if let Some(refusal) = self.refusals.get_mut(refused_before) {

@@ -14,7 +14,8 @@ impl Builder<'_> {
         if self.refusals.iter().any(|refusal| refusal.is_usage_error) {
             return Vec::new();
         }
-        let (known, cluster) = (self.observations, self.request.cluster);
+        let known = self.observations;
+        let cluster = self.request.cluster;
         let found = cluster.hosts.iter().flat_map(|host| {
             let service = known.peek::<ServiceState>(&Query::service(&host.name));
             service.into_iter().flat_map(|service| &service.unmet_requirements).map(|unmet| (host.name.as_str(), unmet))

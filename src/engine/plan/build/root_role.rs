@@ -67,7 +67,8 @@ impl<'a> Builder<'a> {
 
     /// `restores_users` is true if the plan restores a backup that has authentication enabled.
     fn check_access(&self, restores_users: bool) -> Access<'a> {
-        let (cluster, observed) = (self.request.cluster, self.observed);
+        let cluster = self.request.cluster;
+        let observed = self.observed;
         let has_password = cluster.auth.user.is_some();
         let reads_anonymously = !has_password && cluster.tls.cert.is_none() && observed.read_revision.is_some();
         // Without quorum, only the data directories that a recovery has read show whether authentication is enabled.

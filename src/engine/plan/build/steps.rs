@@ -257,7 +257,8 @@ impl<'a> Builder<'a> {
         if runs_on_hosts(hold) {
             targets = hosts.iter().cloned().map(Some).collect();
         }
-        let (mut free, mut idle) = (Vec::new(), Vec::new());
+        let mut free = Vec::new();
+        let mut idle = Vec::new();
         for target in targets {
             let here = self.single_host_scope(scope, target.as_slice());
             let action = registry::build_action(&self.eval_entry(hold, &here)?)?;

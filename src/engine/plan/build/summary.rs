@@ -65,8 +65,8 @@ impl<'a> Builder<'a> {
             }
             Declaration::Diff(diff) => self.summary.diff.extend(diff.lines),
             Declaration::Impact(impact) => {
-                let (downtime, data_loss) =
-                    (self.normalize_text(&impact.downtime), self.normalize_text(&impact.data_loss));
+                let downtime = self.normalize_text(&impact.downtime);
+                let data_loss = self.normalize_text(&impact.data_loss);
                 append_clause(&mut self.summary.downtime, downtime);
                 append_clause(&mut self.summary.data_loss, data_loss);
                 self.summary.enforce |= impact.enforce;

@@ -25,7 +25,8 @@ impl Builder<'_> {
         let touched = self.touched_hosts();
         let known = self.observed.or_last_known(self.request.remembered);
         let footprint = Footprint { cluster: inventory, known: &known };
-        let (mut refusals, mut unreadable) = (Vec::new(), Vec::new());
+        let mut refusals = Vec::new();
+        let mut unreadable = Vec::new();
         for host in &inventory.hosts {
             let Some(service) = self.observations.peek::<ServiceState>(&Query::service(&host.name)) else { continue };
             let touch = touched.get(&host.name);
@@ -81,7 +82,8 @@ impl Builder<'_> {
 
     /// `cluster_id` is the unknown ID that the host's service has shown.
     fn check_cluster(&mut self, footprint: Footprint<'_>, host: &Host, cluster_id: Id) -> Option<Refusal> {
-        let (name, cluster) = (&host.name, &footprint.cluster.name);
+        let name = &host.name;
+        let cluster = &footprint.cluster.name;
         let data_dir = match read_data_dir(self.observations, name) {
             Ok(data_dir) if footprint.excludes(host, data_dir) => data_dir,
             Ok(_) => return None,

@@ -50,7 +50,8 @@ fn inspected_host(query: &Query) -> Option<&String> {
 impl Driver<'_, '_> {
     /// Runs the queries in parallel, and caches the service states.
     pub(in crate::engine::run) async fn run_queries(&self, queries: &[Query]) -> Vec<Observation> {
-        let (cluster, began) = (&self.plan.cluster, self.transport.now());
+        let cluster = &self.plan.cluster;
+        let began = self.transport.now();
         let observations = dispatch_in_parallel(queries, cluster, self.transport, cluster.call_timeout).await;
         let expires = (self.transport.now() + MAX_AGE).min(began + MAX_AGE_SINCE_REQUEST);
         let units = queries

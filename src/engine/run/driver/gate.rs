@@ -38,7 +38,8 @@ impl Driver<'_, '_> {
         (step, call): StepCall<'_>,
         observations: &Observations,
     ) -> Option<String> {
-        let (host, target) = (call.host.as_deref()?, self.plan.targets.for_call(call)?);
+        let host = call.host.as_deref()?;
+        let target = self.plan.targets.for_call(call)?;
         let is_own_data = self.has_begun(|other| {
             let configures = matches!(other.effects().settings, Some(SettingsEffect::Configures { .. }));
             let creates_data = target.ids.is_none() && (other.starts_member() || configures);
@@ -120,7 +121,8 @@ impl Driver<'_, '_> {
         is_before_stop: bool,
         observations: &Observations,
     ) -> (ExcessLoss, Option<String>) {
-        let (mut excess, mut read_error) = (ExcessLoss::default(), None);
+        let mut excess = ExcessLoss::default();
+        let mut read_error = None;
         let model = &self.plan.baseline.model;
         let was_down = !model.has_quorum()
             && !model.has_unobserved_quorum

@@ -61,7 +61,8 @@ impl Driver<'_, '_> {
     /// Schedules holds to be reacquired if a reboot or an unrecorded release has undone them.
     pub(super) async fn recheck_holds(&self) -> Result<(), Halt> {
         for hold in self.recorder.with_state(|state| find_holds_to_recheck(self.plan, state)) {
-            let (acquire, release) = (&self.plan.steps[hold.acquire], &self.plan.steps[hold.release]);
+            let acquire = &self.plan.steps[hold.acquire];
+            let release = &self.plan.steps[hold.release];
             let done = |acquire_call: &&PlannedCall| {
                 self.recorder.with_state(|state| state.is_call_done(&acquire.path, acquire_call))
             };

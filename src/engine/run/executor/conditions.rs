@@ -59,7 +59,9 @@ impl CallExecutor<'_, '_, '_> {
         let context = self.context();
         let conditions = Conditions(self.bind_conditions(&self.call.expect)?);
         let needed = conditions.0.iter().map(|condition| condition.required_polls()).max().unwrap_or(0);
-        let (mut in_a_row, mut earlier, mut found) = (0, None, Vec::new());
+        let mut in_a_row = 0;
+        let mut earlier = None;
+        let mut found = Vec::new();
         while in_a_row < needed {
             if earlier.is_some() {
                 self.pause().await?;

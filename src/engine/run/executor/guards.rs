@@ -61,10 +61,8 @@ impl<'d> CallExecutor<'d, '_, '_> {
             return Ok((probe, observations, None));
         }
         let guards = self.collect_guards()?;
-        let (probed, guarded) = (
-            Observations::required_queries(ask),
-            Observations::required_queries(|observations| self.find_failed_guard(&guards, observations)),
-        );
+        let probed = Observations::required_queries(ask);
+        let guarded = Observations::required_queries(|observations| self.find_failed_guard(&guards, observations));
         let queries = [&probed[..], &guarded].concat();
         let driver: &'d Driver<'_, '_> = self.driver;
         // The lock is read only before the first change. After that, copying the journal to the hosts verifies it.

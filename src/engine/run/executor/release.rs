@@ -12,10 +12,8 @@ pub(in crate::engine::run) async fn detect_lost_hold(
     (acquire, acquire_call): StepCall<'_>,
     (release, release_call): StepCall<'_>,
 ) -> Option<String> {
-    let (acquire, release) = (
-        CallExecutor::new(driver, acquire, acquire_call).ok()?,
-        CallExecutor::new(driver, release, release_call).ok()?,
-    );
+    let acquire = CallExecutor::new(driver, acquire, acquire_call).ok()?;
+    let release = CallExecutor::new(driver, release, release_call).ok()?;
     if release.probe().await.is_err() {
         return None;
     }
@@ -60,7 +58,8 @@ pub(in crate::engine::run) async fn release_hold(
 
 impl CallExecutor<'_, '_, '_> {
     async fn probe(&self) -> Probe {
-        let (context, before) = (self.context(), self.call_state().before);
+        let context = self.context();
+        let before = self.call_state().before;
         self.driver.observe(|observations| self.action.probe(&context, before.as_ref(), observations)).await.0
     }
 }

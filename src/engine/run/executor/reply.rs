@@ -12,12 +12,14 @@ impl ProgressSink for CallExecutor<'_, '_, '_> {
         if !self.is_progress_due(done, total) {
             return;
         }
-        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        let step = self.step.path.clone();
+        let host = self.call.host.clone();
         self.driver.recorder.show(EventKind::Progress { step, host, done, total });
     }
 
     fn line(&self, text: &str) {
-        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        let step = self.step.path.clone();
+        let host = self.call.host.clone();
         self.driver.recorder.show(EventKind::Output { step, host, line: text.to_owned() });
     }
 }

@@ -151,7 +151,8 @@ impl CallExecutor<'_, '_, '_> {
     /// down.
     async fn perform_revert(&self, call: Call) -> Result<Result<(), CallError>, Halt> {
         let attempt = self.call_state().last_attempt() + 1;
-        let (step, host) = (self.step.path.clone(), self.call.host.clone());
+        let step = self.step.path.clone();
+        let host = self.call.host.clone();
         self.driver.recorder.record(EventKind::CallStarted { step, host, attempt, before: reverted::revert_mark() })?;
         if !self.driver.copy_journal(true).await
             && let Some(LockLost::Adopted(reason) | LockLost::Gone(reason)) = self.driver.check_lock().await
@@ -164,7 +165,8 @@ impl CallExecutor<'_, '_, '_> {
 
 /// Why a start could do more harm than the outage, such as a setting that would force a new cluster.
 pub(in crate::engine::run) fn find_start_hazard(host: &str, observations: &Observations) -> Option<String> {
-    let (service, observed) = (observations.service(host), observations.cluster());
+    let service = observations.service(host);
+    let observed = observations.cluster();
     let service = match service {
         Ok(service) => service,
         Err(error) => return Some(format!("its configuration was not checked ({error})")),

@@ -43,7 +43,8 @@ impl Driver<'_, '_> {
 
     async fn compare_content(&self, member: &MemberState, wanted: ContentDigest) -> Result<(), Issue> {
         let store = StoreReader::new(member, self.transport, self.plan.cluster.call_timeout);
-        let (host, revision) = (host_or_endpoint(member), wanted.revision);
+        let host = host_or_endpoint(member);
+        let revision = wanted.revision;
         let broken = |found: String| Issue::broken(Promise::Data, RETRY_GRACE, found).with_suspect(&host);
         let failed = |verb: &str, error: CallError| {
             let timeout = if error.is(Rejection::Compacted) { NO_GRACE } else { RETRY_GRACE };

@@ -171,7 +171,8 @@ impl Driver<'_, '_> {
 
     pub(super) async fn query_member(&self, member: &MemberState, op: EtcdOp) -> Result<EtcdResponse, CallError> {
         let timeout = stores::scaled_timeout(member, self.plan.cluster.call_timeout);
-        let (what, endpoint) = (op.description(), member.endpoint.clone());
+        let what = op.description();
+        let endpoint = member.endpoint.clone();
         match self.perform(&Call { to: CallTarget::Etcd { endpoint, op }, timeout }, &NoProgress).await? {
             Reply::Etcd(response) => Ok(response),
             _ => Err(CallError::new(op::Fault::InvalidResponse, what, &member.endpoint, "unexpected reply")),

@@ -197,7 +197,9 @@ impl<'p> ExpectedState<'p> {
     pub(super) fn check_cluster_ids(&self, observed: &Observed) -> Vec<Issue> {
         let promised = self.cluster_id();
         let foreign = observed.members.iter().filter_map(|state| {
-            let (host, found, promised) = (state.host.as_deref()?, state.cluster_id?, promised?);
+            let host = state.host.as_deref()?;
+            let found = state.cluster_id?;
+            let promised = promised?;
             (found != promised && self.model.on_host(host)?.up).then(|| {
                 let found = format!("{host} serves cluster {found} instead of {promised}.");
                 Issue::broken(Promise::Data, NO_GRACE, found).with_suspect(host)
@@ -250,7 +252,8 @@ impl<'p> ExpectedState<'p> {
                 format!("{name} is not healthy{cause}."),
             ));
         }
-        let (applied, target_index) = (state.raft_applied_index.or(state.raft_index)?, target_index?);
+        let applied = state.raft_applied_index.or(state.raft_index)?;
+        let target_index = target_index?;
         (is_started && applied < target_index)
             .then(|| broken(START_GRACE, format!("{name} has applied {applied} of {target_index} entries.")))
     }
@@ -372,7 +375,8 @@ impl<'p> ExpectedState<'p> {
 
     /// Whether this host's member was down before the run, so that its data is not part of the baseline.
     fn was_down(&self, host: &str) -> bool {
-        let (then, id) = (&self.plan.baseline.model, self.model.on_host(host).and_then(|member| member.id));
+        let then = &self.plan.baseline.model;
+        let id = self.model.on_host(host).and_then(|member| member.id);
         let is_same_and_down = |member: &ModelMember| !member.up && !member.name.is_empty() && member.id == id;
         self.promises.replacement.is_none()
             && (then.members.is_empty() || then.on_host(host).is_some_and(is_same_and_down))
@@ -475,7 +479,8 @@ pub(super) fn find_members_over_quota(evidence: &Evidence) -> impl Iterator<Item
     evidence.observed.members.iter().filter(|state| state.member.is_some()).filter_map(|state| {
         let metric =
             evidence.metrics.get(&state.endpoint).and_then(|metrics| metrics.value("etcd_server_quota_backend_bytes"));
-        let (size, quota) = (state.db_size?, metric.map(to_integer).or(state.db_quota)?);
+        let size = state.db_size?;
+        let quota = metric.map(to_integer).or(state.db_quota)?;
         (quota > 0 && size >= quota).then(|| (host_or_endpoint(state), size, quota))
     })
 }

@@ -31,7 +31,8 @@ impl Catalogue {
         let Some(built_in) = self.fallbacks.get(name) else {
             return self.entries.get(name)?.override_note().map(|note| format!("{note}."));
         };
-        let (file, reason) = (&self.entries.get(&built_in.name)?.origin, self.override_errors.get(name)?);
+        let file = &self.entries.get(&built_in.name)?.origin;
+        let reason = self.override_errors.get(name)?;
         Some(format!("The built-in runbook `{}` is used instead of {file} ({reason}).", built_in.name))
     }
 

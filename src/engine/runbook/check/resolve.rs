@@ -328,7 +328,8 @@ fn parse_attributes(filter: &str) -> Vec<&str> {
 /// Splits an expression at each top-level `|`.
 fn split_pipeline(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
-    let (mut depth, mut start) = (0_usize, 0);
+    let mut depth = 0_usize;
+    let mut start = 0;
     let mut open_quote: Option<char> = None;
     for (index, letter) in text.char_indices() {
         match (open_quote, letter) {

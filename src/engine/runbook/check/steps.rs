@@ -133,7 +133,8 @@ impl<'a> Checker<'a> {
             self.check_hold(hold, &child_pointer(pointer, "hold"), scope);
         }
         if let Some(also) = &step.also {
-            let (at, mut also_scope) = (child_pointer(pointer, "also"), scope.clone());
+            let at = child_pointer(pointer, "also");
+            let mut also_scope = scope.clone();
             self.check_hosts(&also.hosts, &child_pointer(&at, "hosts"), &also_scope);
             also_scope.on_hosts = true;
             self.check_hold(&also.hold, &child_pointer(&at, "hold"), &also_scope);

@@ -30,7 +30,8 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let names: BTreeSet<&[u8]> =
             buckets.iter().map(|bucket| bucket.name.as_slice()).chain(edits.keys().copied()).collect();
         let mut writer = Writer::at(Vec::new(), page_size, self.meta.high_water);
-        let (mut headers, nothing) = (Vec::new(), Entries::new());
+        let mut headers = Vec::new();
+        let nothing = Entries::new();
         for name in names {
             let old = buckets.iter().find(|bucket| bucket.name == name);
             let (entries, path) = match (edits.get(name), old) {
@@ -58,7 +59,8 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let mut page = head(meta_page, META, 0, 0);
         page.extend(meta::encode(transaction, (page_size, NO_FREELIST), root, writer.next));
         page.resize(page_size, 0);
-        let (page_size, first_page) = (u64::from(self.meta.page_size), self.meta.high_water);
+        let page_size = u64::from(self.meta.page_size);
+        let first_page = self.meta.high_water;
         Ok(Patch { page_size, first_page, pages: writer.file, meta_page, meta: page })
     }
 
@@ -71,7 +73,9 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         writer: &mut Writer<Vec<u8>>,
     ) -> Result<Vec<Children>, Damage> {
         let is_kept = |key: &[u8]| end.is_none_or(|end| key < end);
-        let (mut path, mut id, mut buffer) = (Vec::new(), bucket.root, Vec::new());
+        let mut path = Vec::new();
+        let mut id = bucket.root;
+        let mut buffer = Vec::new();
         for _ in 0..MAX_DEPTH {
             let is_inline = bucket.root == 0;
             let page =

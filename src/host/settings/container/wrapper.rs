@@ -100,8 +100,9 @@ impl Wrapper {
         options.extend(self.has_restart_policy.then(|| "--restart=no".to_owned()));
         let options: String = options.iter().map(|option| quote(option) + " ").collect();
         let image = self.before_image?;
-        let (head, middle, tail) =
-            (self.text.get(..image)?, self.text.get(image..self.end)?, self.text.get(self.end..)?);
+        let head = self.text.get(..image)?;
+        let middle = self.text.get(image..self.end)?;
+        let tail = self.text.get(self.end..)?;
         Some(format!("{head}{options}{middle}{flags}{tail}"))
     }
 

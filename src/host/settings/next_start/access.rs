@@ -96,7 +96,8 @@ pub(super) fn no_settings(start: &Start<'_>) -> Option<StartFault> {
 
 /// The data and WAL directories. One command fixes all of their files.
 pub(super) fn data(start: &Start<'_>) -> Option<StartFault> {
-    let (ground, user) = (start.ground, start.user());
+    let ground = start.ground;
+    let user = start.user();
     let is_link = |one: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &one.path));
     let links = start.unusable(Purpose::Enter).filter(is_link).filter(|one| one.fault == PathFault::Closed);
     let inside = || start.unusable(Purpose::DataDirectory).chain(start.unusable(Purpose::DataFile));

@@ -19,7 +19,8 @@ impl UnitReading<'_> {
         let script = StartScript::of(arguments, self.sources.file)?;
         let env_files = self.config.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
         let env_files: Vec<String> = env_files.map(|file| file.path.clone()).collect();
-        let (machine, file) = (self.sources.machine, self.sources.file);
+        let machine = self.sources.machine;
+        let file = self.sources.file;
         let run = engine::read(
             &script,
             &ScriptContext { environment: &self.environment, env_files: &env_files, machine, file },
@@ -78,7 +79,8 @@ impl UnitReading<'_> {
 
     /// The container's variables, in the engine's order of precedence.
     fn passed_variables(&mut self, run: &RunCommand, line: &ContainerLine) -> (Variables, Fixed) {
-        let (mut own, mut fixed) = (Variables::new(), Fixed::new());
+        let mut own = Variables::new();
+        let mut fixed = Fixed::new();
         let pass = |own: &mut Variables, fixed: &mut Fixed, name: &String| {
             own.extend(run.inherited.get(name).map(|known| (name.clone(), known.clone())));
             if let Some((value, place)) = run.assigned.get(name) {

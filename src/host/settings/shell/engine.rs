@@ -110,7 +110,8 @@ pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &Script
     // A function has its own arguments, unless its caller passes those of the script.
     let passes_on = |command: &ShellCommand| command.words.len() == 2 && command.words[1] == "$@";
     let may_lose_arguments = script.text.contains("()") && !commands.iter().any(passes_on);
-    let (mut found, mut written): (Option<RunCommand>, _) = (None, Vec::new());
+    let mut found: Option<RunCommand> = None;
+    let mut written = Vec::new();
     for command in &commands {
         reading.scope.place = script.path.as_ref().map(|path| FileLocation::new(path, Some(command.line)));
         written.extend(reading.redirected(command, &script.text));
@@ -246,7 +247,8 @@ impl Reading<'_> {
             let origin = Origin::Script(self.scope.place.clone());
             self.scope.variables.insert(name.to_owned(), Variable { value: value.to_owned(), origin, exported: true });
         }
-        let (mut inherited, mut assigned) = (Variables::new(), BTreeMap::new());
+        let mut inherited = Variables::new();
+        let mut assigned = BTreeMap::new();
         for (name, known) in self.scope.variables.iter().filter(|(_, known)| known.exported) {
             match known.origin.clone() {
                 Origin::Unit(from) => drop(inherited.insert(name.clone(), (known.value.clone(), from))),

@@ -49,7 +49,8 @@ impl ShellReader {
     fn end_command(&mut self) {
         self.end_word();
         if !self.words.is_empty() {
-            let (words, spans) = (take(&mut self.words), take(&mut self.spans));
+            let words = take(&mut self.words);
+            let spans = take(&mut self.spans);
             let is_conditional = take(&mut self.follows_operator);
             self.found.push(ShellCommand { line: self.first_line, words, spans, is_conditional });
         }
@@ -61,7 +62,8 @@ pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
     let mut reader = ShellReader { line: 1, first_line: 1, ..ShellReader::default() };
     let mut quote = None;
     // Inside `$(…)`, and inside backquotes.
-    let (mut depth, mut in_backquotes) = (0_u32, false);
+    let mut depth = 0_u32;
+    let mut in_backquotes = false;
     let mut letters = text.char_indices().peekable();
     while let Some((at, letter)) = letters.next() {
         reader.at = at;

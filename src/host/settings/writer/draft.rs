@@ -110,7 +110,8 @@ impl<'a> SettingsDraft<'a> {
         let own = if let Some(file) = later.find(|file| self.is_editable(&file.path)) {
             file.path.clone()
         } else {
-            let (drop_in, own) = (self.own_drop_in(), self.own_env_file());
+            let drop_in = self.own_drop_in();
+            let own = self.own_env_file();
             let line = format!("EnvironmentFile=-{own}\n");
             self.change(&drop_in, "EnvironmentFile=", |text| {
                 Some(if text.contains(&line) { text.to_owned() } else { unit_file::add(text, None, &line) })

@@ -23,7 +23,8 @@ fn is_for_many_units(path: &str) -> bool {
 /// Whether the instance's name is in the path as a word of its own, or appended to `etcd`.
 fn names_instance(path: &str, unit: &str, instance: &str) -> bool {
     let is_word = |(at, _): (usize, &str)| {
-        let (before, after) = (&path[..at], &path[at + instance.len()..]);
+        let before = &path[..at];
+        let after = &path[at + instance.len()..];
         (before.ends_with("etcd") || !before.ends_with(char::is_alphanumeric))
             && !after.starts_with(char::is_alphanumeric)
     };

@@ -33,7 +33,8 @@ pub fn replace(text: &str, name: &str, part: Range<usize>, with: &str) -> Option
     wanted.get(part.clone())?;
     wanted.replace_range(part.clone(), with);
     let count = |end: usize| old.value.get(..end).map(|before| before.chars().count());
-    let (first, end) = (count(part.start)?, count(part.end)?);
+    let first = count(part.start)?;
+    let end = count(part.end)?;
     let place = match old.letters.get(first..end)? {
         [] => {
             let before = first.checked_sub(1).and_then(|last| old.letters.get(last));

@@ -127,7 +127,8 @@ impl Condition for BackupIs {
             let saw = format!("there is no backup {name}");
             return refuse(saw, "etcdops backups list");
         };
-        let (manifest, undecryptable) = (&backup.manifest, &backup.undecryptable);
+        let manifest = &backup.manifest;
+        let undecryptable = &backup.undecryptable;
         let name = &manifest.name;
         if let Some(damage) = manifest.damage.as_ref().filter(|_| !self.asks_only_whose()) {
             return refuse(

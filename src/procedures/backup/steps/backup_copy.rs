@@ -61,8 +61,8 @@ impl Action for BackupCopy {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let path = self.archive(context);
-        let (service, stat) =
-            (observations.service(context.host_name()), observations.stat(context.host_name(), &path)?);
+        let service = observations.service(context.host_name());
+        let stat = observations.stat(context.host_name(), &path)?;
         if stat.kind.as_deref() == Some("file") {
             let message = format!("{} in {path}", format_bytes(stat.size));
             return Ok(json!({ "path": path, "size": stat.size, "sha256": stat.sha256, SUMMARY_KEY: message }));

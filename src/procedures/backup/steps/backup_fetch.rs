@@ -63,8 +63,8 @@ impl Action for BackupFetch {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (stat, service) =
-            (observations.stat(context.host_name(), self.path.known_text()), observations.service(context.host_name()));
+        let stat = observations.stat(context.host_name(), self.path.known_text());
+        let service = observations.service(context.host_name());
         if let Some(kept) = observations.backup(&name(context, self.purpose.as_deref()))? {
             return Ok(output(kept));
         }

@@ -71,8 +71,8 @@ impl Action for BackupSalvage {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (kept, services) =
-            (observations.backup(&name(context, self.purpose.as_deref())), services(&self.from, observations));
+        let kept = observations.backup(&name(context, self.purpose.as_deref()));
+        let services = services(&self.from, observations);
         if let Some(kept) = kept? {
             return Ok(output(kept));
         }

@@ -57,13 +57,12 @@ impl Action for BackupSend {
         upcoming: &Upcoming,
         observations: &Observations,
     ) -> Option<NamedDeletions> {
-        let (copies, backup_store) = (
-            observations.read::<Vec<OffSiteCopies>>(&Query::BackupStore(BackupStoreOp::OffSiteCopies)),
-            observations.backup_list(),
-        );
+        let copies = observations.read::<Vec<OffSiteCopies>>(&Query::BackupStore(BackupStoreOp::OffSiteCopies));
+        let backup_store = observations.backup_list();
         let backup_store = backup_store.map_or(&[][..], |backup_list| &backup_list.backups);
         let backups = &context.cluster.backups;
-        let (mut only, mut notes) = (Deletions::new(), Vec::new());
+        let mut only = Deletions::new();
+        let mut notes = Vec::new();
         for place in &backups.copies {
             let listed = copies.ok().and_then(|copies| copies.iter().find(|listed| listed.to == place.to));
             let Some(listed) = listed else { continue };
@@ -91,14 +90,16 @@ impl Action for BackupSend {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // This machine's own record of the copies, which is written when they are complete.
-        let (record, backup_store) =
-            (observations.read::<Sent>(&Query::BackupStore(BackupStoreOp::UploadRecord)), observations.backup_list());
-        let (record, backup_store) = (record?, backup_store?);
+        let record = observations.read::<Sent>(&Query::BackupStore(BackupStoreOp::UploadRecord));
+        let backup_store = observations.backup_list();
+        let record = record?;
+        let backup_store = backup_store?;
         if let Some(place) = places(context).find(|place| !is_current(record, place, backup_store)) {
             return not_yet(format!("{place} lacks the newest backup"));
         }
         let count = |place: &str| record.places.get(place).map_or(0, |known| known.backups.len() as u64);
-        let (mut deleted, mut summaries) = (Deletions::new(), Vec::new());
+        let mut deleted = Deletions::new();
+        let mut summaries = Vec::new();
         for place in places(context) {
             let mut text = format!("{} in {place}", format_count(count(place), "copy", "copies"));
             // Before the first call, the record describes the deletions of another run.

@@ -160,7 +160,8 @@ impl Action for BackupTake {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (kept, observed) = (observations.backup(&name(context, self.purpose.as_deref())), observations.cluster());
+        let kept = observations.backup(&name(context, self.purpose.as_deref()));
+        let observed = observations.cluster();
         if let Some(kept) = kept? {
             let mut output = output(kept);
             if output["warning"].is_null() {

@@ -220,7 +220,8 @@ fn section<'t>(text: &'t str, name: &str) -> Option<Section<'t>> {
     for line in own.filter(|line| !line.trim_start().starts_with(['#', ';'])) {
         let Some((key, value)) = line.split_once('=') else { continue };
         let indentation = key.len() - key.trim_start().len();
-        let (key, value) = (key.trim(), value.trim());
+        let key = key.trim();
+        let value = value.trim();
         match parent {
             Some((outer, parent)) if indentation > outer => settings.push((format!("{parent}.{key}"), value)),
             _ => {

@@ -202,7 +202,8 @@ impl ObjectBucket {
         let unread = |error: std::io::Error| super::unreadable(from, error);
         let mut source = tokio::fs::File::from_std(directory::open(from).map_err(unread)?);
         let mut digest = Sha256Writer::new(std::io::sink());
-        let (mut buffer, mut done) = (vec![0; 1 << 20], 0);
+        let mut buffer = vec![0; 1 << 20];
+        let mut done = 0;
         loop {
             let count = source.read(&mut buffer).await.map_err(unread)?;
             if count == 0 {
@@ -232,7 +233,8 @@ impl ObjectBucket {
         };
         let total = response.meta.size;
         let mut parts = response.into_stream();
-        let (mut goal, mut done) = (Sha256Writer::new(goal), 0);
+        let mut goal = Sha256Writer::new(goal);
+        let mut done = 0;
         while let Some(part) = parts.try_next().await.map_err(|error| self.failed(&what, &error))? {
             tokio::task::block_in_place(|| std::io::Write::write_all(&mut goal, &part)).map_err(on_disk)?;
             done += part.len() as u64;

@@ -35,7 +35,8 @@ impl BackupStore {
         // Damage is reported even if it cannot be recorded: this disk may be full or read-only.
         let recorded = update_manifest(&self.dir, name, |stored| {
             // Other processes may have changed these meanwhile.
-            let (source, restored_as) = (stored.source.clone(), stored.restored_as.clone());
+            let source = stored.source.clone();
+            let restored_as = stored.restored_as.clone();
             *stored = Manifest { source, restored_as, ..manifest };
         });
         match (failed, recorded.map(drop)) {
@@ -133,7 +134,8 @@ impl BackupStore {
 
     /// Reads the summary that the manifests of older versions lack. `None`: the backup cannot be decrypted here.
     async fn client_data(&self, backup: &StoredBackup) -> Option<ClientData> {
-        let (backup_store, backup) = (self.clone(), backup.clone());
+        let backup_store = self.clone();
+        let backup = backup.clone();
         let read = move || {
             let plain = backup_store.plain(&backup).ok()?;
             content_of(&DatabasePart::open(plain.path()).ok()?).ok()?.clients

@@ -28,7 +28,8 @@ impl BackupStore {
         kept: &StoredBackup,
         parse: impl FnOnce(&DatabasePart) -> Result<T, Damage> + Send + 'static,
     ) -> Result<T, CallError> {
-        let (backup_store, backup) = (self.clone(), kept.clone());
+        let backup_store = self.clone();
+        let backup = kept.clone();
         let read = move || {
             let plain = backup_store.plain(&backup)?;
             DatabasePart::open(plain.path())

@@ -47,7 +47,8 @@ impl BackupStore {
         what: &str,
         watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
-        let (from, dir) = (Path::new(&backup.path), draft.dir());
+        let from = Path::new(&backup.path);
+        let dir = draft.dir();
         let copy = || -> io::Result<(File, String)> {
             let source = directory::open(from)?;
             let total = source.metadata()?.len();

@@ -49,8 +49,8 @@ impl BackupStore {
         intact.sort_by_key(|(index, _)| Reverse(*index));
         let mut base = intact.iter().position(|(_, data_dir)| is_continued(data_dir)).map(|at| intact.remove(at).1);
         let mut unreadable = None;
-        let (cluster, reach) =
-            (wal.identity.map(|(_, id)| Id(id)), wal.begins().unwrap_or(u64::MAX).saturating_sub(1)..=wal.last.1);
+        let cluster = wal.identity.map(|(_, id)| Id(id));
+        let reach = wal.begins().unwrap_or(u64::MAX).saturating_sub(1)..=wal.last.1;
         for kept in backup_list::list(&self.dir)?.backups {
             let manifest = &kept.manifest;
             let may_fit = manifest.source.cluster_id == cluster
@@ -73,7 +73,8 @@ impl BackupStore {
             Some(base) => Ok(vec![source, DamagedReplica { log: Vec::new(), ..base }]),
             None if wal.has_whole_history() => Ok(vec![source]),
             None => {
-                let (host, reason) = (&source.name, "no database or backup has the same history");
+                let host = &source.name;
+                let reason = "no database or backup has the same history";
                 let own = intact.into_iter().find(|(index, data_dir)| *index > 0 && data_dir.name == *host);
                 let reason = format!("{reason}. To save the readable keys, run: etcdops recover --salvage {host}");
                 let refusal = || unreadable.unwrap_or_else(|| refused(&format!("replay the WAL of {host}"), reason));

@@ -16,7 +16,8 @@ impl BackupStore {
         backup: &StoredBackup,
         revision: Option<u64>,
     ) -> Result<(DatabasePart, Plain), CallError> {
-        let (manifest, path) = (&backup.manifest, Path::new(&backup.path));
+        let manifest = &backup.manifest;
+        let path = Path::new(&backup.path);
         if manifest.lacks_history() && revision.is_some_and(|revision| !manifest.revisions().contains(&revision)) {
             return Err(unreadable(path, format!("it has only revision {}", manifest.revisions().end())));
         }

@@ -24,7 +24,8 @@ impl BackupStore {
         let file = rewrite(&source, to).map_err(|damage| refused(&what, damage))?;
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
         let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;
-        let (had, has) = (backup.manifest.content.keys, found.content.keys);
+        let had = backup.manifest.content.keys;
+        let has = found.content.keys;
         if had != has {
             return Err(refused(&what, format!("it has {had} keys, and {has} were written")));
         }

@@ -82,7 +82,8 @@ impl BackupStore {
                 "create the directory of `backups.store` for this account or its group".to_owned()
             }
             Some(group) => {
-                let (group, directory) = (quote(group), quote(&directory.to_string_lossy()));
+                let group = quote(group);
+                let directory = quote(&directory.to_string_lossy());
                 format!("run as root: chgrp {group} {directory} && chmod 2770 {directory}")
             }
             None => HOW_TO_SHARE.to_owned(),
@@ -132,7 +133,8 @@ impl BackupStore {
 
     pub fn set_accepted_state(&self, text: &[u8]) -> Result<(), CallError> {
         const WHAT: &str = "record the accepted state";
-        let (group, path) = (self.create(WHAT)?, self.dir.join(ACCEPTED));
+        let group = self.create(WHAT)?;
+        let path = self.dir.join(ACCEPTED);
         let share = |()| group.map_or(Ok(()), |group| group.share(&path, 0));
         write_private(&path, text).and_then(share).map_err(|error| file_error(WHAT, &error))
     }

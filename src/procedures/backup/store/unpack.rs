@@ -172,7 +172,8 @@ impl<'a> Unpacker<'a> {
     }
 
     fn too_large(&self) -> String {
-        let (max_size, dir) = (format_bytes(self.max_size), self.dir.display());
+        let max_size = format_bytes(self.max_size);
+        let dir = self.dir.display();
         format!(
             "it unpacks to more than {max_size}: not enough disk space in {dir}, because {} must stay free",
             format_bytes(SPARE)
@@ -187,7 +188,9 @@ impl<'a> Unpacker<'a> {
     fn write_out(&self, content: &mut dyn Read, modified: Option<Timestamp>) -> Result<Unpacked, String> {
         let mut goal = BufWriter::with_capacity(CHUNK_SIZE, self.fresh()?);
         let mut buffer = vec![0; CHUNK_SIZE];
-        let (mut done, mut head, mut useful) = (0, Vec::new(), u64::MAX);
+        let mut done = 0;
+        let mut head = Vec::new();
+        let mut useful = u64::MAX;
         while done <= useful {
             let count = content.read(&mut buffer).map_err(|error| match error.kind() {
                 io::ErrorKind::UnexpectedEof => format!("it is cut off: what it holds breaks off after {done} bytes"),

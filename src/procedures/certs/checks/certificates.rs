@@ -54,7 +54,8 @@ impl Condition for CertificatesValid {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let (mut wrong, mut ends) = (Vec::new(), Vec::new());
+        let mut wrong = Vec::new();
+        let mut ends = Vec::new();
         for (host, state) in observations.query_hosts(hosts_or_default(&self.of, context), &op::Certificates) {
             let state = state?;
             let is_secure = |host: &Host| {

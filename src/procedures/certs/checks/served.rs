@@ -89,7 +89,8 @@ impl Condition for Served {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let (observed, units) = (observations.cluster(), units(context, observations));
+        let observed = observations.cluster();
+        let units = units(context, observations);
         let observed = observed?;
         if let Some(saw) = self.not_running(observed, &units) {
             return refuse(saw, "etcdops health");

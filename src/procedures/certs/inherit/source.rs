@@ -146,7 +146,8 @@ fn copy_side(config: &ConfigState, side: Side, (source, host): (&str, &str), set
 
     for (cert_flag, key_flag) in KEY_PAIRS.map(|(cert, key)| (side.flag(cert), side.flag(key))) {
         let (Some(cert), Some(key)) = (read_value(config, &cert_flag), read_value(config, &key_flag)) else { continue };
-        let (cert, mut key) = (rename_for_host(cert, source, host), rename_for_host(key, source, host));
+        let cert = rename_for_host(cert, source, host);
+        let mut key = rename_for_host(key, source, host);
 
         // Each new certificate has its own key, in a separate file.
         let belongs_to_other = |(flag, path): (&String, &String)| {

@@ -98,7 +98,8 @@ impl AuthoritiesInspect {
         bundle: &CertificateState,
         files: &[&Vec<CertificateState>],
     ) -> Option<String> {
-        let (trusted, needed) = (decode_pem(&bundle.pem), self.content(bundle, &self.in_use(files, false)));
+        let trusted = decode_pem(&bundle.pem);
+        let needed = self.content(bundle, &self.in_use(files, false));
         let is_issued = |file: &CertificateState, among: &[CertificateDer<'static>]| {
             among.iter().any(|ca| chains_to(&file.pem, ca, &trusted))
         };
@@ -197,7 +198,8 @@ impl Action for AuthoritiesInspect {
             if let Some(fault) = &file.fault {
                 return unknown(format!("{}, its {}, {fault}", file.path, file.setting));
             }
-            let (before, after) = (decode_pem(&file.pem), self.content(file, &used));
+            let before = decode_pem(&file.pem);
+            let after = self.content(file, &used);
             if after.is_empty() && self.spare {
                 continue;
             }

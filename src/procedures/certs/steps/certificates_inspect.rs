@@ -60,12 +60,12 @@ impl CertificatesInspect {
         observations: &Observations,
     ) -> Result<(Vec<Renewed>, Vec<String>), String> {
         let host = context.host_name();
-        let (found, service, ca) = (
-            observations.query_host(host, op::Certificates),
-            observations.service(host),
-            self.issuing_ca(context, observations),
-        );
-        let (found, service, ca) = (found?, service?, ca?);
+        let found = observations.query_host(host, op::Certificates);
+        let service = observations.service(host);
+        let ca = self.issuing_ca(context, observations);
+        let found = found?;
+        let service = service?;
+        let ca = ca?;
         let (mut due, mut left): (Vec<Renewed>, Vec<String>) = Default::default();
         let own = |file: &&CertificateState| !is_trusted(file) && !file.setting.ends_with("auto-tls");
         // A command is written for etcd's own files, and must not fail because it leaves the others alone.

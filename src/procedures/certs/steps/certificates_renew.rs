@@ -68,10 +68,8 @@ impl Action for CertificatesRenew {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (found, shown) = (
-            observations.query_host(context.host_name(), op::Certificates),
-            observations.query_host(context.host_name(), op::ServedCertificates),
-        );
+        let found = observations.query_host(context.host_name(), op::Certificates);
+        let shown = observations.query_host(context.host_name(), op::ServedCertificates);
         let found = found?;
         let mut until = None;
         for renewed in &self.files {

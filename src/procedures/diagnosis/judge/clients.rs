@@ -165,7 +165,9 @@ pub(super) fn file_descriptors(case: &Case<'_>, index: usize) -> Option<Finding>
     let member = case.member(index);
     let files = member.open_files().filter(|files| files.is_near_limit())?;
     let effect = if member.after.is_some() { "will soon refuse clients" } else { "accepts no more clients" };
-    let (name, open, limit) = (&member.name, format_thousands(files.open), format_thousands(files.limit));
+    let name = &member.name;
+    let open = format_thousands(files.open);
+    let limit = format_thousands(files.limit);
     let summary = format!("{name} {effect} because it has {open} of {limit} file descriptors open.");
     let higher = files.limit.saturating_mul(2).max(65_536);
     let raise = format!("Raise the limit, with LimitNOFILE={higher} in a systemd unit, and restart the member");

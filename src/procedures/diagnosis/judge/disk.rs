@@ -22,7 +22,8 @@ const QUICK_FSYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.0
 pub(super) fn steadily_slow(case: &Case<'_>, index: usize) -> Option<Finding> {
     let member = case.member(index);
     let fsyncs = member.timings(WAL_FSYNC, "")?;
-    let (own, pings) = (fsyncs.mean_ms()?, Latency::of(&member.pings)?);
+    let own = fsyncs.mean_ms()?;
+    let pings = Latency::of(&member.pings)?;
     let is_steady = member.growth(QUICK_FSYNCS)? <= fsyncs.count / 2.0 && own >= 3.0 * (pings.median - pings.fastest);
     let elsewhere = case.best_other(index, |other| other.mean_ms(WAL_FSYNC))?;
     let is_slow = is_enough(fsyncs) && own >= SLOW_MS && own >= WORSE * elsewhere
@@ -156,7 +157,8 @@ fn slow(case: &Case<'_>, index: usize, evidence: String) -> Finding {
 fn other_writers(member: &MemberSamples) -> Vec<String> {
     let Some(host) = &member.on_host else { return Vec::new() };
     let described = host.writers.iter().map(|writer| {
-        let (name, rate) = (&member.name, format_bytes(to_integer(writer.bytes / host.seconds)));
+        let name = &member.name;
+        let rate = format_bytes(to_integer(writer.bytes / host.seconds));
         format!("Another process writes to the disk of {name}: {} (pid {}, {rate}/s).", writer.name, writer.pid)
     });
     described.collect()

@@ -61,7 +61,8 @@ pub(super) fn distant(case: &Case<'_>) -> Vec<Finding> {
 /// Members that both run, and have had no connection to each other throughout the window.
 pub(super) fn disconnected(case: &Case<'_>) -> Vec<Finding> {
     let down = |from: usize, to: usize| {
-        let (own, other) = (case.member(from), case.member(to));
+        let own = case.member(from);
+        let other = case.member(to);
         let series = format!("etcd_network_active_peers{{Local=\"{}\",Remote=\"{}\"}}", own.id?, other.id?);
         let is_open =
             !case.is_explained(from) && !case.is_explained(to) && other.range("etcd_server_has_leader").is_some();

@@ -15,7 +15,8 @@ const RAISE_LIMIT: &str = "Raise or remove the CPU limit of etcd: CPUQuota in a 
 /// The host shows what keeps etcd from running.
 pub(super) fn held_back(case: &Case<'_>, index: usize) -> Option<Finding> {
     let member = case.member(index);
-    let (name, host) = (&member.name, member.on_host.as_ref()?);
+    let name = &member.name;
+    let host = member.on_host.as_ref()?;
     let starved = |evidence: String| {
         let summary = case.because(index, "", "is starved of CPU");
         Finding::new(Cause::CpuStarved, index, summary).shown_by([evidence]).shown_by(stalls(case, index))

@@ -134,7 +134,8 @@ impl<'a> Inspection<'a> {
     }
 
     fn send(&mut self, host: &'a str, members: &[Member]) {
-        let (cluster, transport) = (self.cluster, self.transport);
+        let cluster = self.cluster;
+        let transport = self.transport;
         let timeout = Span(self.request.limit.0.saturating_sub(self.elapsed()));
         let leftovers = self.request.runs.is_some();
         let members = members.to_vec();
@@ -184,7 +185,8 @@ impl<'a> Inspection<'a> {
             let timeouts: Option<Vec<Duration>> =
                 awaited.iter().map(|host| self.short_timeout(host, evidence)).collect();
             let timeout = timeouts.and_then(|timeouts| timeouts.into_iter().max());
-            let (left, transport) = (timeout.map(|timeout| timeout.saturating_sub(self.elapsed())), self.transport);
+            let left = timeout.map(|timeout| timeout.saturating_sub(self.elapsed()));
+            let transport = self.transport;
             let response = tokio::select! {
                 biased;
                 response = self.pending.next() => response,

@@ -47,7 +47,8 @@ pub(super) fn certificates(members: &[MemberState], now: Timestamp) -> Vec<Check
         };
         let left = format_days_left(first, now);
         let code = if first < now { Code::CertificateExpired } else { Code::CertificateExpiring };
-        let (names, date) = (and_list(&names), rfc3339(first));
+        let names = and_list(&names);
+        let date = rfc3339(first);
         let problem = match ca.map(|subject| subject.escape_debug()) {
             Some(ca) => {
                 warning(code, format!("The CA `{ca}` of {names} expires {left} ({date})."), replace_ca_command())

@@ -58,7 +58,8 @@ fn keys_may_be_back(evidence: &Evidence, record: &LastKnown) -> bool {
 }
 
 fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, finding: &UnexplainedLoss) -> Problem {
-    let (at, revision) = (&record.at, record.revision.unwrap_or_default());
+    let at = &record.at;
+    let revision = record.revision.unwrap_or_default();
     let keys = record.keys.map(|keys| format!(" with {}", format_count(keys, "key", "keys")));
     let keys = keys.unwrap_or_default();
     match &finding.lost {

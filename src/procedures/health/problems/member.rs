@@ -236,7 +236,8 @@ fn remedy(
     if let Some(hint) = hint_if_running(evidence, state) {
         return hint;
     }
-    let (start, replace) = (etcdops("start").arg(HOST), etcdops("replace-member").arg(MEMBER));
+    let start = etcdops("start").arg(HOST);
+    let replace = etcdops("replace-member").arg(MEMBER);
     let if_host_is_lost = |command| Hint::when("If the host is gone for good", command);
     if is_ssh_down(evidence, state) && matches!(cause, Some(CauseKind::Connect | CauseKind::Timeout)) {
         let if_slow = suggest_longer_timeout(cluster);

@@ -135,7 +135,8 @@ pub(super) fn nearly_full(evidence: &Evidence) -> Option<Problem> {
         list_quota_usage(evidence).filter(|usage| usage.percent(usage.size) > NEARLY).collect();
     let fullest = near.iter().max_by_key(|usage| (usage.percent(usage.in_use), usage.size))?;
     let names: Vec<String> = near.iter().map(|usage| name(usage.member)).collect();
-    let (percent, in_use) = (fullest.percent(fullest.size), fullest.percent(fullest.in_use));
+    let percent = fullest.percent(fullest.size);
+    let in_use = fullest.percent(fullest.in_use);
     let mut hint = free_space_hint();
     if in_use > NEARLY {
         hint = hint.line(more_quota(fullest));

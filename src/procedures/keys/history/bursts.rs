@@ -57,7 +57,8 @@ impl Bursts {
     /// `transaction` begins with a deletion or an overwrite.
     pub(super) fn place(&mut self, transaction: &[Change]) -> Place {
         let [first, others @ ..] = transaction else { return Place::default() };
-        let (now, group) = (first.first, Group::of(&first.key));
+        let now = first.first;
+        let group = Group::of(&first.key);
         let mut prefix = first.key.clone();
         for change in others {
             keep_common(&mut prefix, &change.key);

@@ -26,7 +26,8 @@ pub(super) fn read(
     query: &HistoryQuery<'_>,
     cut: Option<u64>,
 ) -> Result<(SortedChanges, Times), Damage> {
-    let (mut by_key, mut times) = (Sorter::default(), Times::default());
+    let mut by_key = Sorter::default();
+    let mut times = Times::default();
     // The namespaces and CRDs that are terminating at the last revision.
     let mut terminating = HashSet::new();
     for_each_entry(source, |revision, deleted, stored, bytes| {

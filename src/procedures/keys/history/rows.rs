@@ -27,8 +27,10 @@ pub(super) fn assign(
     query: &HistoryQuery<'_>,
     wanted: Option<u64>,
 ) -> Result<Assigned, Damage> {
-    let (mut actions, mut bursts) = (Actions::new(values, times, query.selection), Bursts::default());
-    let (mut sorter, mut only) = (Sorter::default(), None);
+    let mut actions = Actions::new(values, times, query.selection);
+    let mut bursts = Bursts::default();
+    let mut sorter = Sorter::default();
+    let mut only = None;
     while let Some(first) = changes.next_if(|_| true)? {
         let revision = first.first;
         if wanted.is_some_and(|wanted| wanted < revision) && only.is_none() {

@@ -114,7 +114,8 @@ impl Fate {
     }
 
     fn and(self, other: Self) -> Self {
-        let (best, worst) = (self.state.min(other.state), self.state.max(other.state));
+        let best = self.state.min(other.state);
+        let worst = self.state.max(other.state);
         // An undo skips the keys that were written since, and is complete without them.
         let state = if best == State::Superseded { worst } else { best };
         Self { state, is_written_since: self.is_written_since && other.is_written_since }
@@ -168,7 +169,8 @@ impl Draft {
                 ChangeKind::Deleted if had_one_value => 2,
                 _ => 0,
             };
-            let (fate, next) = (&mut self.fates[class], Fate::of(&change));
+            let fate = &mut self.fates[class];
+            let next = Fate::of(&change);
             *fate = Some(fate.map_or(next, |fate| fate.and(next)));
             self.leased &= change.leased;
         }
@@ -185,7 +187,8 @@ impl Draft {
         let unusual = ordinary.into_iter().chain(of_new_keys).reduce(Fate::and);
         let fate = unusual.or(routine)?;
         let [deleted, overwritten, created] = self.counts;
-        let (keys, place) = (deleted + overwritten + created, self.lead.place);
+        let keys = deleted + overwritten + created;
+        let place = self.lead.place;
         let is_repeated = deleted > 0 && self.has_one_pattern && !place.is_action && repetitions.is_usual(place);
         let dependents = if place.is_dependent { 0 } else { self.dependents };
         let others = keys - dependents - 1;

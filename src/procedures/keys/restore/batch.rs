@@ -49,7 +49,9 @@ pub(super) fn next(
     list: &mut KeyChangeList,
     values: &KeyValues<'_, DatabasePart>,
 ) -> Result<Vec<ListedWrite>, CallError> {
-    let (mut writes, mut bytes, mut comparisons) = (Vec::<ListedWrite>::new(), 0, 0);
+    let mut writes = Vec::<ListedWrite>::new();
+    let mut bytes = 0;
+    let mut comparisons = 0;
     loop {
         let place = list.place();
         let Some(difference) = list.next_difference()? else {

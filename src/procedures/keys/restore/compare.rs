@@ -113,7 +113,8 @@ async fn compare_all(
         leased: LeasedKeys::new(stored, compare),
     };
     let mut next = || keys.next_present().map_err(|damage| refused(WHAT, damage));
-    let (mut wanted, mut state) = (next()?, live.next().await?);
+    let mut wanted = next()?;
+    let mut state = live.next().await?;
     comparison.tally.found.revision = live.revision;
     loop {
         let order = match (&wanted, &state) {

@@ -52,7 +52,8 @@ impl Transactions {
     /// The warning for an undo of more than the transaction at revision `named`.
     pub(super) fn describe_join(&self, named: u64) -> Option<String> {
         let mut revisions = self.revisions_with(SELECTED);
-        let (first, last) = (revisions.next()?, revisions.last()?);
+        let first = revisions.next()?;
+        let last = revisions.last()?;
         let count = format_count(self.revisions_with(SELECTED).count() as u64, "transaction", "transactions");
         Some(format!(
             "The undo joins {count}, from revision {first} to {last}. To undo only revision {named}, add --single."

@@ -82,7 +82,9 @@ impl MemberClient<'_> {
     /// Applies the writes whose keys are at the expected revision, and skips those that are too large for the cluster.
     pub(crate) async fn write_unchanged(self, writes: Vec<KeyWrite>) -> Result<(), CallError> {
         let listed = writes.into_iter().map(|write| ListedWrite { write, object: Handling::default(), place: 0 });
-        let (mut transaction, mut bytes, mut progress) = (Vec::new(), 0, WrittenKeys::default());
+        let mut transaction = Vec::new();
+        let mut bytes = 0;
+        let mut progress = WrittenKeys::default();
         for next in listed {
             if bytes + next.bytes() > batch::BYTES_AT_ONCE {
                 write(self, std::mem::take(&mut transaction), Oversized::Skip, &mut progress).await?;
@@ -190,7 +192,8 @@ enum Outcome {
 }
 
 fn outcome(listed: &ListedWrite, current: &CurrentKey, may_follow: bool) -> Outcome {
-    let (write, object) = (&listed.write, &listed.object);
+    let write = &listed.write;
+    let object = &listed.object;
     if current.modified == write.expected_revision && !(current.leased && write.unless_leased) {
         return Outcome::Retry;
     }
@@ -244,7 +247,8 @@ fn remaining(
 }
 
 fn skip(listed: &ListedWrite, progress: &mut WrittenKeys) {
-    let (restored, key) = (&mut progress.restored, escape_key(&listed.write.key));
+    let restored = &mut progress.restored;
+    let key = escape_key(&listed.write.key);
     progress.unwritten.extend(listed.object.verify.then_some(listed.place));
     match listed.object.on_change {
         OnChange::Stop => restored.stopped_at = Some(key.clone()),

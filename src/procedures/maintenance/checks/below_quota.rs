@@ -67,7 +67,8 @@ impl Condition for BelowQuota {
         if !self.needed {
             return Ok("not applicable".to_owned());
         }
-        let (observed, quotas) = (observations.cluster(), Quotas::ask(context, observations));
+        let observed = observations.cluster();
+        let quotas = Quotas::ask(context, observations);
         let observed = observed?;
         if !observed.member_list_known {
             return Err(Unmet::Unknown("no member returned the member list".to_owned()));

@@ -47,9 +47,11 @@ impl Condition for DefragSpace {
         if self.on.is_empty() {
             return Ok("no host to check".to_owned());
         }
-        let (observed, services) = (observations.cluster(), observations.query_hosts(&self.on, &op::InspectService));
+        let observed = observations.cluster();
+        let services = observations.query_hosts(&self.on, &op::InspectService);
         let observed = observed?;
-        let (mut short, mut known) = (Vec::new(), Vec::new());
+        let mut short = Vec::new();
+        let mut known = Vec::new();
         for (host, service) in services {
             let service = service?;
             let Some(disk) = &service.data_disk else {

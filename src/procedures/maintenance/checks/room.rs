@@ -45,7 +45,8 @@ impl Condition for QuotaHeadroom {
         if self.more == 0 {
             return Ok("nothing is written".to_owned());
         }
-        let (observed, quotas) = (observations.cluster(), Quotas::ask(context, observations));
+        let observed = observations.cluster();
+        let quotas = Quotas::ask(context, observations);
         let observed = observed?;
         let known = observed.members.iter().find_map(|member| quotas.of(member));
         let mut least: Option<u64> = None;

@@ -60,7 +60,8 @@ impl Action for EtcdDefragment {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         // `describe_leftovers` reads the service if the call has failed.
-        let (member, _asked) = (self.find_member(observations), self.service(context, observations));
+        let member = self.find_member(observations);
+        let _asked = self.service(context, observations);
         let member = member?;
         match member.free_percent() {
             Some(free) if free < self.min_gain => Ok(json!({ SUMMARY_KEY: format!("skipped: {free}% of it is free") })),

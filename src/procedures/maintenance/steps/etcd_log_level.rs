@@ -98,7 +98,8 @@ impl Action for EtcdLogLevel {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let (service, log) = (observations.service(context.host_name()), read_level_changes(context, observations));
+        let service = observations.service(context.host_name());
+        let log = read_level_changes(context, observations);
         let service = service?;
         if let Some(reason) = impossible(service) {
             return conflict(reason);

@@ -72,7 +72,9 @@ impl Action for HostReboot {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let (host, now, request) = (context.host_name(), boot(context, observations), request(context, observations));
+        let host = context.host_name();
+        let now = boot(context, observations);
+        let request = request(context, observations);
         let Some(first) = before.and_then(|before| before.get("boot")?.as_str()) else {
             now?;
             return not_yet("not rebooted yet");

@@ -30,10 +30,12 @@ impl Condition for Bootstrap {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let (mut found, mut misplaced, mut lost) = (Vec::new(), Vec::new(), false);
+        let mut found = Vec::new();
+        let mut misplaced = Vec::new();
+        let mut lost = false;
         let mut runs_on_lost_files = false;
-        let (services, observed) =
-            (observations.query_hosts(&self.none_on, &op::InspectService), observations.cluster());
+        let services = observations.query_hosts(&self.none_on, &op::InspectService);
+        let observed = observations.cluster();
         for (host, service) in services {
             let service = service?;
             if service.exists && service.data_dir.is_none() {

@@ -53,7 +53,8 @@ impl Condition for Listens {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let config = observations.query_host(self.host(context), op::ReadConfig)?;
-        let (called, host) = (self.called(context), self.host(context));
+        let called = self.called(context);
+        let host = self.host(context);
         let (saw, lines): (Vec<String>, Vec<String>) =
             called.iter().filter_map(|one| one.connection_problem(config)).unzip();
         if !saw.is_empty() {

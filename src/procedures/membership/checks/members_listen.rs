@@ -36,7 +36,8 @@ impl Condition for MembersListen {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let (mut deaf, mut on) = (Vec::new(), Vec::new());
+        let mut deaf = Vec::new();
+        let mut on = Vec::new();
         let configs: Vec<_> =
             self.found.iter().map(|found| (found, observations.query_host(&found.host, op::ReadConfig))).collect();
         for (found, config) in configs {

@@ -113,7 +113,8 @@ impl Peers {
     /// The test listener on the new host, if any member is to connect to it.
     fn listener(&self, paths: &[PeerPath<'_>]) -> Option<op::PeerListen> {
         let towards: Vec<&PeerPath<'_>> = paths.iter().filter(|path| path.to_new).collect();
-        let (path, connections) = (towards.first()?, u32::try_from(towards.len()).ok().filter(|_| !self.dialled));
+        let path = towards.first()?;
+        let connections = u32::try_from(towards.len()).ok().filter(|_| !self.dialled);
         Some(op::PeerListen {
             address: path.address.clone(),
             port: path.port,
@@ -149,7 +150,9 @@ impl Peers {
                 .is_some_and(|fault| fault.is_of_certificate() && !matches!(fault, LinkFault::SourceAddress(_)))
         });
         for (path, result) in reached {
-            let (from, to, url) = (path.from, &path.to, &path.url);
+            let from = path.from;
+            let to = &path.to;
+            let url = &path.url;
             if !has_error && let Some(LinkFault::SourceAddress(address)) = result.fault {
                 let saw =
                     format!("{from} cannot reach {to} at {url}. {}", describe_close_after_handshake(from, address));

@@ -77,8 +77,8 @@ impl Condition for VersionIs {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let (service, observed) =
-            (observations.service(self.host(context)), self.may_join.then(|| observations.cluster()));
+        let service = observations.service(self.host(context));
+        let observed = self.may_join.then(|| observations.cluster());
         let service = service?;
         let Some(version) = service.version else {
             let host = self.host(context);

@@ -114,7 +114,8 @@ impl Action for ServiceListen {
             return unknown(reason.clone());
         }
         let now = service.setting(FOR_PEERS).unwrap_or(DEFAULT);
-        let (own, others) = (service.start_environment.addresses.as_deref(), other_listeners(service));
+        let own = service.start_environment.addresses.as_deref();
+        let others = other_listeners(service);
         Ok(match listen_urls(now, &self.peer_url, own, &others).map_err(NotDone::Conflict)? {
             Some((both, after)) => json!({ "changes": true, "both": both, "after": after }),
             None => json!({ "changes": false, "both": now, "after": now }),

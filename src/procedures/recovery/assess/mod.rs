@@ -75,7 +75,8 @@ impl<'a> Assessment<'a> {
         hosts.sort_by_key(|(name, _)| cluster.hosts.iter().position(|host| host.name == *name));
         let mut assessment =
             Self { cluster, hosts, history, superseded: Vec::new(), last_with_keys: None, newest_cluster: None };
-        let (found, last) = (assessment.data_dirs(), assessment.history.last_cluster);
+        let found = assessment.data_dirs();
+        let last = assessment.history.last_cluster;
         (assessment.last_with_keys, assessment.newest_cluster) =
             (found.last_with_keys(last), found.newest_cluster(last));
         assessment.discount_blank();

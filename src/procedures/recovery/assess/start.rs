@@ -80,7 +80,8 @@ impl Assessment<'_> {
     /// Assesses a start of every stopped member that has intact data.
     pub fn start(&self) -> Start {
         let data_dirs = self.data_dirs();
-        let (freed, held) = (data_dirs.freed(), data_dirs.held());
+        let freed = data_dirs.freed();
+        let held = data_dirs.held();
         let runs =
             |host: &str, data_dir: &DataDirState| data_dir.is_intact() && data_dir.has_unit && !held.contains(&host);
         let unfenced = data_dirs.hosts(|host, data_dir| runs(host, data_dir) && !data_dir.fenced);

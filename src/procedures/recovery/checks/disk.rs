@@ -150,7 +150,8 @@ impl DiskSpace {
         let dir = context.cluster.backup_store_dir();
         let place = dir.map_or_else(String::new, |dir| format!(" in {}", dir.display()));
         Ok((free < self.backup_store).then(|| {
-            let (free, wanted) = (readable(free), readable(self.backup_store));
+            let free = readable(free);
+            let wanted = readable(self.backup_store);
             format!("this machine has only {free} free for backups{place}, {wanted} needed")
         }))
     }
@@ -229,12 +230,11 @@ impl Condition for DiskSpace {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let leaving = self.leaving(context, observations);
-        let (disks, here) = (
-            self.disks(context, observations, leaving.as_ref().unwrap_or(&Leaving::new())),
-            self.here(context, observations),
-        );
+        let disks = self.disks(context, observations, leaving.as_ref().unwrap_or(&Leaving::new()));
+        let here = self.here(context, observations);
         leaving?;
-        let (mut short, mut least) = (Vec::new(), f64::INFINITY);
+        let mut short = Vec::new();
+        let mut least = f64::INFINITY;
         for (host, disks) in disks {
             let mut needs: BTreeMap<String, Need> = BTreeMap::new();
             for (wanted, disk) in disks {
@@ -252,7 +252,8 @@ impl Condition for DiskSpace {
             for need in needs.values() {
                 least = least.min(need.free);
                 if need.free < need.bytes {
-                    let (free, bytes) = (readable(need.free), readable(need.bytes));
+                    let free = readable(need.free);
+                    let bytes = readable(need.bytes);
                     short.push(format!("{host} has only {free} free for {}, {bytes} needed", need.paths.join(" and ")));
                 }
             }

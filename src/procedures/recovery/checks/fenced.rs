@@ -52,7 +52,8 @@ impl Condition for Fenced {
         _earlier: Option<&Observations>,
     ) -> Verdict {
         let (hosts, homeless) = self.hosts(context);
-        let (mut not_fenced, mut blind) = (Vec::new(), Vec::new());
+        let mut not_fenced = Vec::new();
+        let mut blind = Vec::new();
         for (host, service) in observations.query_hosts(hosts, &op::InspectService) {
             match service {
                 Ok(service) if service.fenced => {

@@ -84,7 +84,8 @@ impl Condition for OldDataDirsUsable {
 
 /// The refusal if another cluster may have newer data.
 fn ask_which(candidates: &[OldData<'_>]) -> Verdict {
-    let (mut saw, mut commands) = (Vec::new(), Vec::new());
+    let mut saw = Vec::new();
+    let mut commands = Vec::new();
     for found in candidates {
         let hosts = found.hosts();
         if let (Some((_, old)), Some(other)) = (found.directories.first(), found.rival) {

@@ -115,7 +115,8 @@ impl Condition for OldDataMovable {
         if let Err(reason) = self.check_dir(context, dir?) {
             return refuse(reason, another);
         }
-        let (mut held, mut refused) = (Vec::new(), Vec::new());
+        let mut held = Vec::new();
+        let mut refused = Vec::new();
         for (host, old) in leaving {
             let Some(old) = old.transpose()? else {
                 refused.push(format!("{host}: its data directory is unknown"));

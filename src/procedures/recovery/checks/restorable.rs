@@ -157,7 +157,8 @@ impl Condition for Restorable {
             return refusal;
         }
         let unnamed = services.iter().any(|(_, service)| !service.exists && service.masked.is_none());
-        let (mut able, mut why_not_restorable) = (Vec::new(), Vec::new());
+        let mut able = Vec::new();
+        let mut why_not_restorable = Vec::new();
         for &(host, service) in &services {
             match self.restored_by(host, service, help) {
                 Ok(by) => able.push(by),

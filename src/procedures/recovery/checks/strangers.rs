@@ -132,7 +132,8 @@ impl UnmanagedVoters {
         if !self.could_serve() {
             return None;
         }
-        let (mut reason, mut hint) = (Vec::new(), Vec::new());
+        let mut reason = Vec::new();
+        let mut hint = Vec::new();
         if !self.homeless.is_empty() {
             reason.push(format!("the inventory has no host for {}", self.homeless.join(" and ")));
             hint.push(HOMELESS_HINT.to_owned());
@@ -162,16 +163,15 @@ const HOMELESS_HINT: &str =
 
 impl NoUnknownVoters {
     fn loose(&self, context: &StepContext<'_>, observations: &Observations) -> Result<UnmanagedVoters, String> {
-        let (backup, counted) = (
-            observations.backup(&self.backup),
-            Assessment::from_observations(
-                context.cluster,
-                observations,
-                &self.on,
-                History::summarized(None, self.revision),
-            ),
+        let backup = observations.backup(&self.backup);
+        let counted = Assessment::from_observations(
+            context.cluster,
+            observations,
+            &self.on,
+            History::summarized(None, self.revision),
         );
-        let (backup, data_dirs) = (backup?.map(|kept| kept.manifest.content.members.as_slice()), counted.data_dirs());
+        let backup = backup?.map(|kept| kept.manifest.content.members.as_slice());
+        let data_dirs = counted.data_dirs();
         let before = LastKnownState {
             cluster_id: self.of_cluster.as_ref().and_then(|id| id.parse().ok()),
             revision: self.revision,

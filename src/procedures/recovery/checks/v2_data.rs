@@ -31,10 +31,8 @@ impl Condition for V2Data {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let (backup, read) = (
-            observations.backup(&self.backup),
-            Assessment::from_observations(context.cluster, observations, &self.on, History::default()),
-        );
+        let backup = observations.backup(&self.backup);
+        let read = Assessment::from_observations(context.cluster, observations, &self.on, History::default());
         let Some(backup) = backup? else {
             return Err(Unmet::Unknown(format!("there is no backup {}", self.backup)));
         };

@@ -15,7 +15,8 @@ use crate::procedures::recovery::assess::text::list;
 impl Planner<'_> {
     /// One line for each piece of advice.
     pub(super) fn advise(self, impasse: Option<&Impasse>) -> Option<String> {
-        let (assessment, faults) = (self.assess(), self.find_host_faults());
+        let assessment = self.assess();
+        let faults = self.find_host_faults();
         let situation = Situation::of(self, &assessment, &faults, true);
         let curable = situation.list_blocking_faults().filter(|fault| fault.basis != Basis::Operator);
         let mut lines: Vec<String> = curable.map(HostFault::describe).collect();

@@ -45,7 +45,8 @@ impl BackupFound {
     /// The backups to choose from: see [`BackupCandidate::all`].
     pub fn of(backup_list: &BackupList, cluster: &ClusterConfig, known: &LastKnownState, now: Timestamp) -> Vec<Self> {
         let found = BackupCandidate::all(backup_list, cluster, known, now).into_iter().map(|candidate| {
-            let (backup, revision) = (candidate.kept, candidate.revision());
+            let backup = candidate.kept;
+            let revision = candidate.revision();
             Self {
                 name: backup.manifest.name.clone(),
                 taken: backup.manifest.taken,

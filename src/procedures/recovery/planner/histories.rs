@@ -26,7 +26,8 @@ impl Planner<'_> {
 
     /// Compares the data on every host with the data that the sequence keeps. Notes the hosts whose data it must save.
     pub(super) fn check_histories(self, assessment: &Assessment<'_>, sequence: &mut Sequence) -> Result<(), Impasse> {
-        let (observed, dead) = (&self.findings.evidence.observed, &self.goal.dead);
+        let observed = &self.findings.evidence.observed;
+        let dead = &self.goal.dead;
         let data_dirs = assessment.data_dirs();
         let serves = |host: &str| {
             observed.quorum_verified && observed.on_host(host).is_some_and(|row| row.standing == MemberHealth::Healthy)

@@ -158,7 +158,8 @@ impl<'a> Planner<'a> {
     /// Abandons a faulty host automatically only if the other hosts can provide all voters. Otherwise the host stays a
     /// member, and etcd is started there again unless a check still shows the fault.
     fn plan(self) -> PlanningResult {
-        let (assessment, faults) = (self.assess(), self.find_host_faults());
+        let assessment = self.assess();
+        let faults = self.find_host_faults();
         let keeping = self.plan_for_situation(&assessment, &Situation::of(self, &assessment, &faults, false));
         if faults.iter().all(|fault| fault.basis == Basis::Operator) {
             return keeping;

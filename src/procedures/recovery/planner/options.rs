@@ -30,7 +30,8 @@ impl Planner<'_> {
         all.extend(self.list_backups(assessment, situation, has_data));
 
         // A quorum that is only fenced, or that runs without electing a leader, still has all data.
-        let (is_fenced, runs) = (assessment.data_dirs().quorum_stays_fenced(), assessment.quorum_runs());
+        let is_fenced = assessment.data_dirs().quorum_stays_fenced();
+        let runs = assessment.quorum_runs();
         let foreign = situation.names(|member| member.data == Data::Foreign);
         let startable = situation.names(MemberCondition::can_start);
         // A member that joins the serving cluster gives up its own data, which may be the correct one.

@@ -17,7 +17,8 @@ impl Findings {
     pub fn revision_drop(&self, cluster: &ClusterConfig, record: Option<&LastKnown>) -> Option<RevisionDrop> {
         let observed = &self.evidence.observed;
         let leader = observed.by_id(observed.leader?)?;
-        let (now, index) = (leader.revision?, leader.raft_index?);
+        let now = leader.revision?;
+        let index = leader.raft_index?;
         if !observed.quorum_verified {
             return None;
         }

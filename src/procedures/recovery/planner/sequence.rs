@@ -200,7 +200,8 @@ impl Situation {
 
     /// Adds hosts to `voters` until there are `size`. Returns the added hosts, and those that were skipped.
     fn fill(&self, voters: &mut Vec<String>, hosts: Vec<String>, size: usize) -> (Vec<String>, Vec<String>) {
-        let (mut added, mut skipped) = (Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut skipped = Vec::new();
         for host in hosts {
             if voters.len() >= size {
                 break;
@@ -317,7 +318,8 @@ fn rebuild(situation: &Situation, method: Option<&Method>) -> Result<Sequence, I
     if method.is_none() && situation.service == Service::RolledBack {
         return Err(Impasse::Disputed);
     }
-    let (unmanaged, unreachable) = (may_be_newer(Reach::Unmanaged), may_be_newer(Reach::Unreachable));
+    let unmanaged = may_be_newer(Reach::Unmanaged);
+    let unreachable = may_be_newer(Reach::Unreachable);
     if !unmanaged.is_empty() {
         return Err(Impasse::Unmanaged(unmanaged));
     }

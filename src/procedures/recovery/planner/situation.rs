@@ -100,7 +100,8 @@ impl Planner<'_> {
 
     /// Refuses if it is unclear whether the cluster serves, or whether it is the right one that does.
     pub(super) fn check_service(self) -> Result<(), Impasse> {
-        let (evidence, observed) = (&self.findings.evidence, &self.findings.evidence.observed);
+        let evidence = &self.findings.evidence;
+        let observed = &self.findings.evidence.observed;
         let is_replaced = evidence.unexplained_losses().any(|finding| matches!(finding.lost, LossKind::Cluster { .. }));
         match observed.quorum_verified {
             false if observed.leader.is_some() || evidence.login_failure.is_some() => Err(Impasse::Unsettled),
@@ -293,7 +294,8 @@ impl Reading<'_> {
         let is_free = |host: &&Host| members.iter().all(|member| member.name != host.name && is_placed(member));
         let mut hosts: Vec<&Host> = self.cluster.hosts.iter().filter(is_free).collect();
         hosts.sort_by_key(|host| host.client_url.as_ref().is_none_or(|url| !self.cluster.endpoints.contains(url)));
-        let (mut former, mut spares) = (Vec::new(), Vec::new());
+        let mut former = Vec::new();
+        let mut spares = Vec::new();
         for Host { name, peer_url, .. } in hosts {
             let (Some(data_dir), Some(service)) = (self.data_dirs.on(name), services.get(name)) else { continue };
             let has_version = service.version.is_none_or(|own| versions.is_empty() || versions.contains(&own));
@@ -307,7 +309,8 @@ impl Reading<'_> {
             let is_unused = is_separate_local_etcd(service, self.id) && as_read.is_some_and(has_no_client_data);
             if data_dir.has_data && is_known || self.assessment.is_superseded_on(name) {
                 let process = if service.is_active() { Process::Crashes } else { Process::Stopped };
-                let (name, reach) = (name.clone(), Reach::Reachable);
+                let name = name.clone();
+                let reach = Reach::Reachable;
                 former.push(MemberCondition { name, reach, process, data: Data::Foreign, role: Role::Removed });
             } else if service.is_verified_stopped() || is_unused {
                 spares.push(name.clone());

@@ -40,7 +40,8 @@ impl Findings {
         if choices.all.iter().any(|choice| choice.method.source() == Some(&stored)) {
             return;
         }
-        let (data_dir, lineage) = (&backup.data_dir, Lineage::of(store, cluster, known));
+        let data_dir = &backup.data_dir;
+        let lineage = Lineage::of(store, cluster, known);
         let foreign = data_dir.cluster.filter(|id| !lineage.includes(*id));
         let found = BackupFound {
             data: backup.data_dir.clone(),

@@ -72,7 +72,8 @@ impl Action for ClusterReport {
     }
 
     fn probe(&self, _context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (observed, stores) = (observations.cluster(), observations.stores(0));
+        let observed = observations.cluster();
+        let stores = observations.stores(0);
         Ok(report(observed?, stores.map_or(&[], Vec::as_slice)))
     }
 }

@@ -108,10 +108,8 @@ impl Action for EtcdDeleteData {
             context.host_name(),
             op::OldData { data_dir: self.data_dir.clone(), wal_dir: self.wal_dir.clone() },
         );
-        let (service, kept) = (
-            observations.service(context.host_name()),
-            self.kept.known().map(|kept| observations.stat(&self.kept_on, kept)),
-        );
+        let service = observations.service(context.host_name());
+        let kept = self.kept.known().map(|kept| observations.stat(&self.kept_on, kept));
         let left = left?;
         if !left.has_data && left.refusal.is_none() {
             let back = join(["tar", "-C", &self.data_dir, "-xpf", &self.kept.to_string()]);

@@ -146,8 +146,10 @@ impl Action for EtcdForce {
     }
 
     fn probe(&self, context: &StepContext<'_>, before: Option<&Value>, observations: &Observations) -> Probe {
-        let (service, observed) = (observations.service(context.host_name()), observations.cluster());
-        let (service, observed) = (service?, observed?);
+        let service = observations.service(context.host_name());
+        let observed = observations.cluster();
+        let service = service?;
+        let observed = observed?;
         if service.fenced {
             return not_yet("fenced");
         }
@@ -170,7 +172,8 @@ impl Action for EtcdForce {
         let service = observations.service(context.host_name()).ok()?;
         // A reboot of the host removes the override, and may start etcd without it.
         if !service.overrides.contains_key(SETTING) {
-            let (name, settings) = (SETTING.to_owned(), self.settings.clone());
+            let name = SETTING.to_owned();
+            let settings = self.settings.clone();
             return Some(observation::host_call(context, op::SetOverride { name, settings }));
         }
         if service.fenced || !service.is_active() {

@@ -101,7 +101,10 @@ pub(super) fn restore_probe(
     let [made, stamp_file, old_stamp_file] =
         [into, &restore_marker_path(context, into), &Restore::legacy_stamp_path(into)]
             .map(|path| observations.stat(context.host_name(), path));
-    let (service, made, stamp_file, old_stamp_file) = (service?, made?, stamp_file?, old_stamp_file?);
+    let service = service?;
+    let made = made?;
+    let stamp_file = stamp_file?;
+    let old_stamp_file = old_stamp_file?;
     let restore = wanted(service).map_err(NotDone::Conflict)?;
     let (kind, sha256) =
         if restore.pack { ("file", made.sha256.as_deref()) } else { ("dir", Some(restore.sha256.as_str())) };

@@ -108,7 +108,8 @@ impl Action for EtcdSendData {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let path = self.path(context);
-        let (stat, service) = (observations.stat(&self.to, &path), observations.service(context.host_name()));
+        let stat = observations.stat(&self.to, &path);
+        let service = observations.service(context.host_name());
         let stat = stat?;
         match stat.kind.as_deref() {
             Some("file") => {

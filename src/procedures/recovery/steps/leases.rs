@@ -117,7 +117,8 @@ impl LeasePlan {
 fn warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
     let mut warnings = Vec::new();
     if !leased.locks.is_empty() {
-        let (locks, shared) = (lock_names(&leased.locks), key_names(&leased.with_locks));
+        let locks = lock_names(&leased.locks);
+        let shared = key_names(&leased.with_locks);
         warnings.push(match (revoke, leased.with_locks.count) {
             (Revoke::None, _) => format!("Old locks are held again, and a stale node may become leader: {locks}."),
             (_, 0) => format!("The leases of old locks are revoked: {locks}."),
@@ -129,7 +130,8 @@ fn warnings(leased: &Leased, revoke: Revoke) -> Vec<String> {
                        promoted replica lacks.";
         warnings.push(warning.to_owned());
     }
-    let (count, keys) = (format_count(leased.others.count, "leased key", "leased keys"), key_names(&leased.others));
+    let count = format_count(leased.others.count, "leased key", "leased keys");
+    let keys = key_names(&leased.others);
     match (revoke, leased.others.count) {
         (Revoke::All, 0) if !leased.leases.is_empty() => warnings.push("All leases are revoked.".to_owned()),
         (_, 0) => {}

@@ -175,7 +175,8 @@ pub(super) struct Decision {
 
 impl Decision {
     fn warning(&self) -> String {
-        let (name, ttl) = (escape_line(self.election.prefix.trim_end_matches('/')), self.election.ttl);
+        let name = escape_line(self.election.prefix.trim_end_matches('/'));
+        let ttl = self.election.ttl;
         let manual = |state: &str| {
             format!(
                 "Patroni {name} will {state}, because its latest primary is not known. Unless a primary is still running, \

@@ -323,8 +323,11 @@ impl Restoration<'_> {
     }
 
     fn next_steps(&self, briefing: &mut Briefing<'_>) {
-        let (known, run) = (&self.wanted.known, self.context.run);
-        let (members, leaving, others) = (self.members().collect::<Vec<_>>(), self.leaving(), self.others());
+        let known = &self.wanted.known;
+        let run = self.context.run;
+        let members = self.members().collect::<Vec<_>>();
+        let leaving = self.leaving();
+        let others = self.others();
         if self.backup.manifest.has_auth_disabled() {
             let v2_default = self.units().filter_map(|(service, _)| service.version).any(|it| it.series() < (3, 4));
             enable_auth::next_steps(briefing, self.context.cluster, members.first().copied(), v2_default);

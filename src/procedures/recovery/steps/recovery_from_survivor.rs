@@ -197,8 +197,8 @@ impl<'a> Rebuild<'a> {
             host.name != survivor.name
                 && (assessment.is_superseded_on(host.name) || wanted.discards(host, data_dir, is_rolled_back))
         });
-        let (highest, mut loss) =
-            (assessment.highest_revision_for(data_dir.cluster), assessment.survivor_loss(data_dir));
+        let highest = assessment.highest_revision_for(data_dir.cluster);
+        let mut loss = assessment.survivor_loss(data_dir);
         let serves =
             |host: &&&str| remains.model.has_quorum() && remains.model.on_host(host).is_some_and(|member| member.up);
         let serving: Vec<String> = discarded.iter().filter(serves).map(|host| (*host).to_owned()).collect();
@@ -261,7 +261,8 @@ impl<'a> Rebuild<'a> {
     }
 
     fn briefing(&self, leases: &LeasePlan) -> Briefing<'_> {
-        let (name, then) = (self.survivor.name, self.wanted.then.as_str());
+        let name = self.survivor.name;
+        let then = self.wanted.then.as_str();
         let mut briefing = Briefing::new(self.context, self.remains, &self.loss);
         if self.loss.revisions > 0 {
             briefing.warn(format!(

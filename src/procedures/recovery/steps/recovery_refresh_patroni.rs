@@ -44,7 +44,8 @@ impl Action for RecoveryRefreshPatroni {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (mut revoke, mut output) = (self.revoke.clone(), json!({}));
+        let mut revoke = self.revoke.clone();
+        let mut output = json!({});
         for election in &mut revoke.patroni {
             let Some(rules) = election.rules.as_mut().filter(|rules| !rules.manual) else { continue };
             let assessment =

@@ -114,7 +114,8 @@ impl<'a> Remains<'a> {
 
     /// What the restore of a backup loses.
     pub(super) fn backup_loss(&self, context: &StepContext<'a>, known: &LastKnownState, backup: &StoredBackup) -> Loss {
-        let (assessment, manifest) = (self.assess(context, known), &backup.manifest);
+        let assessment = self.assess(context, known);
+        let manifest = &backup.manifest;
         let voters = UnmanagedVoters::of(
             context.cluster,
             context.dead_hosts,

@@ -48,7 +48,8 @@ impl Revisions {
         kept: &StoredBackup,
         kubernetes: bool,
     ) -> Self {
-        let (known, backup) = (&wanted.known, &kept.manifest);
+        let known = &wanted.known;
+        let backup = &kept.manifest;
         let revision = remains.revision_of(context, known, kept);
         let lost = remains.assess(context, known).revisions_lost_by(revision);
 

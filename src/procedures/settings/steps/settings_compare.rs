@@ -103,7 +103,8 @@ pub(super) fn diff(member: &MemberChange<'_>, edits: &[Edit]) -> (String, Vec<St
     for name in names {
         let key = member.config.key_for(name);
         let present = if edits.is_empty() { &member.service.settings } else { &member.config.settings };
-        let (old, new) = (present.get(&key).map(|setting| &setting.value), wanted.set.get(name));
+        let old = present.get(&key).map(|setting| &setting.value);
+        let new = wanted.set.get(name);
         if old != new {
             lines.extend(old.map(|value| format!("- {name}={}", shown(member, name, value))));
             lines.extend(new.map(|value| format!("+ {name}={}", shown(member, name, value))));

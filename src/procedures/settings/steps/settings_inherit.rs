@@ -81,8 +81,11 @@ impl Action for SettingsInherit {
     }
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
-        let (host, sources) = (context.host_name(), self.sources(context, observations));
-        let (mut change, mut warnings, mut unknown) = (Change::default(), Vec::new(), Vec::new());
+        let host = context.host_name();
+        let sources = self.sources(context, observations);
+        let mut change = Change::default();
+        let mut warnings = Vec::new();
+        let mut unknown = Vec::new();
         let own = after_start(MemberChange::of(context, host, &change, observations)?.service);
         for name in INHERITED {
             let readable = sources.iter().filter(|(_, service)| is_readable(name, service));

@@ -42,7 +42,8 @@ pub(super) fn place(context: &StepContext<'_>, binary: &str, version: &str) -> S
 
 /// Runs a command in the directory of this machine that has the binaries of a version.
 pub(super) fn in_directory_of(dir: &str, version: &str, command: &str) -> String {
-    let (dir, version) = (quote(dir), quote(version));
+    let dir = quote(dir);
+    let version = quote(version);
     format!(
         "for d in {dir}/{version} {dir}/*v{version} {dir}/*v{version}-* {dir}; do [ ! -f \"$d/etcd\" ] || {{ cd \"$d\" && \
          {command}; exit; }}; done"
@@ -76,7 +77,8 @@ impl SendBinaries {
             .filter_map(|line| {
                 let (sha256, name) = line.split_once(' ')?;
                 let name = BINARIES.into_iter().find(|known| *known == name.trim_start_matches([' ', '*']))?;
-                let (local, sha256) = (format!("{dir}/{name}"), sha256.to_owned());
+                let local = format!("{dir}/{name}");
+                let sha256 = sha256.to_owned();
                 Some(BinaryToSend { name, local, sha256 })
             })
             .collect();
@@ -131,8 +133,8 @@ impl Action for SendBinaries {
             BINARIES.map(|binary| observations.stat(context.host_name(), &place(context, binary, &self.version)));
         let sent_binary = EtcdBinary::Uploaded(place(context, BINARIES[0], &self.version));
         let trial = op::CheckFlags { binary: sent_binary, flags: Vec::new() };
-        let (message, missing) =
-            (observations.query_host(context.host_name(), trial), self.next_missing(context, observations));
+        let message = observations.query_host(context.host_name(), trial);
+        let missing = self.next_missing(context, observations);
         server?;
         if let Some(binary) = missing.map_err(NotDone::Conflict)? {
             return not_yet(format!("{} is not there", binary.name));

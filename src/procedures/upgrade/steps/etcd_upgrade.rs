@@ -55,8 +55,10 @@ impl EtcdUpgrade {
 
     fn settings(&self, context: &StepContext<'_>, observations: &Observations) -> Result<SettingsChange, NotDone> {
         let host = context.host_name();
-        let (service, config) = (observations.service(host), observations.query_host(host, op::ReadConfig));
-        let (service, config) = (service?, config?);
+        let service = observations.service(host);
+        let config = observations.query_host(host, op::ReadConfig);
+        let service = service?;
+        let config = config?;
         let wanted = renamed::for_version(config, self.wanted()?.version()).map_err(NotDone::Conflict)?;
         if wanted != WantedSettings::default() && service.overrides.contains_key(SNAPSHOT_OVERRIDE) {
             return Ok(SettingsChange::Overridden);
@@ -115,7 +117,8 @@ impl Action for EtcdUpgrade {
 
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let wanted = self.wanted()?;
-        let (service, observed) = (observation::require_unit(context, observations), observations.cluster());
+        let service = observation::require_unit(context, observations);
+        let observed = observations.cluster();
         let service = service?;
         let installed = service.version.filter(|version| wanted.is(*version));
         let member = observed.ok().and_then(|observed| observed.on_host(context.host_name()));

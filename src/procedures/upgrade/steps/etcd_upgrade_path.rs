@@ -142,7 +142,8 @@ impl UpgradePath {
     fn path(&self, context: &StepContext<'_>, observations: &Observations) -> Probe {
         let to: WantedVersion =
             self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
-        let (units, observed) = (observations.query_hosts(&self.hosts, &op::InspectForUpgrade), observations.cluster());
+        let units = observations.query_hosts(&self.hosts, &op::InspectForUpgrade);
+        let observed = observations.cluster();
         let _asked = self.offers(context, observations);
         let data_dirs = observations.query_hosts(self.hosts.iter().filter(|_| self.old), &op::ReadDataDir);
         let observed = observed?;
@@ -153,7 +154,8 @@ impl UpgradePath {
         // If all members run this version already, nothing is installed, and no source of binaries is needed.
         let is_there = running.iter().all(|version| to == WantedVersion::exactly(*version));
         let available = if is_there { None } else { self.available_versions(context, observations, to)? };
-        let (lowest, highest) = (running.iter().min(), running.iter().max());
+        let lowest = running.iter().min();
+        let highest = running.iter().max();
         let (Some(lowest), Some(highest)) = (lowest.copied(), highest.copied()) else {
             return conflict("no member reports its version");
         };

@@ -44,7 +44,8 @@ impl HostCall<'_> {
             let text = frame.text(key).unwrap_or_default();
             text.split_whitespace().filter_map(|word| word.parse().ok()).collect()
         };
-        let (own, named) = (addresses("own"), addresses("named"));
+        let own = addresses("own");
+        let named = addresses("named");
         Ok(named.iter().any(|address| address.is_loopback() || own.contains(address)))
     }
 }

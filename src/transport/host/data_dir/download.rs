@@ -31,7 +31,8 @@ impl HostCall<'_> {
                 format!("failed to keep a temporary copy on this machine (see $TMPDIR): {error}"),
             )
         };
-        let (mut file, mut offset) = (tempfile::tempfile().map_err(failed)?, 0);
+        let mut file = tempfile::tempfile().map_err(failed)?;
+        let mut offset = 0;
         loop {
             let (bytes, size) = self.read_range(&format!("{member}/snap/db"), offset, PART).await?;
             file.write_all(&bytes).map_err(failed)?;
@@ -41,7 +42,8 @@ impl HostCall<'_> {
                 break;
             }
         }
-        let (source, depth) = (FileSource::new(file).map_err(failed)?, ReadingDepth::All(self.deadline));
+        let source = FileSource::new(file).map_err(failed)?;
+        let depth = ReadingDepth::All(self.deadline);
         let read =
             tokio::task::spawn_blocking(move || summary::read(&source, depth).map_err(|damage| damage.to_string()));
         let found = read.await.map_err(|error| failed(io::Error::other(error)))?;

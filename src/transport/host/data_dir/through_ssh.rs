@@ -80,7 +80,8 @@ impl HostCall<'_> {
         path: &str,
         size: u64,
     ) -> Result<Result<(), wal::Broken>, CallError> {
-        let (mut offset, mut piece) = (0, FIRST_PIECE);
+        let mut offset = 0;
+        let mut piece = FIRST_PIECE;
         while offset < size {
             let (bytes, _) = self.read_range(path, offset, piece.min(size - offset)).await?;
             if bytes.is_empty() {
@@ -117,7 +118,8 @@ impl HostCall<'_> {
         read: impl Fn(&Ranges) -> Result<T, Damage>,
     ) -> Result<Result<T, String>, CallError> {
         let mut ranges = Ranges::of(size);
-        let (mut offset, mut length) = (0, FIRST);
+        let mut offset = 0;
+        let mut length = FIRST;
         loop {
             let (bytes, size) = self.read_range(path, offset, length).await?;
             if bytes.is_empty() {

@@ -207,7 +207,8 @@ const OF_THE_DATA: &[&str] = &[
 
 /// The message with which etcd refused this data, if nothing here has changed since.
 pub(super) fn refused_by_etcd(listing: &Listing) -> Option<String> {
-    let (changed, ended) = (listing.changed?, listing.ended?);
+    let changed = listing.changed?;
+    let ended = listing.ended?;
     let text = listing.exit_message.as_deref()?.trim();
     let holds = |words: &[&str]| words.iter().any(|word| text.contains(word));
     let panics = text.starts_with("panic: ") || text.contains("\"level\":\"panic\"");

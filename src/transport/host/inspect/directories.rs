@@ -57,7 +57,8 @@ struct Place {
 fn places(frame: &Frame) -> BTreeMap<String, Place> {
     let place = |(path, text): (String, String)| {
         let mut lines = text.lines().map(str::to_owned);
-        let (real, existing) = (lines.next()?, lines.next()?);
+        let real = lines.next()?;
+        let existing = lines.next()?;
         let mount_point = lines.next().unwrap_or_default();
         Some((path, Place { real, existing, mount_point, dangling: lines.next().filter(|to| !to.is_empty()) }))
     };

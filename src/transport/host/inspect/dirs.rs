@@ -103,7 +103,8 @@ fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
 
 /// What the next start will find: its directories for data and log, and those that are in use now.
 fn ground(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&str>) -> Ground {
-    let (there, empty) = (frame.all_texts("dir"), frame.all_texts("dir_empty"));
+    let there = frame.all_texts("dir");
+    let empty = frame.all_texts("dir_empty");
     let dir = |key: &str, known: &Option<String>| {
         let set = service.config.value(key).map(without_slashes).filter(|path| !path.is_empty());
         // The inventory counts only if there is no setting.

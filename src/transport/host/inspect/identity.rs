@@ -22,7 +22,8 @@ pub(super) fn read(frame: &Frame) -> Identity {
         aliases: aliases.split(' ').filter_map(|name| name.strip_suffix(".service")).map(str::to_owned).collect(),
         ..Identity::default()
     };
-    let (units, containers) = (text("other_units"), text("other_containers"));
+    let units = text("other_units");
+    let containers = text("other_containers");
     let units = units.lines().filter_map(|line| {
         let name = line.strip_suffix(" enabled");
         Some(Candidate { service: ServiceName::Unit(valid(name.unwrap_or(line))?), enabled: name.is_some() })

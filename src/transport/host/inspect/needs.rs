@@ -143,7 +143,8 @@ fn unchecked_certificates(service: &ServiceState, needs: &Needs) -> Option<Gap> 
 }
 
 fn sockets(frame: &Frame) -> Option<Sockets> {
-    let (own, listening) = (frame.text("own_sockets")?, frame.text("listen")?);
+    let own = frame.text("own_sockets")?;
+    let listening = frame.text("listen")?;
     let mut sockets = Sockets::default();
     for (address, inode) in listening.lines().filter_map(|line| line.strip_prefix("socket ")?.split_once('=')) {
         let list = if own.split(' ').any(|own| own == inode) { &mut sockets.own } else { &mut sockets.foreign };
@@ -175,7 +176,8 @@ fn data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'stat
     if !wal_dir.starts_with('/') {
         return Err("wal-dir is a relative path");
     }
-    let (db, wal_dir) = (format!("{data}/member/snap/db"), format!("{wal_dir}/"));
+    let db = format!("{data}/member/snap/db");
+    let wal_dir = format!("{wal_dir}/");
     let wal_name = |path: &str| path.strip_prefix(&wal_dir).filter(|name| !name.contains('/')).map(str::to_owned);
     let mut wal: Vec<String> = on_disk.lines().filter_map(wal_name).collect();
     wal.sort();

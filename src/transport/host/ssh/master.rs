@@ -31,7 +31,8 @@ pub(super) async fn start(
     control: &Path,
     timeout: Duration,
 ) -> Result<Session, String> {
-    let (ciphers, started) = (super::cipher::preferred(settings).await, Instant::now());
+    let ciphers = super::cipher::preferred(settings).await;
+    let started = Instant::now();
     loop {
         match attempt(target, ciphers.as_deref(), control, timeout).await {
             Err(message)

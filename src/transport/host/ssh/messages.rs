@@ -26,7 +26,8 @@ pub(super) fn shortened(message: &str) -> String {
         return message.replace(".; ", ". ").trim_end_matches('.').to_owned();
     }
     let telling = |line: &&str| line.starts_with("SHA256:") || line.starts_with("Offending");
-    let (mut sent, mut known) = (String::new(), String::new());
+    let mut sent = String::new();
+    let mut known = String::new();
     for line in message.split("; ").filter(telling) {
         let line = line.trim_end_matches('.');
         match line.strip_prefix("Offending ") {

@@ -60,7 +60,8 @@ impl Connection {
     /// Logs in once more in the background, and adds the connection of the last such login if it is ready.
     async fn add_connection(&self) {
         let settings = self.settings().await;
-        let (mut sessions, mut login) = (lock(&self.sessions), lock(&self.further_login));
+        let mut sessions = lock(&self.sessions);
+        let mut login = lock(&self.further_login);
         if let Some(connection) = login.as_ref().and_then(Login::connection) {
             sessions.add(&connection);
             *login = None;

@@ -24,7 +24,8 @@ impl HostCall<'_> {
             with_codec(read.with("path", path).with("offset", offset).with("length", length), codec)
         };
         let parse = |frame: Frame, codec: Codec| {
-            let (bytes, size) = (codec.decompress(frame.bytes("bytes")?, length).ok()?, frame.number::<u64>("size")?);
+            let bytes = codec.decompress(frame.bytes("bytes")?, length).ok()?;
+            let size = frame.number::<u64>("size")?;
             (bytes.len() as u64 == length.min(size.saturating_sub(offset))).then_some((bytes, size))
         };
         if length >= MIN_COMPRESSED_LENGTH

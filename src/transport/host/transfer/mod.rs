@@ -79,7 +79,8 @@ impl HostCall<'_> {
 
     async fn is_slow_link(&self) -> Result<bool, CallError> {
         let probe = async {
-            let (discard, started) = (Script::new(&[], "cat >/dev/null"), Instant::now());
+            let discard = Script::new(&[], "cat >/dev/null");
+            let started = Instant::now();
             self.run(self.scripts().step(&discard, Feed::Bytes(vec![0; LINK_PROBE_BYTES]))).await?;
             Ok(started.elapsed() > SLOW_LINK_TIME)
         };

@@ -47,7 +47,8 @@ pub(in super::super) async fn stream(
     (to, receive): (&HostCall<'_>, Script),
 ) -> Result<(String, u64), CallError> {
     let codec = choose_codec(&[from, to], TYPICAL_PERCENT).await?;
-    let (read, receive) = (with_codec(read, codec), with_codec(receive, codec));
+    let read = with_codec(read, codec);
+    let receive = with_codec(receive, codec);
     let (out, portions) = mpsc::channel(AHEAD);
     let (hand_on, handed) = mpsc::channel(AHEAD);
     let (announce_size, expected_size) = oneshot::channel();

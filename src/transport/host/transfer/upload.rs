@@ -71,7 +71,8 @@ impl ChunkedFile {
     }
 
     fn read_chunk(&self, offset: u64) -> Chunk {
-        let (file, codec) = (Arc::clone(&self.file), self.codec);
+        let file = Arc::clone(&self.file);
+        let codec = self.codec;
         let read = move || read_at(&file, offset, CHUNK_BYTES);
         if codec == Codec::Identity {
             return spawn_chunk(read);
@@ -109,7 +110,8 @@ fn spawn_chunk(read: impl FnOnce() -> io::Result<Vec<u8>> + Send + 'static) -> C
 
 /// Returns fewer bytes at the end of the file.
 fn read_at(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
-    let (mut bytes, mut filled) = (vec![0; length], 0);
+    let mut bytes = vec![0; length];
+    let mut filled = 0;
     while filled < bytes.len() {
         match file.read_at(&mut bytes[filled..], offset + filled as u64)? {
             0 => bytes.truncate(filled),

@@ -18,7 +18,8 @@ pub(in super::super) struct EncodedScript {
 
 impl EncodedScript {
     pub(in super::super) fn new(text: &str, may_compress: bool) -> Self {
-        let (mut lengths, mut bytes) = (Vec::new(), Vec::new());
+        let mut lengths = Vec::new();
+        let mut bytes = Vec::new();
         for part in text.as_bytes().chunks(MAX_PART_BYTES) {
             let compressed = (may_compress && part.len() > MAX_UNCOMPRESSED_BYTES).then(|| Codec::Gzip.compress(part));
             let (prefix, part) = match &compressed {

@@ -38,7 +38,8 @@ impl Outflow {
             }
         }
         let Self::Open { size, boundary } = self else { return Ok(()) };
-        let (size, end) = (*size, memmem::find(&output[start..], boundary.as_bytes()));
+        let size = *size;
+        let end = memmem::find(&output[start..], boundary.as_bytes());
         // The last bytes may be the beginning of the boundary.
         let length = end.unwrap_or((output.len() - start).saturating_sub(boundary.len()));
         let portion: Vec<u8> = output.drain(start..start + length).collect();

@@ -17,7 +17,8 @@ impl Sweep<'_> {
     /// No life gets further than to the first record at which none has died before. The last one reaches the same end.
     pub(in super::super) fn killed_at_every_record(&self) {
         let world = self.scenario.world.fork();
-        let (record, deaths) = (Record::default(), Deaths::on(&world));
+        let record = Record::default();
+        let deaths = Deaths::on(&world);
         let ending = loop {
             let ending = live(&world, self.confirmation, &record, Fate::KilledAtNews(&deaths));
             if !world.is_killed() {

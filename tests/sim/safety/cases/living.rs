@@ -28,7 +28,8 @@ impl Sweep<'_> {
             }
             world.revive();
             let undisturbed = world.fork();
-            let (began, calls) = (world.time(), calls(&first));
+            let began = world.time();
+            let calls = calls(&first);
             let ending = live_on(&world, self.confirmation, &first, Fate::Peace);
             undisturbed.pass(world.time().checked_sub(began).unwrap());
             if calls != self::calls(&first) || self.traces(&world) != self.traces(&undisturbed) {

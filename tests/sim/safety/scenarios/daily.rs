@@ -450,7 +450,8 @@ const COPIED: Way = Way {
         cluster.backups.copies = vec![OffSite { to: OFF_SITE.to_owned(), ..OffSite::default() }];
     },
     end: |world| {
-        let (own, copies) = (world.backups(), world.off_site_copies());
+        let own = world.backups();
+        let copies = world.off_site_copies();
         (own != copies).then(|| format!("{own:?} have the copies {copies:?}"))
     },
     ..PLAIN

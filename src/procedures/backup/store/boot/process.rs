@@ -27,7 +27,8 @@ pub(super) async fn restore(backup: &StoredBackup, dir: &Path, tools: &Tools) ->
     let binary = match &tools.restore {
         RestoreMethod::Binary(binary) => binary,
         RestoreMethod::Unpack(of) => {
-            let (from, of) = (backup.path.clone(), *of);
+            let from = backup.path.clone();
+            let of = *of;
             let unpacking = tokio::task::spawn_blocking(move || unpack(Path::new(&from), of, &data));
             let unpacked = unpacking.await.map_err(io::Error::other).flatten();
             return unpacked

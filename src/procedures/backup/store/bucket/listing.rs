@@ -88,7 +88,8 @@ impl ObjectBucket {
             let found = objects.iter().find(|object| object.location.filename() == Some(file));
             found.map(|object| object.size)
         };
-        let (mut copy, mut owned) = (None, None);
+        let mut copy = None;
+        let mut owned = None;
         // Older versions wrote no marker, but every copy has an encrypted file with one of these names.
         let is_own_file = |file: &str| {
             file == MARKER_FILE || [SNAPSHOT, ARCHIVE].iter().any(|own| file.starts_with(own) && file.contains(".age"))

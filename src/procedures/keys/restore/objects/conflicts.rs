@@ -74,7 +74,8 @@ async fn terminating(
     member: MemberClient<'_>,
     warnings: &mut Vec<String>,
 ) -> Result<Vec<String>, CallError> {
-    let (mut found, mut encrypted) = (BTreeSet::new(), BTreeSet::new());
+    let mut found = BTreeSet::new();
+    let mut encrypted = BTreeSet::new();
     let keys: Vec<Vec<u8>> = survey.containers.iter().cloned().collect();
     member
         .read(keys, 0, |key, _, content| {

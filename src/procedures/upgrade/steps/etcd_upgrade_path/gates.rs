@@ -98,7 +98,8 @@ impl VersionPath<'_> {
             .iter()
             .map(|(host, service)| PlannedHost { host, service, config: ConfigState::clone(&service.config) })
             .collect();
-        let (mut checked, mut faults) = (CheckedPath::default(), Vec::new());
+        let mut checked = CheckedPath::default();
+        let mut faults = Vec::new();
         let mut now = self.from;
         for step in self.steps {
             let next = step.version();

@@ -61,7 +61,8 @@ impl Validator<'_> {
                 )));
             }
         };
-        let (mut rejected, mut note) = (Vec::new(), None);
+        let mut rejected = Vec::new();
+        let mut note = None;
         for (host, installed) in installed {
             let Some(config) = step.hosts.get(host) else { continue };
             let installed = match FlagReport::parse(&installed?.stdout) {
