@@ -18,7 +18,7 @@ use etcdops::ui::prompt::prompt_line;
 use etcdops::ui::screen::Screen;
 use etcdops::ui::{OutputOptions, Ui, live};
 
-use crate::sim::safety::harness::{Fate, Record, agreed, is_done, live as run};
+use crate::sim::safety::harness::{Interruption, MemoryJournal, auto_confirm, is_done, run_or_resume as run};
 use crate::sim::safety::scenarios::{self, Clusters, Scenario};
 
 const COLUMNS: usize = 80;
@@ -75,10 +75,10 @@ fn run_scenario(scenario: &Scenario) -> (Plan, String) {
     if plan.steps.iter().any(|step| step.outage.is_some()) {
         world.allow_quorum_loss();
     }
-    let record = Record::default();
-    let ending = run(&world, &agreed(&plan), &record, Fate::Peace);
+    let journal = MemoryJournal::default();
+    let ending = run(&world, &auto_confirm(&plan), &journal, Interruption::None);
     assert!(is_done(ending.as_ref()), "{scenario}: {ending:?}");
-    let events: Vec<Event> = record.events().iter().map(|record| (**record).clone()).collect();
+    let events: Vec<Event> = journal.events().iter().map(|record| (**record).clone()).collect();
 
     let (ui, captured) = Ui::captured(OutputOptions::default(), Screen::plain(COLUMNS));
     let mut renderer = live::renderer(&ui, &[]);

@@ -1,25 +1,28 @@
-//! The sweep: every embedded runbook on the simulated world, undisturbed; killed at every record and resumed; with every
-//! misfortune at every change, healed and resumed. Same end, no promise broken, the plan's models equal to the world.
+//! The safety sweep, which runs every embedded runbook in the simulated world.
+//!
+//! Each runbook first runs undisturbed. It is then killed at every journal record, and gets every fault at every
+//! change. After the fault is healed and the run is resumed, the final state must be that of the undisturbed run, and
+//! no invariant may be violated. In the undisturbed run, the plan's model must also match the world at every step.
 
 mod agreement;
 mod by_hand;
 mod cases;
-mod cold;
-mod consent;
+mod concurrent;
+mod confirmation;
 mod content;
 mod control_plane;
+mod dead_joiner;
 mod failed_queries;
 pub mod harness;
 mod members;
 mod monitor;
+mod offline_backup;
 mod order;
 pub mod scenarios;
-mod short;
-mod split;
+mod short_plan;
+mod split_brain;
 mod stopped;
-mod stuck;
 mod tally;
-mod together;
 
 use std::cell::Cell;
 use std::sync::atomic::Ordering;
@@ -31,38 +34,44 @@ use etcdops::engine::plan::types::{Plan, PlannedCall};
 use etcdops::engine::run::confirmation::Confirmation;
 use etcdops::engine::runbook::catalogue::Catalogue;
 
-use harness::{Moment, Record, agreed, is_done, live_truly};
+use harness::{Checkpoint, MemoryJournal, auto_confirm, is_done, run_observed};
 use scenarios::{Clusters, Outline, Scenario};
 use tally::Tally;
 
-/// Of the cases that take a run of their own one in so many is tried; `ETCDOPS_SWEEP_EVERY` says otherwise, and `make soak` tries all.
-/// Which ones is fixed. Always tried: undisturbed runs, kills at every record, and troubles after every second of them.
-const EVERY: u64 = 288;
+/// One in this many of the cases that need a run of their own is sampled, deterministically. `ETCDOPS_SWEEP_EVERY`
+/// overrides the interval, and `make soak` runs all cases.
+///
+/// Three kinds of cases always run: the undisturbed run, a kill at every record, and a host fault after every second
+/// kill.
+const SAMPLE_INTERVAL: u64 = 288;
 
-/// The time that the world rests before two ends are compared.
-const REST: Duration = Duration::from_secs(60);
+/// How long the world runs on before its final state is compared.
+const SETTLE_TIME: Duration = Duration::from_secs(60);
 
-/// One scenario with what its undisturbed run came to.
+/// One scenario, and the results of its undisturbed run.
 struct Sweep<'a> {
     scenario: &'a Scenario,
-    /// The position among the scenarios of the same runbook. It selects the troubles, and 0 gets all of them.
-    place: usize,
+    /// The index among the scenarios of the same runbook. It selects the faults, and index 0 gets all of them.
+    scenario_index: usize,
     plan: &'a Plan,
     confirmation: &'a Confirmation<'a>,
-    end: String,
-    /// The records of the undisturbed run, and the world at each record.
-    record: Record,
-    moments: Vec<Moment>,
-    /// The changes that the plan's steps and their bookkeeping ask for.
+    /// The final state of the undisturbed run.
+    expected_state: String,
+    /// The journal of the undisturbed run.
+    journal: MemoryJournal,
+    /// One checkpoint for each record of that journal.
+    checkpoints: Vec<Checkpoint>,
+    /// The numbers of the changes that the undisturbed run makes, including its bookkeeping.
     changes: std::ops::Range<usize>,
     tally: &'a Tally,
-    /// The sampling rate, and its start.
-    every: u64,
-    number: Cell<u64>,
+    /// One in this many cases runs.
+    sample_interval: u64,
+    /// Counts the cases. Its initial value depends on the scenario's name, so that scenarios sample different cases.
+    sample_counter: Cell<u64>,
 }
 
 #[test]
-fn every_embedded_runbook_survives_kills_and_misfortunes() {
+fn every_embedded_runbook_survives_kills_and_faults() {
     // Replays the scenarios whose name contains this text, on any version and size. A failing case prints its name.
     match std::env::var("ETCDOPS_SWEEP") {
         Ok(text) => sweep_all(Clusters::All, |it| it.to_string().contains(&text), 0),
@@ -89,126 +98,137 @@ mod full_sweep {
     versions! { on_3_3: 0, on_3_4: 1, on_3_5_16: 2, on_3_5: 3, on_3_6: 4, on_3_7: 5, }
 }
 
-/// `first_place` is the place of each runbook's first scenario.
-fn sweep_all(clusters: Clusters, wanted: impl Fn(&Outline) -> bool, first_place: usize) {
-    let own = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sim/safety/runbooks");
-    let catalogue = Catalogue::open(std::path::Path::new(own)).unwrap();
+/// `first_index` is the `scenario_index` of each runbook's first scenario.
+fn sweep_all(clusters: Clusters, wanted: impl Fn(&Outline) -> bool, first_index: usize) {
+    let runbook_dir = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sim/safety/runbooks");
+    let catalogue = Catalogue::open(std::path::Path::new(runbook_dir)).unwrap();
     let all = scenarios::build(&catalogue, clusters, wanted);
     let tally = Tally::default();
-    let chosen = std::env::var("ETCDOPS_SWEEP_EVERY").ok().and_then(|text| text.parse().ok());
-    let every = chosen.unwrap_or(if crate::support::soak() { 1 } else { EVERY });
+    let configured = std::env::var("ETCDOPS_SWEEP_EVERY").ok().and_then(|text| text.parse().ok());
+    let sample_interval = configured.unwrap_or(if crate::support::soak() { 1 } else { SAMPLE_INTERVAL });
+
     for of_runbook in all.chunk_by(|one, other| one.name == other.name) {
-        for (place, scenario) in (first_place..).zip(of_runbook) {
-            sweep(scenario, place, &tally, every);
+        for (scenario_index, scenario) in (first_index..).zip(of_runbook) {
+            sweep(scenario, scenario_index, &tally, sample_interval);
         }
     }
-    tally.close(all.len());
+    tally.finish(all.len());
 }
 
-/// Refused if expected, for the right reason, and without any change.
-fn judge_refusal(scenario: &Scenario, tally: &Tally, refusals: &[Refusal], untouched: bool) {
+/// Checks that the refusal is expected, has the right reason, and has changed nothing.
+fn check_refusal(scenario: &Scenario, tally: &Tally, refusals: &[Refusal], is_unchanged: bool) {
     tally.cases.fetch_add(1, Ordering::Relaxed);
-    let reason: Vec<String> = refusals.iter().map(|refusal| refusal.reason.clone()).collect();
+
+    let reasons: Vec<String> = refusals.iter().map(|refusal| refusal.reason.clone()).collect();
     if !scenario.refused {
-        tally.fail(scenario, "undisturbed", &format!("no plan: {}", reason.join("; ")), None);
-    } else if !reason.iter().any(|reason| reason.contains(scenario.refusal)) {
-        let text = format!("refused, but not for `{}`: {}", scenario.refusal, reason.join("; "));
+        tally.fail(scenario, "undisturbed", &format!("unexpected refusal: {}", reasons.join("; ")), None);
+    } else if !reasons.iter().any(|text| text.contains(scenario.refusal)) {
+        let text = format!("expected a refusal with `{}`, found: {}", scenario.refusal, reasons.join("; "));
         tally.fail(scenario, "undisturbed", &text, None);
-    } else if !untouched {
-        tally.fail(scenario, "undisturbed", "refused, and yet something was changed", None);
+    } else if !is_unchanged {
+        tally.fail(scenario, "undisturbed", "the plan was refused, but the world has changed", None);
     }
 }
 
-fn sweep(scenario: &Scenario, place: usize, tally: &Tally, every: u64) {
+fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_interval: u64) {
     let world = scenario.world.fork();
     let before = world.essence();
     let changes = world.changes();
     let plan = match scenario.job().plan(&world, 1) {
         Ok(plan) => plan,
         Err(refusals) => {
-            let untouched = world.essence() == before && world.changes() == changes;
-            judge_refusal(scenario, tally, &refusals, untouched);
+            let is_unchanged = world.essence() == before && world.changes() == changes;
+            check_refusal(scenario, tally, &refusals, is_unchanged);
             return;
         }
     };
     if scenario.refused {
-        tally.fail(scenario, "undisturbed", "a plan was made where a refusal was expected", None);
+        tally.fail(scenario, "undisturbed", "expected a refusal, found a plan", None);
         return;
     }
+
     let mut untitled = plan.clone();
     untitled.steps.iter_mut().for_each(|step| step.title = None);
     (untitled.summary.phases, untitled.summary.downtime) = (Vec::new(), None);
     if plan.regenerate_descriptions() != Ok(untitled) {
-        tally.fail(scenario, "undisturbed", "told anew, the plan says something else", None);
+        tally.fail(scenario, "undisturbed", "the plan differs after its descriptions are regenerated", None);
     }
+
     if plan.steps.iter().any(|step| step.outage.is_some()) {
         scenario.world.allow_quorum_loss();
         world.allow_quorum_loss();
     }
-    let record = Record::default();
+
+    let journal = MemoryJournal::default();
     let first = world.changes() + 1;
-    let confirmation = agreed(&plan);
-    let (ending, lies, moments) = live_truly(&world, &confirmation, &record);
+    let confirmation = auto_confirm(&plan);
+    let (result, mismatches, checkpoints) = run_observed(&world, &confirmation, &journal);
     tally.cases.fetch_add(1, Ordering::Relaxed);
     let changes = first..world.changes() + 1;
-    world.pass(REST);
-    let mut wrong = world.check_end(End::Done, scenario.kept);
-    wrong.extend(lies);
-    wrong.extend(monitor::find_undeserved_warnings(scenario, &world, &plan, &record));
-    wrong.extend((scenario.end)(&world));
-    wrong.extend(given_back_inside(&plan));
-    wrong.extend(cold::start_too_early(&plan));
-    if !is_done(ending.as_ref()) {
-        wrong.push(format!("{ending:?}"));
+    world.pass(SETTLE_TIME);
+
+    let mut violations = world.check_end(End::Done, scenario.kept_overrides);
+    violations.extend(mismatches);
+    violations.extend(monitor::find_unexpected_warnings(scenario, &world, &plan, &journal));
+    violations.extend((scenario.check_end)(&world));
+    violations.extend(find_early_releases(&plan));
+    violations.extend(offline_backup::find_early_restart_timers(&plan));
+    if !is_done(result.as_ref()) {
+        violations.push(format!("{result:?}"));
     }
-    if !wrong.is_empty() {
-        tally.fail(scenario, "undisturbed", &wrong.join("; "), Some(&record));
+    if !violations.is_empty() {
+        tally.fail(scenario, "undisturbed", &violations.join("; "), Some(&journal));
         return;
     }
+
     let sweep = Sweep {
         scenario,
-        place,
+        scenario_index,
         plan: &plan,
         confirmation: &confirmation,
-        end: world.essence(),
-        record,
-        moments,
+        expected_state: world.essence(),
+        journal,
+        checkpoints,
         changes,
         tally,
-        every,
-        number: Cell::new(u64::try_from(scenario.to_string().bytes().map(usize::from).sum::<usize>()).unwrap_or(0)),
+        sample_interval,
+        sample_counter: Cell::new(
+            u64::try_from(scenario.to_string().bytes().map(usize::from).sum::<usize>()).unwrap_or(0),
+        ),
     };
-    sweep.as_if_never_away();
-    sweep.killed_at_every_record();
-    sweep.killed_beside_every_fault();
-    sweep.struck_at_every_change();
-    sweep.kills();
-    sweep.never_resumed();
-    sweep.control_planes_return();
-    sweep.ctrl_c();
-    sweep.refusals_at_questions();
-    sweep.kills_in_the_middle();
-    sweep.adoptions();
-    sweep.adoptions_from_the_living();
-    sweep.mishaps();
-    sweep.kills_beside_faults();
-    sweep.old_members_return();
-    sweep.ignored_changes(&world.changes_of_steps(first));
+
+    sweep.check_checkpoint_replay();
+    sweep.check_repeated_kills();
+    sweep.check_repeated_kills_with_host_faults();
+    sweep.check_repeated_faults();
+    sweep.check_single_kills();
+    sweep.check_stopped_members_restart();
+    sweep.check_control_planes_restart();
+    sweep.check_ctrl_c();
+    sweep.check_declined_prompts();
+    sweep.check_kills_during_changes();
+    sweep.check_adoptions();
+    sweep.check_adoptions_from_live_process();
+    sweep.check_single_faults();
+    sweep.check_single_kills_with_host_faults();
+    sweep.check_returning_members();
+    sweep.check_ignored_changes(&world.changes_of_steps(first));
 }
 
-/// A hold that a step inside it already gives back.
-fn given_back_inside(plan: &Plan) -> Vec<String> {
+/// Finds the holds that a step releases before their own release step.
+fn find_early_releases(plan: &Plan) -> Vec<String> {
     let mut found = Vec::new();
     for hold in plan.holds() {
-        let take = &plan.steps[hold.acquire];
-        let give = &plan.steps[hold.release];
+        let acquire = &plan.steps[hold.acquire];
+        let release = &plan.steps[hold.release];
         for inside in &plan.steps[hold.acquire + 1..hold.release] {
-            let same = |call: &PlannedCall| {
-                let own = |given: &PlannedCall| given.host == call.host && given.action == call.action;
-                give.calls.iter().any(own)
+            let is_release_call = |call: &PlannedCall| {
+                let is_same_call =
+                    |released: &PlannedCall| released.host == call.host && released.action == call.action;
+                release.calls.iter().any(is_same_call)
             };
-            if inside.calls.iter().any(same) {
-                found.push(format!("{} gives back what {} takes", inside.path, take.path));
+            if inside.calls.iter().any(is_release_call) {
+                found.push(format!("{} releases the hold that {} acquires", inside.path, acquire.path));
             }
         }
     }

@@ -24,11 +24,11 @@ fn catalogue() -> Catalogue {
     Catalogue::open(Path::new("/nonexistent/etcdops/runbooks")).unwrap()
 }
 
-fn run() -> RunId {
+fn run_id() -> RunId {
     RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 1)
 }
 
-/// A cluster, and the record of the last look at it.
+/// A cluster, and its last known state.
 struct Case<'a> {
     name: String,
     catalogue: &'a Catalogue,
@@ -43,16 +43,17 @@ impl Case<'_> {
         world.drive(planner::find(self.cluster, &world, Span::seconds(10))).unwrap()
     }
 
-    fn remembered(&self) -> LastKnownState {
+    fn last_known_state(&self) -> LastKnownState {
         self.record.as_ref().map(LastKnown::to_remembered).unwrap_or_default()
     }
 
     fn menu(&self, findings: &Findings) -> Vec<Choice> {
         let mut store = BackupList::default();
         self.world.change_backups(|all| store.backups = all.clone());
-        let known = findings.evidence.observed.or_last_known(&self.remembered());
-        let mut backups = BackupFound::of(&store, self.cluster, &known, run().reference_time());
+        let known = findings.evidence.observed.or_last_known(&self.last_known_state());
+        let mut backups = BackupFound::of(&store, self.cluster, &known, run_id().reference_time());
         let world = self.world.fork();
+
         world.drive(findings.read_backups(&store, &mut backups, &world)).unwrap();
         let cluster = self.cluster;
         let record = self.record.as_ref();
@@ -64,6 +65,7 @@ impl Case<'_> {
         let load = |name: &str| {
             self.catalogue.load(name).map(|found| found.runbook.clone()).map_err(|error| error.to_string())
         };
+
         let parameters: BTreeMap<String, Value> = serde_json::from_value(parameters).unwrap();
         let request = Request {
             name: runbook,
@@ -71,11 +73,12 @@ impl Case<'_> {
             includes: &load,
             cluster: self.cluster,
             parameters: &parameters,
-            run: &run(),
+            run: &run_id(),
             dead: &choice.dead,
-            remembered: &self.remembered(),
+            remembered: &self.last_known_state(),
             accept: &choice.accept,
         };
+
         let world = self.world.fork();
         world.drive(prepare_plan(&request, &world)).unwrap().map(|plan| *plan)
     }
@@ -85,7 +88,7 @@ impl Case<'_> {
         let found = self.find();
         let mut planned = Vec::new();
         for choice in self.menu(&found) {
-            let from = name_source(&choice);
+            let from = describe_source(&choice);
             let (runbook, parameters, guard) = match choice.method.name() {
                 "start" => ("recover-start", json!({}), "startable"),
                 // Without a name the plan chooses the survivor itself.
@@ -97,17 +100,20 @@ impl Case<'_> {
                 "from-copy" | "salvage" => continue,
                 _ => unreachable!("the full recovery is not among the single methods"),
             };
+
             let plan = self.plan(&choice, runbook, parameters);
             let refusals = plan.as_ref().err().map(Vec::as_slice).unwrap_or_default();
             let context = format!("{}\n{choice:#?}\n{refusals:#?}", self.name);
             // The menu does not offer a start that would do nothing, but the guard allows it.
             let does_nothing = choice.method.name() == "start" && from.is_empty() && plan.is_ok();
             let guard_refuses = refusals.iter().any(|refusal| refusal.location.ends_with(&format!("requires {guard}")));
+
             if choice.method.name() == "from-backup" && choice.refused.is_some() {
                 assert!(plan.is_err(), "{context}");
             } else if !does_nothing {
                 assert_eq!(guard_refuses, choice.refused.is_some(), "{context}");
             }
+
             if let Ok(plan) = plan {
                 assert_same_result(&choice, &plan, &found, &context);
                 planned.push(choice);
@@ -117,7 +123,7 @@ impl Case<'_> {
     }
 }
 
-fn name_source(choice: &Choice) -> String {
+fn describe_source(choice: &Choice) -> String {
     match &choice.method {
         Method::Start => choice.starts.join(","),
         Method::PutBack { hosts, .. } => hosts.join(","),
@@ -126,7 +132,7 @@ fn name_source(choice: &Choice) -> String {
 }
 
 fn assert_same_result(choice: &Choice, plan: &Plan, found: &Findings, context: &str) {
-    let from = &name_source(choice);
+    let from = &describe_source(choice);
     assert_eq!(plan.summary.data_loss.clone().unwrap_or_default(), choice.loss.summary(), "{context}");
     match choice.method.name() {
         "start" => {
@@ -150,7 +156,8 @@ fn hosts_of<'a>(plan: &'a Plan, action: &'a str) -> impl Iterator<Item = &'a str
     plan.calls().filter(move |(_, call)| call.action.name == action).filter_map(|(_, call)| call.host.as_deref())
 }
 
-/// Compares without a record, with an exact record, and with a record that is ahead of all data. Returns the options that were planned.
+/// Compares without a record, with an exact record, and with a record that is ahead of all data. Returns the options
+/// that were planned.
 fn compare_with_each_record(name: &str, catalogue: &Catalogue, world: &World, cluster: &ClusterConfig) -> Vec<Choice> {
     let case =
         |record: Option<LastKnown>| Case { name: format!("{name}; {record:?}"), catalogue, world, cluster, record };
@@ -176,8 +183,9 @@ fn menu_plan_and_guards_agree_in_every_recovery_scenario() {
         let name = scenario.to_string();
         planned.extend(compare_with_each_record(&name, &catalogue, &scenario.world, &scenario.cluster));
     }
-    for way in ["start", "from-survivor", "from-backup", "put-back"] {
-        assert!(planned.iter().any(|choice| choice.method.name() == way), "{way:?} was never planned");
+
+    for method in ["start", "from-survivor", "from-backup", "put-back"] {
+        assert!(planned.iter().any(|choice| choice.method.name() == method), "{method:?} was never planned");
     }
     assert!(planned.iter().any(|choice| choice.loss.revisions > 0));
 }

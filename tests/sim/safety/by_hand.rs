@@ -1,4 +1,4 @@
-//! The output of `--manual`: lines that a shell can read, on the bastion and, if they use ssh, on the host.
+//! The output of `--manual` must be valid shell syntax, both on the bastion and in the commands that ssh runs on hosts.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -15,8 +15,8 @@ use etcdops::transport::host::manual;
 
 use super::scenarios::{self, Clusters};
 
-/// The lines for one call.
-fn lines(plan: &Plan, step: &PlannedStep, call: &PlannedCall) -> Vec<String> {
+/// The lines that `--manual` prints for one call.
+fn manual_lines(plan: &Plan, step: &PlannedStep, call: &PlannedCall) -> Vec<String> {
     let action = registry::build_action(&call.action).unwrap();
     let context = StepContext {
         cluster: &plan.cluster,
@@ -28,13 +28,14 @@ fn lines(plan: &Plan, step: &PlannedStep, call: &PlannedCall) -> Vec<String> {
         attempts: 0,
         last_attempt: 0,
     };
-    let typed = action.manual_calls(&context);
-    let typed = typed.iter().map(|call| manual(call, &plan.cluster, None));
-    typed.flat_map(|text| text.lines().map(str::to_owned).collect::<Vec<_>>()).collect()
+
+    let commands = action.manual_calls(&context);
+    let commands = commands.iter().map(|call| manual(call, &plan.cluster, None));
+    commands.flat_map(|text| text.lines().map(str::to_owned).collect::<Vec<_>>()).collect()
 }
 
-/// All hosts are reached through ssh by a user other than root.
-fn through_ssh(mut plan: Plan) -> Plan {
+/// Makes the plan reach all hosts through ssh, as a user other than root.
+fn with_ssh_hosts(mut plan: Plan) -> Plan {
     for host in &mut plan.cluster.hosts {
         host.elevate = Become::Sudo;
         host.shell = Shell::Ssh {
@@ -47,15 +48,15 @@ fn through_ssh(mut plan: Plan) -> Plan {
     plan
 }
 
-/// The words of a line, as a shell takes them apart; up to its first redirection or pipe.
-fn words(line: &str) -> Vec<String> {
+/// Splits a line into words as a shell does, up to its first redirection, pipe or comment.
+fn split_words(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut word = None::<String>;
-    let mut letters = line.chars();
-    while let Some(letter) = letters.next() {
-        match letter {
-            '\'' => word.get_or_insert_default().extend(letters.by_ref().take_while(|letter| *letter != '\'')),
-            '\\' => word.get_or_insert_default().extend(letters.next()),
+    let mut chars = line.chars();
+    while let Some(character) = chars.next() {
+        match character {
+            '\'' => word.get_or_insert_default().extend(chars.by_ref().take_while(|character| *character != '\'')),
+            '\\' => word.get_or_insert_default().extend(chars.next()),
             ' ' => words.extend(word.take()),
             '<' | '>' | '|' | '#' if word.is_none() => break,
             other => word.get_or_insert_default().push(other),
@@ -65,9 +66,9 @@ fn words(line: &str) -> Vec<String> {
     words
 }
 
-/// The command that the line passes to another shell, and that shell's own.
-fn with_inner(line: String, all: &mut BTreeSet<String>) {
-    let words = words(&line);
+/// Inserts the line, and recursively the command that it passes to `ssh` or `sudo sh -c`.
+fn insert_with_nested_commands(line: String, all: &mut BTreeSet<String>) {
+    let words = split_words(&line);
     let inner = match words.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
         ["ssh", .., "--", last] | ["sudo", "sh", "-c", last] => Some((*last).to_owned()),
         _ => None,
@@ -75,41 +76,43 @@ fn with_inner(line: String, all: &mut BTreeSet<String>) {
     if all.insert(line)
         && let Some(inner) = inner
     {
-        with_inner(inner, all);
+        insert_with_nested_commands(inner, all);
     }
 }
 
-/// Syntax only: nothing is carried out.
-#[expect(clippy::disallowed_methods, reason = "a shell is asked")]
-fn shell_reads(text: &str) -> Result<(), String> {
+/// Parses the text with bash, without running it.
+#[expect(clippy::disallowed_methods, reason = "bash checks the syntax")]
+fn check_shell_syntax(text: &str) -> Result<(), String> {
     let mut shell = Command::new("bash").args(["-n"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     shell.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
-    let ended = shell.wait_with_output().unwrap();
-    if ended.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&ended.stderr).into_owned()) }
+    let output = shell.wait_with_output().unwrap();
+    if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
 }
 
 #[test]
-fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
+fn manual_output_is_valid_shell_on_the_bastion_and_on_the_hosts() {
     let catalogue = Catalogue::open(Path::new("/nonexistent")).unwrap();
     let mut all = BTreeSet::new();
-    let mut silent = BTreeSet::new();
+    let mut without_commands = BTreeSet::new();
+
     for scenario in scenarios::build(&catalogue, Clusters::All, |it| !it.refused && it.size <= 3) {
         let plan = scenario.job().plan(&scenario.world, 1).unwrap();
-        for plan in [through_ssh(plan.clone()), plan] {
+        for plan in [with_ssh_hosts(plan.clone()), plan] {
             for (step, call) in plan.steps.iter().flat_map(|step| step.calls.iter().map(move |call| (step, call))) {
-                let lines = lines(&plan, step, call);
-                // Another version may know all settings by the same names, and only kubelet has a limit for a start.
-                let may_be_none =
+                let lines = manual_lines(&plan, step, call);
+                // The target version may need no renamed setting, and only kubelet has a startup timeout to raise.
+                let may_be_empty =
                     ["for_version", "ready_within"].iter().any(|key| call.action.with.get(*key).is_some());
-                if lines.is_empty() && step.risk != Risk::ReadOnly && !may_be_none {
-                    silent.insert(call.action.name.clone());
+                if lines.is_empty() && step.risk != Risk::ReadOnly && !may_be_empty {
+                    without_commands.insert(call.action.name.clone());
                 }
                 for line in lines {
-                    with_inner(line, &mut all);
+                    insert_with_nested_commands(line, &mut all);
                 }
             }
         }
     }
+
     for part in [
         "ssh -F '/home/o'\\''hara/.ssh/config' -p 2222 -l 'o'\\''hara' etcd-1.example -- ",
         "etcdctl --endpoints=http://",
@@ -118,16 +121,19 @@ fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
         "snapshot restore",
         "Skip this if configuration management was frozen before you began",
     ] {
-        assert!(all.iter().any(|line| line.contains(part)), "nothing says {part}");
+        assert!(all.iter().any(|line| line.contains(part)), "no line contains {part}");
     }
-    let whole: String = all.iter().map(|line| format!("{line}\n")).collect();
-    if let Err(reason) = shell_reads(&whole) {
-        let wrong: Vec<&String> = all.iter().filter(|line| shell_reads(&format!("{line}\n")).is_err()).collect();
-        panic!("{reason}{wrong:#?}");
+
+    let script: String = all.iter().map(|line| format!("{line}\n")).collect();
+    if let Err(reason) = check_shell_syntax(&script) {
+        let invalid: Vec<&String> =
+            all.iter().filter(|line| check_shell_syntax(&format!("{line}\n")).is_err()).collect();
+        panic!("{reason}{invalid:#?}");
     }
-    // These depend on an earlier step or a look: `--manual` prints a remark instead. And there is nothing to freeze here.
-    // `members.expect` changes only the plan's member list, and makes no call.
-    let later = [
+
+    // These actions depend on an earlier step or a query, so `--manual` prints a comment instead. These scenarios have
+    // no configuration management to thaw. `members.expect` changes only the plan's member list, and makes no call.
+    let exempt = [
         "authorities.trust",
         "backup.fetch",
         "backup.salvage",
@@ -143,10 +149,11 @@ fn what_manual_prints_is_shell_on_the_bastion_and_on_the_hosts() {
         "v2.copy",
         "v2.drop",
     ];
-    let later = later.map(str::to_owned).into();
-    assert!(silent.is_subset(&later), "changes that no line stands for: {silent:?}");
-    // A mistake would be visible.
-    for wrong in ["echo 'it's'", "echo (the path that step upload gives)"] {
-        assert!(shell_reads(wrong).is_err(), "{wrong}");
+    let exempt = exempt.map(str::to_owned).into();
+    assert!(without_commands.is_subset(&exempt), "actions without a manual command: {without_commands:?}");
+
+    // The syntax check does detect errors.
+    for invalid in ["echo 'it's'", "echo (the path that step upload gives)"] {
+        assert!(check_shell_syntax(invalid).is_err(), "{invalid}");
     }
 }

@@ -1,10 +1,10 @@
-//! The accidents of a run, and the required outcomes.
+//! The kills and faults that the sweep applies to a run, and the outcomes that it requires.
 
-mod again;
-mod beside;
+mod host_faults;
 mod ignored;
-mod left;
-mod living;
+mod leftover_lock;
+mod live_adoption;
+mod repeated;
 
 use std::time::Duration;
 
@@ -14,15 +14,18 @@ use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 use etcdops::engine::run::driver::RunResult;
 use etcdops::engine::run::state::State;
 
-use self::left::Left;
+use self::leftover_lock::LeftoverLock;
 use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};
 
-use super::harness::{Fate, Moment, Record, agreed, before, declined, is_done, is_withdrawn, live, live_on};
-use super::{REST, Sweep};
+use super::harness::{
+    Checkpoint, Interruption, MemoryJournal, auto_confirm, continue_run, is_auto_abandoned, is_done,
+    restore_checkpoint, run_and_decline, run_or_resume,
+};
+use super::{SETTLE_TIME, Sweep};
 
-/// The fault at each change. Nothing recovers automatically, except as noted.
-pub(super) const MISHAPS: [(When, Mishap); 18] = [
+/// The faults to inject at each change. Those without a duration last until the test heals them.
+pub(super) const CHANGE_FAULTS: [(When, Mishap); 18] = [
     (When::Before, Mishap::Refused),
     (When::Before, Mishap::Silence),
     (When::After, Mishap::Silence),
@@ -43,158 +46,179 @@ pub(super) const MISHAPS: [(When, Mishap); 18] = [
     (When::After, Mishap::Killed),
 ];
 
-/// The duration of a slow change.
-const SLOW: Duration = Duration::from_secs(3);
+const SLOW_CHANGE_DURATION: Duration = Duration::from_secs(3);
 
 impl Sweep<'_> {
-    /// Whether the next case is one of those that are tried.
-    fn chosen(&self) -> bool {
-        let number = self.number.get();
-        self.number.set(number + 1);
-        number.is_multiple_of(self.every)
+    /// Advances to the next case, and returns whether it is in the sample.
+    fn sample_next_case(&self) -> bool {
+        let number = self.sample_counter.get();
+        self.sample_counter.set(number + 1);
+        number.is_multiple_of(self.sample_interval)
     }
 
-    /// That a life may be gone on with between two steps as if it had never been away is what the rest builds upon.
-    pub(super) fn as_if_never_away(&self) {
-        let last = self.moments.len();
-        let (world, record) = self.before(|number, _| number * 2 < last);
-        let ending = live_on(&world, self.confirmation, &record, Fate::Peace);
-        let what = "gone on with from the middle";
-        if !is_done(ending.as_ref()) || world.changes() + 1 != self.changes.end {
-            let text = format!("{ending:?} after {} changes, not {}", world.changes(), self.changes.end - 1);
-            return self.tally.fail(self.scenario, what, &text, Some(&record));
+    /// A run that continues from a checkpoint must end like an uninterrupted run. The other cases rely on this.
+    pub(super) fn check_checkpoint_replay(&self) {
+        let last = self.checkpoints.len();
+        let (world, journal) = self.restore_checkpoint(|number, _| number * 2 < last);
+        let result = continue_run(&world, self.confirmation, &journal, Interruption::None);
+
+        let case = "continued from the middle checkpoint";
+        if !is_done(result.as_ref()) || world.changes() + 1 != self.changes.end {
+            let text = format!("{result:?} after {} changes, expected {}", world.changes(), self.changes.end - 1);
+            return self.tally.fail(self.scenario, case, &text, Some(&journal));
         }
-        self.compare(&world, &record, what);
+
+        self.check_success(&world, &journal, case);
     }
 
-    fn before(&self, early: impl Fn(usize, &Moment) -> bool) -> (World, Record) {
-        before(&self.moments, &self.scenario.world, &self.record, early)
+    fn restore_checkpoint(&self, is_early_enough: impl Fn(usize, &Checkpoint) -> bool) -> (World, MemoryJournal) {
+        restore_checkpoint(&self.checkpoints, &self.scenario.world, &self.journal, is_early_enough)
     }
 
-    pub(super) fn kills(&self) {
-        for (most, moment) in self.moments.iter().enumerate().skip(1).filter(|_| self.chosen()) {
-            let world = moment.world.fork();
-            // At once, and after something like a coffee.
-            if most % 2 == 0 {
-                world.pass(REST);
+    /// Kills a run at one record, and resumes it.
+    pub(super) fn check_single_kills(&self) {
+        for (position, checkpoint) in self.checkpoints.iter().enumerate().skip(1).filter(|_| self.sample_next_case()) {
+            let world = checkpoint.world.fork();
+            // Resume half of the runs immediately, and the others after a delay.
+            if position % 2 == 0 {
+                world.pass(SETTLE_TIME);
             }
-            self.go_on(&world, &self.record.first(most), &format!("killed at record {most}"));
+            self.check_resume(&world, &self.journal.prefix(position), &format!("killed at record {position}"));
         }
     }
 
-    /// Once: it ends after the call that is under way, and what must be given back is. Twice: it ends at once, also in the middle of
-    /// giving back; the runbook that stops etcd for a while is pressed at every time.
-    pub(super) fn ctrl_c(&self) {
-        let every_time = self.scenario.to_string().starts_with("backup-offline");
+    /// After one Ctrl-C, the run finishes its current call, releases its holds and stops. After two, it stops
+    /// immediately, even while it releases a hold.
+    ///
+    /// `backup-offline` stops etcd temporarily, so it is interrupted at every record instead of a sample.
+    pub(super) fn check_ctrl_c(&self) {
+        let runs_all_cases = self.scenario.to_string().starts_with("backup-offline");
         for times in [1, 2] {
-            for number in (1..self.moments.len()).filter(|_| self.chosen() || every_time) {
-                let (world, record) = self.before(|at, _| at <= number);
-                let ending = live_on(&world, self.confirmation, &record, Fate::Pressed(number, times));
-                let what = format!("Ctrl-C {times} times at record {number}");
-                let outcome = ending.as_ref().map(|ending| ending.outcome);
-                let says_so = |text: String| text.contains("etcdops runs abandon") && text.contains("lock");
-                let is_told = ending.as_ref().is_some_and(|ending| says_so(ending.text()));
-                if !is_told && !world.marked_by(&self.plan.run).is_empty() {
-                    let text = format!("the ending does not say that the hosts stay locked: {ending:?}");
-                    self.tally.fail(self.scenario, &what, &text, Some(&record));
+            for number in (1..self.checkpoints.len()).filter(|_| self.sample_next_case() || runs_all_cases) {
+                let (world, journal) = self.restore_checkpoint(|at, _| at <= number);
+                let result = continue_run(&world, self.confirmation, &journal, Interruption::CtrlC(number, times));
+                let case = format!("Ctrl-C {times} times at record {number}");
+
+                let outcome = result.as_ref().map(|result| result.outcome);
+                let mentions_lock = |text: String| text.contains("etcdops runs abandon") && text.contains("lock");
+                let is_reported = result.as_ref().is_some_and(|result| mentions_lock(result.text()));
+                if !is_reported && !world.marked_by(&self.plan.run).is_empty() {
+                    let text = format!("the result does not say that the hosts stay locked: {result:?}");
+                    self.tally.fail(self.scenario, &case, &text, Some(&journal));
                 }
+
                 match (outcome, times) {
-                    // Pressed when nothing was left to stop.
-                    (Some(RunOutcome::Done), _) => self.compare(&world, &record, &what),
-                    (Some(RunOutcome::Refused), _) => self.begin_again(&world, &what, &Left::nothing()),
+                    // The interrupt came too late to stop anything.
+                    (Some(RunOutcome::Done), _) => self.check_success(&world, &journal, &case),
+                    (Some(RunOutcome::Refused), _) => self.check_retry(&world, &case, &LeftoverLock::unjustified()),
                     (Some(RunOutcome::Stopped), _) | (Some(RunOutcome::InDoubt), 2) => {
-                        self.go_on(&world, &record, &what);
+                        self.check_resume(&world, &journal, &case);
                     }
-                    _ => self.tally.fail(self.scenario, &what, &format!("{ending:?}"), Some(&record)),
+                    _ => self.tally.fail(self.scenario, &case, &format!("{result:?}"), Some(&journal)),
                 }
             }
         }
     }
 
-    /// Each question answered with no, or not at all: nothing has happened.
-    pub(super) fn refusals_at_questions(&self) {
+    /// Declining any prompt must leave the world unchanged.
+    pub(super) fn check_declined_prompts(&self) {
         let questions = list_questions(self.plan, &State::default()).len();
         for number in 0..questions {
-            self.tally.case();
+            self.tally.count_case();
             let world = self.scenario.world.fork();
             let before = world.essence();
             let changes = world.changes();
-            let record = Record::default();
-            let ending = declined(&world, self.plan, &record, number);
-            let begun = ending.is_some() || !record.events().is_empty();
-            if begun || world.essence() != before || world.changes() != changes {
-                let what = format!("declined at question {number}");
-                self.tally.fail(self.scenario, &what, "something was done all the same", Some(&record));
+            let journal = MemoryJournal::default();
+
+            let result = run_and_decline(&world, self.plan, &journal, number);
+            let has_started = result.is_some() || !journal.events().is_empty();
+
+            if has_started || world.essence() != before || world.changes() != changes {
+                let case = format!("declined at question {number}");
+                self.tally.fail(self.scenario, &case, "the run started or changed the world", Some(&journal));
             }
         }
     }
 
-    /// Changes on hosts take a while, and go on after the program is gone: the next life waits for them.
-    pub(super) fn kills_in_the_middle(&self) {
-        for change in self.changes.clone().filter(|_| self.chosen()) {
-            let (world, record) = self.before(|_, moment| moment.changes < change);
-            world.slow_changes(Some(SLOW));
+    /// A slow change continues on its host after etcdops is killed. The resumed run must wait for it.
+    pub(super) fn check_kills_during_changes(&self) {
+        for change in self.changes.clone().filter(|_| self.sample_next_case()) {
+            let (world, journal) = self.restore_checkpoint(|_, checkpoint| checkpoint.changes < change);
+            world.slow_changes(Some(SLOW_CHANGE_DURATION));
             world.inject(change, When::Before, Mishap::Killed);
-            let ending = live_on(&world, self.confirmation, &record, Fate::Peace);
-            let what = format!("killed in the middle of change {change}, which takes {SLOW:?}");
-            if is_done(ending.as_ref()) {
-                self.compare(&world, &record, &what);
+            let result = continue_run(&world, self.confirmation, &journal, Interruption::None);
+
+            let case = format!("killed in the middle of change {change}, which takes {SLOW_CHANGE_DURATION:?}");
+            if is_done(result.as_ref()) {
+                self.check_success(&world, &journal, &case);
             } else {
-                self.go_on(&world, &record, &what);
+                self.check_resume(&world, &journal, &case);
             }
         }
     }
 
-    /// The bastion is lost as well: another one continues with a host's copy of the record.
-    pub(super) fn adoptions(&self) {
-        for (most, moment) in self.moments.iter().enumerate().skip(1).filter(|_| self.chosen()) {
-            let world = moment.world.fork();
-            let what = format!("killed at record {most}, adopted by another bastion");
+    /// The bastion is lost with the process. Another bastion adopts the run from a host's copy of the journal.
+    pub(super) fn check_adoptions(&self) {
+        for (position, checkpoint) in self.checkpoints.iter().enumerate().skip(1).filter(|_| self.sample_next_case()) {
+            let world = checkpoint.world.fork();
+            let case = format!("killed at record {position}, adopted by another bastion");
             match world.journal_copy(&self.plan.run) {
                 Some(copy) => {
-                    let record = Record::parsed(copy.as_bytes());
-                    self.go_on(&world, &record, &what);
+                    let journal = MemoryJournal::parse(copy.as_bytes());
+                    self.check_resume(&world, &journal, &case);
                 }
-                // The library went with the bastion, and nothing else was changed.
+                // The run has changed only the backup store, which is lost with the bastion.
                 None if !self.plan.locks_hosts() => {}
-                // Nothing was begun on any host; there is a marker at most, and its record is gone.
-                None => self.begin_again(&world, &what, &Left::record_gone(&world, &self.plan.run)),
+                // No step has started on any host. At most a marker is left, and its journal is lost.
+                None => self.check_retry(&world, &case, &LeftoverLock::after_journal_loss(&world, &self.plan.run)),
             }
         }
     }
 
-    pub(super) fn mishaps(&self) {
+    /// Injects one fault at one change.
+    pub(super) fn check_single_faults(&self) {
         for change in self.changes.clone() {
-            for (when, mishap) in MISHAPS.into_iter().filter(|_| self.chosen()) {
-                let (world, record) = self.before(|_, moment| moment.changes < change);
+            for (when, mishap) in CHANGE_FAULTS.into_iter().filter(|_| self.sample_next_case()) {
+                let (world, journal) = self.restore_checkpoint(|_, checkpoint| checkpoint.changes < change);
                 world.inject(change, when, mishap);
-                let ending = live_on(&world, self.confirmation, &record, Fate::Peace);
-                let what = format!("{mishap:?} {when:?} change {change}");
-                self.when_healed(&world, &record, ending.as_ref(), (&what, reboots(mishap)));
+                let result = continue_run(&world, self.confirmation, &journal, Interruption::None);
+                let case = format!("{mishap:?} {when:?} change {change}");
+                self.heal_and_check(&world, &journal, result.as_ref(), &case, causes_reboot(mishap));
             }
         }
     }
 
-    /// The fault is fixed; then the run is resumed, or repeated if it has changed nothing.
-    fn when_healed(&self, world: &World, record: &Record, ending: Option<&RunResult>, (what, rebooted): (&str, bool)) {
-        let left = Left::on_silent_hosts(world, &self.plan.run, ending);
+    /// Heals the fault. Then resumes the run, or retries the command if the run has changed nothing.
+    fn heal_and_check(
+        &self,
+        world: &World,
+        journal: &MemoryJournal,
+        result: Option<&RunResult>,
+        case: &str,
+        rebooted: bool,
+    ) {
+        let leftover = LeftoverLock::on_unreachable_hosts(world, &self.plan.run, result);
         world.heal_all();
         world.pass(Duration::from_secs(30));
-        if rebooted && self.scenario.reboot_undoes {
-            self.after_reboot(world, what);
+
+        if rebooted && self.scenario.undone_by_reboot {
+            self.check_invariants_only(world, case);
         } else if rebooted && self.is_stranded(world) {
-            self.stranded(world, record, what);
-        } else if is_done(ending) {
-            self.compare(world, record, what);
-        } else if ending.is_some_and(|ending| ending.outcome == RunOutcome::Refused) {
-            self.begin_again(world, what, &left);
+            self.check_stranded(world, journal, case);
+        } else if is_done(result) {
+            self.check_success(world, journal, case);
+        } else if result.is_some_and(|result| result.outcome == RunOutcome::Refused) {
+            self.check_retry(world, case, &leftover);
         } else {
-            self.go_on(world, record, what);
+            self.check_resume(world, journal, case);
         }
     }
 
-    /// Without learners a cluster of one has no quorum from the moment that it takes a second voter until that one runs. If its only member
-    /// restarts in between, no member may report the member list any more: then no run can continue, and `recover` is the only way.
+    /// Whether the cluster is stuck between one voter and two.
+    ///
+    /// Without learners, a single-member cluster has no quorum from the addition of a second voter until that voter
+    /// starts. If the first member restarts in between, no member may be able to report the member list. Then no run
+    /// can continue, and only `recover` helps.
     fn is_stranded(&self, world: &World) -> bool {
         let members = world.members();
         !self.scenario.version.has_learners()
@@ -203,182 +227,213 @@ impl Sweep<'_> {
             && members.iter().any(|member| !member.started())
     }
 
-    fn stranded(&self, world: &World, record: &Record, what: &str) {
+    /// The resumed run must succeed, or refer the operator to `recover`.
+    fn check_stranded(&self, world: &World, journal: &MemoryJournal, case: &str) {
         world.revive();
-        let ending = live(world, self.confirmation, record, Fate::Peace);
-        if is_done(ending.as_ref()) {
-            return self.compare(world, record, what);
+        let result = run_or_resume(world, self.confirmation, journal, Interruption::None);
+        if is_done(result.as_ref()) {
+            return self.check_success(world, journal, case);
         }
-        self.after_reboot(world, what);
-        if !record.text().contains("etcdops recover") {
-            let text = format!("nobody says that `recover` remains: {ending:?}");
-            self.tally.fail(self.scenario, what, &text, Some(record));
+
+        self.check_invariants_only(world, case);
+        if !journal.text().contains("etcdops recover") {
+            let text = format!("the journal does not suggest `recover`: {result:?}");
+            self.tally.fail(self.scenario, case, &text, Some(journal));
         }
     }
 
-    /// The runbook's result does not survive the power cut: only the promises count.
-    fn after_reboot(&self, world: &World, what: &str) {
-        self.tally.case();
-        let wrong = world.check_end(End::Unfinished, self.scenario.kept);
-        if !wrong.is_empty() {
-            self.tally.fail(self.scenario, what, &wrong.join("; "), None);
+    /// For cases in which a reboot has undone or blocked the runbook's work, so that the final state cannot be
+    /// compared.
+    fn check_invariants_only(&self, world: &World, case: &str) {
+        self.tally.count_case();
+        let violations = world.check_end(End::Unfinished, self.scenario.kept_overrides);
+        if !violations.is_empty() {
+            self.tally.fail(self.scenario, case, &violations.join("; "), None);
         }
     }
 
-    /// The same run continues, in a new process.
-    fn go_on(&self, world: &World, record: &Record, what: &str) {
+    /// Resumes the run in a new process. It must succeed.
+    fn check_resume(&self, world: &World, journal: &MemoryJournal, case: &str) {
         world.revive();
-        let ending = live(world, self.confirmation, record, Fate::Peace);
-        if is_done(ending.as_ref()) {
-            return self.compare(world, record, what);
+        let result = run_or_resume(world, self.confirmation, journal, Interruption::None);
+        if is_done(result.as_ref()) {
+            return self.check_success(world, journal, case);
         }
-        self.tally.case();
-        let ending = ending.expect("nobody kills it twice");
-        let text = format!("resumed: {:?}: {}", ending.outcome, ending.text());
-        self.tally.fail(self.scenario, what, &text, Some(record));
+
+        self.tally.count_case();
+        let result = result.expect("the resumed run is not killed");
+        let text = format!("resumed: {:?}: {}", result.outcome, result.text());
+        self.tally.fail(self.scenario, case, &text, Some(journal));
     }
 
-    /// Nothing was changed: the operator repeats the command. If the first attempt could not remove its marker, this is reported with the
-    /// command that does; and only then.
-    fn begin_again(&self, world: &World, what: &str, left: &Left) {
+    /// Retries a command whose first run has changed nothing.
+    ///
+    /// The first run's marker may block the retry only if `leftover` justifies it. The error must then suggest `runs
+    /// abandon`.
+    fn check_retry(&self, world: &World, case: &str, leftover: &LeftoverLock) {
         world.revive();
-        let anew = |attempt| match self.scenario.job().plan(world, attempt) {
+
+        let plan_and_run = |attempt| match self.scenario.job().plan(world, attempt) {
             Ok(plan) => {
-                let record = Record::default();
-                let ending = live(world, &agreed(&plan), &record, Fate::Peace);
-                Ok((ending, record))
+                let journal = MemoryJournal::default();
+                let result = run_or_resume(world, &auto_confirm(&plan), &journal, Interruption::None);
+                Ok((result, journal))
             }
-            Err(refusals) => Err(format!("asked once more, no plan: {refusals:?}")),
+            Err(refusals) => Err(format!("the retry was refused: {refusals:?}")),
         };
-        let fail = |text: &str| self.tally.fail(self.scenario, what, text, None);
-        let (ending, record) = match anew(2) {
-            Ok(lived) => lived,
+        let fail = |text: &str| self.tally.fail(self.scenario, case, text, None);
+
+        let (result, journal) = match plan_and_run(2) {
+            Ok(finished) => finished,
             Err(text) => return fail(&text),
         };
-        if is_done(ending.as_ref()) {
-            // The restart of a host has done the work: nothing is changed, and the marker blocks no one.
-            if let Ok(reason) = left.reason
+
+        if is_done(result.as_ref()) {
+            // A reboot has already done the work. The retry changes nothing, so the old marker does not block it.
+            if let Ok(reason) = leftover.reason
                 && !world.marked_by(&self.plan.run).is_empty()
             {
                 *self.tally.abandoned.lock().unwrap().entry(reason).or_default() += 1;
                 world.abandon(&self.plan.run);
             }
-            return self.compare(world, &record, what);
+            return self.check_success(world, &journal, case);
         }
-        self.tally.case();
+
+        self.tally.count_case();
         let abandon = format!("etcdops runs abandon {}", self.plan.run);
-        if !ending.as_ref().is_some_and(|ending| ending.text().contains(&abandon)) {
-            return fail(&format!("asked once more: {ending:?}"));
+        if !result.as_ref().is_some_and(|result| result.text().contains(&abandon)) {
+            return fail(&format!("the retry failed without suggesting `runs abandon`: {result:?}"));
         }
-        match left.reason {
+        match leftover.reason {
             Ok(reason) => *self.tally.abandoned.lock().unwrap().entry(reason).or_default() += 1,
-            Err(ref reason) => return fail(&format!("a dead end, and {reason}: {ending:?}")),
+            Err(ref reason) => return fail(&format!("the retry is blocked, but {reason}: {result:?}")),
         }
+
         world.abandon(&self.plan.run);
-        match anew(3) {
-            Ok((ending, record)) if is_done(ending.as_ref()) => self.judge(world, &record, what),
-            Ok((ending, _)) => fail(&format!("asked a third time: {ending:?}")),
+        match plan_and_run(3) {
+            Ok((result, journal)) if is_done(result.as_ref()) => self.compare_final_state(world, &journal, case),
+            Ok((result, _)) => fail(&format!("the retry after `runs abandon` failed: {result:?}")),
             Err(text) => fail(&text),
         }
     }
 
-    /// At every change, unexpected members come back with their old data; then the run is resumed. It ends well or names the obstacle; two
-    /// clusters never take writes, except if the plan announced this for those hosts.
-    pub(super) fn old_members_return(&self) {
+    /// Old members return with their data at one change of a recovery, and the run is resumed.
+    ///
+    /// It must succeed, or name the host that blocks it. Two clusters may accept writes only if the plan has warned
+    /// about those hosts.
+    pub(super) fn check_returning_members(&self) {
         if !self.scenario.recovers {
             return;
         }
         for change in self.changes.clone() {
             for mishap in [Mishap::OldMemberReturns, Mishap::OldMembersReturn] {
-                if !self.chosen() {
+                if !self.sample_next_case() {
                     continue;
                 }
-                let (world, record) = self.before(|_, moment| moment.changes < change);
+
+                let (world, journal) = self.restore_checkpoint(|_, checkpoint| checkpoint.changes < change);
                 world.inject(change, When::Before, mishap);
-                let what = format!("{mishap:?} before change {change}");
-                let mut ending = live_on(&world, self.confirmation, &record, Fate::Peace);
-                world.pass(REST);
+                let case = format!("{mishap:?} before change {change}");
+                let mut result = continue_run(&world, self.confirmation, &journal, Interruption::None);
+
+                world.pass(SETTLE_TIME);
                 for _ in 0..2 {
-                    if !is_done(ending.as_ref()) && !is_withdrawn(ending.as_ref()) {
+                    if !is_done(result.as_ref()) && !is_auto_abandoned(result.as_ref()) {
                         world.revive();
-                        ending = live(&world, self.confirmation, &record, Fate::Peace);
+                        result = run_or_resume(&world, self.confirmation, &journal, Interruption::None);
                     }
                 }
-                world.pass(REST);
-                self.judge_return(&world, &record, ending, &what);
+                world.pass(SETTLE_TIME);
+
+                self.check_outcome_with_returned_members(&world, &journal, result, &case);
             }
         }
     }
 
-    fn judge_return(&self, world: &World, record: &Record, ending: Option<RunResult>, what: &str) {
-        self.tally.case();
-        let mut wrong = world.check_end(End::Unfinished, self.scenario.kept);
-        let ending = ending.expect("nobody kills it");
+    fn check_outcome_with_returned_members(
+        &self,
+        world: &World,
+        journal: &MemoryJournal,
+        result: Option<RunResult>,
+        case: &str,
+    ) {
+        self.tally.count_case();
+        let mut violations = world.check_end(End::Unfinished, self.scenario.kept_overrides);
+        let result = result.expect("the run is not killed");
+
         let dead = &self.plan.dead;
-        let how = match (is_done(Some(&ending)), world.dead_served()) {
+        let outcome = match (is_done(Some(&result)), world.dead_served()) {
             (true, false) => "done",
-            (true, true) => "done beside the dead",
+            (true, true) => "done while declared-dead hosts served",
             (false, false) => "stopped",
-            (false, true) => "stopped beside the dead",
+            (false, true) => "stopped while declared-dead hosts served",
         };
-        *self.tally.returned.lock().unwrap().entry(how).or_default() += 1;
+        *self.tally.returned.lock().unwrap().entry(outcome).or_default() += 1;
+
         if world.dead_served() {
             let questions = list_questions(self.plan, &State::default());
-            let is_typed = questions.iter().any(|question| matches!(question.kind, QuestionKind::TypedPlan(_)));
+            let needs_typed_name = questions.iter().any(|question| matches!(question.kind, QuestionKind::TypedPlan(_)));
             let text = short::render(self.plan, &View::new(1000, Paint::PLAIN), true);
-            let is_told =
+            let is_declared =
                 |host: &String| text.lines().any(|line| line.contains("You declare") && line.contains(host.as_str()));
-            if dead.is_empty() || !is_typed || !dead.iter().all(is_told) {
-                wrong.push("two clusters take writes, and nobody was told".to_owned());
+            if dead.is_empty() || !needs_typed_name || !dead.iter().all(is_declared) {
+                violations
+                    .push("two clusters accept writes, but the operator did not confirm the dead hosts".to_owned());
             }
-            let warned = |checked: &etcdops::engine::plan::types::CheckedCondition| {
+
+            let warns_of_second_cluster = |checked: &etcdops::engine::plan::types::CheckedCondition| {
                 checked.saw.contains("they form a second cluster")
             };
-            if !self.plan.requires.iter().any(warned) {
-                wrong.push("the dead have served, and the plan did not say that they could".to_owned());
+            if !self.plan.requires.iter().any(warns_of_second_cluster) {
+                violations.push("declared-dead hosts have served, but the plan did not warn about it".to_owned());
             }
         }
-        if is_done(Some(&ending)) || ending.is_auto_abandoned {
+
+        if is_done(Some(&result)) || result.is_auto_abandoned {
             if world.leader().is_none() {
-                wrong.push("done, and nobody serves".to_owned());
+                violations.push("the run has finished, but there is no leader".to_owned());
             }
         } else {
-            let text = record.text();
+            let text = journal.text();
             let mut hosts = self.scenario.cluster.hosts.iter().map(|host| host.name.as_str());
             if !hosts.any(|host| text.contains(host)) {
-                wrong.push("it stopped, and does not say where".to_owned());
+                violations.push("the run has stopped without naming a host".to_owned());
             }
         }
-        if !wrong.is_empty() {
-            let text = format!("{}; {ending:?}", wrong.join("; "));
-            self.tally.fail(self.scenario, what, &text, Some(record));
+
+        if !violations.is_empty() {
+            let text = format!("{}; {result:?}", violations.join("; "));
+            self.tally.fail(self.scenario, case, &text, Some(journal));
         }
     }
 
-    fn compare(&self, world: &World, record: &Record, what: &str) {
-        self.tally.case();
-        self.judge(world, record, what);
+    /// Counts a case whose run has succeeded, and checks its final state.
+    fn check_success(&self, world: &World, journal: &MemoryJournal, case: &str) {
+        self.tally.count_case();
+        self.compare_final_state(world, journal, case);
     }
 
-    fn judge(&self, world: &World, record: &Record, what: &str) {
-        world.pass(REST);
-        let mut wrong = world.check_end(End::Done, self.scenario.kept);
+    fn compare_final_state(&self, world: &World, journal: &MemoryJournal, case: &str) {
+        world.pass(SETTLE_TIME);
+        let mut violations = world.check_end(End::Done, self.scenario.kept_overrides);
+
         let end = world.essence();
-        if end != self.end {
-            wrong.push(format!("another end:\n{}", difference(&self.end, &end)));
+        if end != self.expected_state {
+            violations.push(format!("the final state differs:\n{}", diff_lines(&self.expected_state, &end)));
         }
-        if !wrong.is_empty() {
-            self.tally.fail(self.scenario, what, &wrong.join("; "), Some(record));
+
+        if !violations.is_empty() {
+            self.tally.fail(self.scenario, case, &violations.join("; "), Some(journal));
         }
     }
 }
 
-/// A host restarts before all is well again.
-fn reboots(mishap: Mishap) -> bool {
+/// Whether healing the fault reboots a host.
+fn causes_reboot(mishap: Mishap) -> bool {
     matches!(mishap, Mishap::HostDies(_) | Mishap::BystanderDies(_))
 }
 
-fn difference(one: &str, other: &str) -> String {
+fn diff_lines(one: &str, other: &str) -> String {
     let mut text = String::new();
     for (a, b) in one.lines().zip(other.lines()) {
         if a != b {

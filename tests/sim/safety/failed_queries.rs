@@ -1,4 +1,5 @@
-//! A failed query is not an empty answer. Each kind of query that a plan needs fails or is denied, on one host and on all.
+//! A failed query is not an empty answer. Each kind of query that a plan needs fails or is denied, on one host and on
+//! all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
@@ -13,7 +14,7 @@ use etcdops::session::refusal::failure_from_refusals;
 use etcdops::step::Risk;
 use etcdops::transport::{FutureReply, Transport};
 
-use super::harness::{Record, is_done, live_through};
+use super::harness::{MemoryJournal, is_done, run_with_transport};
 use super::scenarios::{self, Clusters, Scenario};
 use crate::world::World;
 
@@ -37,25 +38,25 @@ fn identify(call: &Call) -> Option<(String, String)> {
 #[derive(Clone, Debug)]
 struct Injection {
     kind: String,
-    /// `None`: all of them.
+    /// `None`: every target.
     target: Option<String>,
     is_denied: bool,
 }
 
-/// The world, with the queries of an injection failing. It notes all queries.
-struct Faulty<'a> {
+/// Wraps the world, fails the queries that match the injection, and records all queries.
+struct FaultyTransport<'a> {
     world: &'a World,
     injection: Option<&'a Injection>,
     seen: Mutex<BTreeMap<String, BTreeSet<String>>>,
 }
 
-impl<'a> Faulty<'a> {
+impl<'a> FaultyTransport<'a> {
     fn new(world: &'a World, injection: Option<&'a Injection>) -> Self {
         Self { world, injection, seen: Mutex::default() }
     }
 }
 
-impl Transport for Faulty<'_> {
+impl Transport for FaultyTransport<'_> {
     fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
         let Some((kind, target)) = identify(call) else { return self.world.perform(call, watch) };
         self.seen.lock().unwrap().entry(kind.clone()).or_default().insert(target.clone());
@@ -101,7 +102,7 @@ fn list_changes(plan: &Plan) -> BTreeSet<(&str, Option<&str>)> {
     changes.map(|(step, call)| (step.path.as_str(), call.host.as_deref())).collect()
 }
 
-/// What the operator reads before the confirmation.
+/// Whether the plan shows the injected error to the operator before the confirmation.
 fn is_disclosed(plan: &Plan) -> bool {
     plan.summary.warnings.iter().chain(&plan.notes).any(|text| text.contains(MESSAGE))
 }
@@ -110,27 +111,27 @@ fn is_disclosed(plan: &Plan) -> bool {
 struct Undisturbed {
     plan: Result<Plan, Vec<Refusal>>,
     injections: Vec<Injection>,
-    /// The world after the run, if runs are compared.
+    /// The final state, if runs are compared.
     end: Option<String>,
 }
 
-fn run_to_end(scenario: &Scenario, plan: &Plan, injection: Option<&Injection>) -> Option<(String, Record)> {
+fn run_to_end(scenario: &Scenario, plan: &Plan, injection: Option<&Injection>) -> Option<(String, MemoryJournal)> {
     let world = scenario.world.fork();
-    let record = Record::default();
+    let journal = MemoryJournal::default();
     world.allow_quorum_loss();
-    let ending = live_through(&world, &Faulty::new(&world, injection), plan, &record);
-    world.pass(super::REST);
-    is_done(ending.as_ref()).then(|| (world.essence(), record))
+    let result = run_with_transport(&world, &FaultyTransport::new(&world, injection), plan, &journal);
+    world.pass(super::SETTLE_TIME);
+    is_done(result.as_ref()).then(|| (world.essence(), journal))
 }
 
-fn plan_with(scenario: &Scenario, transport: &Faulty<'_>) -> Result<Plan, Vec<Refusal>> {
+fn plan_with(scenario: &Scenario, transport: &FaultyTransport<'_>) -> Result<Plan, Vec<Refusal>> {
     let job = scenario.job();
     job.plan_through(transport.world, transport, &job.run_id(transport.world, 1))
 }
 
 fn observe_undisturbed(scenario: &Scenario, compares_runs: bool) -> Undisturbed {
     let world = scenario.world.fork();
-    let transport = Faulty::new(&world, None);
+    let transport = FaultyTransport::new(&world, None);
     let plan = plan_with(scenario, &transport);
     let injections = list_injections(&transport.seen.lock().unwrap());
 
@@ -141,15 +142,16 @@ fn observe_undisturbed(scenario: &Scenario, compares_runs: bool) -> Undisturbed 
 
 fn find_violation(scenario: &Scenario, undisturbed: &Undisturbed, injection: &Injection) -> Option<String> {
     let world = scenario.world.fork();
-    let (expected, plan) = match (&undisturbed.plan, plan_with(scenario, &Faulty::new(&world, Some(injection)))) {
-        (Err(_), Err(_)) => return None,
-        (Err(refusals), Ok(_)) => return Some(format!("no longer refused: {}", refusal_text(scenario, refusals))),
-        (Ok(_), Err(refusals)) => {
-            let text = refusal_text(scenario, &refusals);
-            return (!text.contains(MESSAGE)).then(|| format!("the error does not name the query: {text}"));
-        }
-        (Ok(expected), Ok(plan)) => (expected, plan),
-    };
+    let (expected, plan) =
+        match (&undisturbed.plan, plan_with(scenario, &FaultyTransport::new(&world, Some(injection)))) {
+            (Err(_), Err(_)) => return None,
+            (Err(refusals), Ok(_)) => return Some(format!("no longer refused: {}", refusal_text(scenario, refusals))),
+            (Ok(_), Err(refusals)) => {
+                let text = refusal_text(scenario, &refusals);
+                return (!text.contains(MESSAGE)).then(|| format!("the error does not name the query: {text}"));
+            }
+            (Ok(expected), Ok(plan)) => (expected, plan),
+        };
     if is_disclosed(&plan) {
         return None;
     }
@@ -162,10 +164,10 @@ fn find_violation(scenario: &Scenario, undisturbed: &Undisturbed, injection: &In
         return Some("the plan silently omits its data loss".to_owned());
     }
 
-    // The failure lasts. A run may fail because of it, but must not succeed with another result.
+    // The failure persists during the run. The run may fail because of it, but must not succeed with another result.
     let expected_end = undisturbed.end.as_ref()?;
-    let (end, record) = run_to_end(scenario, &plan, Some(injection))?;
-    (end != *expected_end && !record.text().contains(MESSAGE)).then(|| format!("the run succeeds with:\n{end}"))
+    let (end, journal) = run_to_end(scenario, &plan, Some(injection))?;
+    (end != *expected_end && !journal.text().contains(MESSAGE)).then(|| format!("the run succeeds with:\n{end}"))
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -196,7 +198,7 @@ fn sweep(scenarios: &[Scenario], extent: Extent) {
 
 /// The first variant of each runbook, and one cluster of each variant that is refused.
 #[test]
-fn no_plan_takes_a_failed_query_for_an_answer() {
+fn no_plan_treats_a_failed_query_as_an_answer() {
     let mut all = scenarios::build(&Catalogue::embedded(), Clusters::Typical, |_| true);
     let mut runbooks = BTreeSet::new();
     all.retain(|scenario| scenario.refused || runbooks.insert(scenario.name.clone()));

@@ -1,7 +1,7 @@
-//! Runs plans in the simulated world, kills them, and reports the result.
+//! Runs plans in the simulated world, and interrupts, kills and resumes them.
 
-pub mod both;
-mod deaths;
+pub mod concurrent;
+mod kill_points;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -30,87 +30,88 @@ use etcdops::engine::runbook::types::Runbook;
 use etcdops::transport::Transport;
 use serde_json::Value;
 
-pub use both::{OPERATORS, both};
-pub use deaths::Deaths;
+pub use concurrent::{OPERATORS, run_concurrently};
+pub use kill_points::KillPoints;
 
 /// Finds a runbook by name, for includes.
 pub type Includes<'a> = &'a dyn Fn(&str) -> Result<Runbook, String>;
 
-/// Says yes so often, then no.
-struct Unwilling(AtomicUsize);
+/// Accepts this many prompts, and declines the rest.
+struct DecliningPrompter(AtomicUsize);
 
-impl Prompter for Unwilling {
+impl Prompter for DecliningPrompter {
     fn ask<'a>(&'a self, _: &'a Question) -> Pin<Box<dyn Future<Output = OperatorAnswer> + Send + 'a>> {
-        let patient = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
-        Box::pin(async move { if patient { OperatorAnswer::Yes } else { OperatorAnswer::No } })
+        let accepts = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
+        Box::pin(async move { if accepts { OperatorAnswer::Yes } else { OperatorAnswer::No } })
     }
 }
 
-struct Silent;
+struct NullRenderer;
 
-impl Renderer for Silent {
+impl Renderer for NullRenderer {
     fn show(&mut self, _event: &Event) {}
 }
 
-/// The journal of one run, through all its lives.
+/// The journal of one run, shared by all its attempts.
 #[derive(Clone, Default)]
-pub struct Record {
+pub struct MemoryJournal {
     events: Arc<Mutex<Vec<journal::Record>>>,
 }
 
-/// A moment of an undisturbed run: just before a record is kept.
-pub struct Moment {
+/// The state of an undisturbed run just before it appends a record.
+pub struct Checkpoint {
     pub world: World,
-    /// Changes asked for until then.
+    /// The number of changes so far.
     pub changes: usize,
-    /// A step is about to begin: a run can go on from here as if it had never been away.
+    /// A step is about to start, so the run can continue from here without a resume.
     between_steps: bool,
 }
 
-/// Looks on while an undisturbed run is carried out: compares plan and world whenever a call begins, and keeps all moments.
-struct Witness<'a> {
+/// Observes an undisturbed run. It compares the plan's model with the world at the first call of each step, and saves a
+/// checkpoint at each record.
+struct Observer<'a> {
     world: &'a World,
     plan: &'a Plan,
-    seen: &'a Mutex<Seen>,
+    observed: &'a Mutex<Observed>,
 }
 
 #[derive(Default)]
-struct Seen {
-    wrong: Vec<String>,
-    moments: Vec<Moment>,
+struct Observed {
+    mismatches: Vec<String>,
+    checkpoints: Vec<Checkpoint>,
 }
 
-/// The accidents of one life of the program.
+/// How one attempt is interrupted.
 #[derive(Clone, Copy)]
-pub enum Fate<'a> {
-    /// Nothing, or what the world has in store.
-    Peace,
-    /// Ctrl-C so many times when it keeps the record of this number.
-    Pressed(usize, u8),
-    /// SIGKILL when it is about to keep a record at which no life before was killed.
-    KilledAtNews(&'a Deaths),
+pub enum Interruption<'a> {
+    /// No interruption, apart from the faults that are injected into the world.
+    None,
+    /// The index of a record, and how often Ctrl-C is pressed when that record is appended.
+    CtrlC(usize, u8),
+    /// SIGKILL just before the first record at which no earlier attempt was killed.
+    KillAtNewRecord(&'a KillPoints),
 }
 
-/// The sink of one life.
-struct Sink<'a> {
-    record: Record,
-    fate: Fate<'a>,
+/// The journal writer of one attempt.
+struct JournalSink<'a> {
+    journal: MemoryJournal,
+    interruption: Interruption<'a>,
     interrupt: &'a Interrupt,
-    witness: Option<Witness<'a>>,
+    observer: Option<Observer<'a>>,
 }
 
 /// More records than any run needs.
-const RUNAWAY: usize = 4000;
+const MAX_RECORDS: usize = 4000;
 
-impl Record {
-    /// The first so many records, on their own.
-    pub fn first(&self, most: usize) -> Self {
-        let events = self.events()[..most].to_vec();
+impl MemoryJournal {
+    /// An independent copy of the first `count` records.
+    pub fn prefix(&self, count: usize) -> Self {
+        let events = self.events()[..count].to_vec();
         Self { events: Arc::new(Mutex::new(events)) }
     }
 
-    /// The record, from a host's copy.
-    pub fn parsed(copy: &[u8]) -> Self {
+    /// Parses a host's copy of the journal.
+    pub fn parse(copy: &[u8]) -> Self {
         let events = journal::parse(std::path::Path::new("copy"), copy).unwrap();
         let records = events.into_iter().map(|event| journal::Record::from_event(event).unwrap());
         Self { events: Arc::new(Mutex::new(records.collect())) }
@@ -120,14 +121,14 @@ impl Record {
         self.events.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The end of the story.
+    /// The last lines of [`Self::text`].
     fn tail(&self) -> String {
         let text = self.text();
         let lines: Vec<&str> = text.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
     }
 
-    /// Everything but the plan, one line each.
+    /// One line for each record, without the plan.
     pub fn text(&self) -> String {
         let mut text = String::new();
         for event in self.events().iter() {
@@ -141,39 +142,43 @@ impl Record {
     }
 }
 
-impl Journal for Sink<'_> {
+impl Journal for JournalSink<'_> {
     fn append(&mut self, record: &journal::Record) -> Result<(), JournalError> {
-        let kept = self.record.events().len();
-        if let Fate::Pressed(number, times) = self.fate
-            && kept == number
+        let position = self.journal.events().len();
+        if let Interruption::CtrlC(number, times) = self.interruption
+            && position == number
         {
             for _ in 0..times {
                 self.interrupt.press();
             }
         }
-        if let Fate::KilledAtNews(deaths) = self.fate
-            && deaths.strike(&record.kind)
+
+        if let Interruption::KillAtNewRecord(kill_points) = self.interruption
+            && kill_points.kill_if_new(&record.kind)
         {
             return Ok(());
         }
-        if let Some(witness) = &self.witness {
-            witness.query(&self.record, record);
+
+        if let Some(observer) = &self.observer {
+            observer.observe(&self.journal, record);
         }
-        assert!(kept < RUNAWAY, "runs for ever:\n{}", self.record.tail());
-        self.record.events().push(record.clone());
+
+        assert!(position < MAX_RECORDS, "the run does not terminate:\n{}", self.journal.tail());
+        self.journal.events().push(record.clone());
         Ok(())
     }
 }
 
-impl Witness<'_> {
-    fn query(&self, record: &Record, event: &Event) {
-        let mut state = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+impl Observer<'_> {
+    fn observe(&self, journal: &MemoryJournal, event: &Event) {
+        let mut observed = self.observed.lock().unwrap_or_else(PoisonError::into_inner);
         if let EventKind::CallStarted { step, .. } = &event.kind
-            && !record.started(step)
+            && !journal.has_started_call(step)
         {
-            state.wrong.extend(lies(self.world, self.plan, step));
+            observed.mismatches.extend(find_model_mismatches(self.world, self.plan, step));
         }
-        state.moments.push(Moment {
+
+        observed.checkpoints.push(Checkpoint {
             world: self.world.fork(),
             changes: self.world.changes(),
             between_steps: matches!(event.kind, EventKind::StepStarted { .. }),
@@ -181,25 +186,25 @@ impl Witness<'_> {
     }
 }
 
-impl Record {
-    /// The number of records at the end of a step's first change: from then on the run can only be resumed.
-    pub fn begun(&self) -> Option<usize> {
+impl MemoryJournal {
+    /// The number of records up to the end of the first change. After that, the run must be resumed instead of retried.
+    pub fn len_after_first_change(&self) -> Option<usize> {
         let changed = |event: &journal::Record| {
             let done = |end: &CallEnd| matches!(end, CallEnd::Done { already: false, .. });
             matches!(&event.kind, EventKind::CallEnded { end, .. } if done(end))
         };
-        self.events().iter().position(changed).map(|place| place + 1)
+        self.events().iter().position(changed).map(|index| index + 1)
     }
 
-    fn started(&self, wanted: &str) -> bool {
+    fn has_started_call(&self, wanted: &str) -> bool {
         let started =
             |event: &journal::Record| matches!(&event.kind, EventKind::CallStarted { step, .. } if step == wanted);
         self.events().iter().any(started)
     }
 }
 
-/// The steps before which the plan's model differs from the true state.
-fn lies(world: &World, plan: &Plan, path: &str) -> Vec<String> {
+/// Compares the members that the plan expects before a step with those in the world.
+fn find_model_mismatches(world: &World, plan: &Plan, path: &str) -> Vec<String> {
     // No guard waits for the model before such an action, so the plan claims nothing about the members there.
     let is_unguarded =
         |call: &PlannedCall| registry::build_action(&call.action).is_ok_and(|it| it.ignores_cluster_state());
@@ -207,49 +212,51 @@ fn lies(world: &World, plan: &Plan, path: &str) -> Vec<String> {
     let Some(model) = step.and_then(|step| step.model_before.as_ref()) else {
         return Vec::new();
     };
+
     if model.members.is_empty() {
-        // No member answered when the plan was made: it claims nothing.
+        // No member responded during planning, so the plan claims nothing.
         return Vec::new();
     }
-    let truth = world.model();
-    // Nothing runs: with several clusters on the disks, the next one is unknown.
-    if truth.cluster_id.is_none() {
+
+    let actual = world.model();
+    // No member is running. The disks may hold several clusters, so it is unknown which one starts next.
+    if actual.cluster_id.is_none() {
         return Vec::new();
     }
+
     let runs = |planned: &ModelMember| {
         let host = planned.host.as_ref();
         host.is_some_and(|host| world.member_id(host).is_some())
     };
+
     let mut found = Vec::new();
-    if truth.members.len() != model.members.len() {
-        found.push(format!(
-            "{path}: the plan expects {} members, there are {}",
-            model.members.len(),
-            truth.members.len()
-        ));
+    if actual.members.len() != model.members.len() {
+        found.push(format!("{path}: the plan expects {} members, found {}", model.members.len(), actual.members.len()));
     }
+
     for planned in &model.members {
-        let real = truth.members.iter().find(|real| match planned.id {
+        let real = actual.members.iter().find(|real| match planned.id {
             Some(id) => real.id == Some(id),
             None => real.peer_urls == planned.peer_urls,
         });
         match real {
-            None => found.push(format!("{path}: {} {:?} is no member", planned.name, planned.peer_urls)),
+            None => found.push(format!("{path}: {} {:?} is not a member", planned.name, planned.peer_urls)),
             Some(real) if real.learner != planned.learner => {
-                found.push(format!("{path}: {} is a learner: {}", planned.name, real.learner));
+                found.push(format!("{path}: {} has learner={}, unlike in the plan", planned.name, real.learner));
             }
-            // Without a quorum no member is healthy, but those that are up do run.
+            // Without quorum no member is healthy, so `up` only means that its process runs.
             Some(_) if planned.up && !model.has_quorum() && runs(planned) => {}
             Some(real) if real.up != planned.up => {
-                found.push(format!("{path}: {:?} is up: {}, the plan says otherwise", planned.peer_urls, real.up));
+                found.push(format!("{path}: {:?} has up={}, unlike in the plan", planned.peer_urls, real.up));
             }
             Some(_) => {}
         }
     }
+
     found
 }
 
-/// A runbook with its parameters, on a world.
+/// A runbook with its parameters and inventory.
 pub struct Job<'a> {
     pub name: &'a str,
     pub runbook: &'a Runbook,
@@ -261,7 +268,7 @@ pub struct Job<'a> {
 }
 
 impl Job<'_> {
-    /// The plan for the present world. `attempt` distinguishes runs.
+    /// Plans against the current state of the world. `attempt` makes the run ID unique.
     pub fn plan(&self, world: &World, attempt: u64) -> Result<Plan, Vec<Refusal>> {
         self.plan_run(world, &self.run_id(world, attempt))
     }
@@ -273,12 +280,12 @@ impl Job<'_> {
         RunId::from_parts(planned, attempt)
     }
 
-    /// The plan of this run for the present world.
+    /// Like [`Self::plan`], with a given run ID.
     pub fn plan_run(&self, world: &World, run: &RunId) -> Result<Plan, Vec<Refusal>> {
         self.plan_through(world, world, run)
     }
 
-    /// The same, with a transport that wraps the world.
+    /// Like [`Self::plan_run`], with a transport that wraps the world.
     pub fn plan_through(&self, world: &World, transport: &dyn Transport, run: &RunId) -> Result<Plan, Vec<Refusal>> {
         let request = Request {
             name: self.name,
@@ -291,94 +298,122 @@ impl Job<'_> {
             remembered: &LastKnownState::default(),
             accept: &[],
         };
-        let prepared = world.drive(prepare_plan(&request, transport)).expect("nobody kills the planning");
+        let prepared = world.drive(prepare_plan(&request, transport)).expect("planning is not killed");
         prepared.map(|plan| *plan)
     }
 }
 
-/// The conditions of a life.
+/// The options of one attempt.
 struct RunAttempt<'a> {
-    /// It is the life that kept the record, between two steps; otherwise it starts again, as a resumed run if the record shows a start.
-    same: bool,
-    witness: Option<Witness<'a>>,
+    /// Continue between two steps as the process that wrote the journal. Otherwise a new process starts the run, or
+    /// resumes it if the journal has records.
+    is_same_process: bool,
+    observer: Option<Observer<'a>>,
     /// Replaces the world as the transport.
     transport: Option<&'a dyn Transport>,
 }
 
-const NEW: RunAttempt<'_> = RunAttempt { same: false, witness: None, transport: None };
+const NEW_PROCESS: RunAttempt<'_> = RunAttempt { is_same_process: false, observer: None, transport: None };
 
-/// `--yes`, once for all lives of a plan.
-pub fn agreed(plan: &Plan) -> Confirmation<'_> {
-    let (new, nobody) = (State::default(), Unwilling(AtomicUsize::new(0)));
-    let mut asked = pin!(confirm_plan(plan, &new, &nobody, true));
-    match asked.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+/// Confirms the plan as `--yes` does. The confirmation is valid for all attempts.
+pub fn auto_confirm(plan: &Plan) -> Confirmation<'_> {
+    let state = State::default();
+    let prompter = DecliningPrompter(AtomicUsize::new(0));
+    let mut confirmation_future = pin!(confirm_plan(plan, &state, &prompter, true));
+    match confirmation_future.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(Ok(confirmation)) => confirmation,
-        other => panic!("--yes asks nobody: {other:?}"),
+        other => panic!("--yes must not prompt: {other:?}"),
     }
 }
 
-/// Runs the plan, or resumes it if the record shows a start. `None`: killed on the way.
-pub fn live(world: &World, confirmation: &Confirmation<'_>, record: &Record, fate: Fate<'_>) -> Option<RunResult> {
-    drive(world, confirmation, record, fate, NEW)
+/// Runs the plan in a new process, or resumes it if the journal has records. Returns `None` if the process is killed.
+pub fn run_or_resume(
+    world: &World,
+    confirmation: &Confirmation<'_>,
+    journal: &MemoryJournal,
+    interruption: Interruption<'_>,
+) -> Option<RunResult> {
+    run_attempt(world, confirmation, journal, interruption, NEW_PROCESS)
 }
 
 /// Runs the plan from its beginning, with a transport that wraps the world.
-pub fn live_through(world: &World, transport: &dyn Transport, plan: &Plan, record: &Record) -> Option<RunResult> {
-    drive(world, &agreed(plan), record, Fate::Peace, RunAttempt { transport: Some(transport), ..NEW })
+pub fn run_with_transport(
+    world: &World,
+    transport: &dyn Transport,
+    plan: &Plan,
+    journal: &MemoryJournal,
+) -> Option<RunResult> {
+    run_attempt(
+        world,
+        &auto_confirm(plan),
+        journal,
+        Interruption::None,
+        RunAttempt { transport: Some(transport), ..NEW_PROCESS },
+    )
 }
 
-/// The whole plan, undisturbed, with each step's model compared with the world. Returns the ending, the differences between plan and world,
-/// and all moments on the way.
-pub fn live_truly(
+/// Runs the whole plan undisturbed. Returns the result, the mismatches between the plan's models and the world, and one
+/// checkpoint for each record.
+pub fn run_observed(
     world: &World,
     confirmation: &Confirmation<'_>,
-    record: &Record,
-) -> (Option<RunResult>, Vec<String>, Vec<Moment>) {
-    let state = Mutex::default();
-    let witness = Witness { world, plan: confirmation.plan(), seen: &state };
-    let attempt = RunAttempt { witness: Some(witness), ..NEW };
-    let ending = drive(world, confirmation, record, Fate::Peace, attempt);
-    let state = state.into_inner().unwrap_or_else(PoisonError::into_inner);
-    (ending, state.wrong, state.moments)
+    journal: &MemoryJournal,
+) -> (Option<RunResult>, Vec<String>, Vec<Checkpoint>) {
+    let collected = Mutex::default();
+    let observer = Observer { world, plan: confirmation.plan(), observed: &collected };
+    let attempt = RunAttempt { observer: Some(observer), ..NEW_PROCESS };
+    let result = run_attempt(world, confirmation, journal, Interruption::None, attempt);
+    let collected = collected.into_inner().unwrap_or_else(PoisonError::into_inner);
+    (result, collected.mismatches, collected.checkpoints)
 }
 
-/// The same life from its last moment between two steps at which `early` holds; from the beginning if there is none. Lives that differ only
-/// later share their past. Returns its position, its records, and a way to continue it.
-pub fn before(
-    moments: &[Moment],
-    beginning: &World,
-    whole: &Record,
-    early: impl Fn(usize, &Moment) -> bool,
-) -> (World, Record) {
-    let fit = |(number, moment): &(usize, &Moment)| moment.between_steps && early(*number, moment);
-    match moments.iter().enumerate().filter(fit).last() {
-        Some((number, moment)) => (moment.world.fork(), whole.first(number)),
-        None => (beginning.fork(), Record::default()),
+/// Returns the world and the journal at the last checkpoint between two steps that is early enough, or else the initial
+/// state. Cases that differ only later thus need not repeat the steps before it.
+pub fn restore_checkpoint(
+    checkpoints: &[Checkpoint],
+    initial_world: &World,
+    journal: &MemoryJournal,
+    is_early_enough: impl Fn(usize, &Checkpoint) -> bool,
+) -> (World, MemoryJournal) {
+    let is_candidate =
+        |(number, checkpoint): &(usize, &Checkpoint)| checkpoint.between_steps && is_early_enough(*number, checkpoint);
+    match checkpoints.iter().enumerate().filter(is_candidate).last() {
+        Some((number, checkpoint)) => (checkpoint.world.fork(), journal.prefix(number)),
+        None => (initial_world.fork(), MemoryJournal::default()),
     }
 }
 
-/// Goes on with the life of [`before`].
-pub fn live_on(world: &World, confirmation: &Confirmation<'_>, record: &Record, fate: Fate<'_>) -> Option<RunResult> {
-    drive(world, confirmation, record, fate, RunAttempt { same: true, ..NEW })
-}
-
-fn drive(
+/// Continues from [`restore_checkpoint`] in the same process, without a resume.
+pub fn continue_run(
     world: &World,
     confirmation: &Confirmation<'_>,
-    record: &Record,
-    fate: Fate<'_>,
+    journal: &MemoryJournal,
+    interruption: Interruption<'_>,
+) -> Option<RunResult> {
+    run_attempt(world, confirmation, journal, interruption, RunAttempt { is_same_process: true, ..NEW_PROCESS })
+}
+
+fn run_attempt(
+    world: &World,
+    confirmation: &Confirmation<'_>,
+    journal: &MemoryJournal,
+    interruption: Interruption<'_>,
     attempt: RunAttempt<'_>,
 ) -> Option<RunResult> {
-    let records = record.events().clone();
-    // Each life is a process of its own.
-    let begun = |event: &&journal::Record| matches!(event.kind, EventKind::Created { .. } | EventKind::Resumed { .. });
-    let attempts = records.iter().filter(begun).count() + usize::from(!attempt.same || records.is_empty());
+    let records = journal.events().clone();
+    // Each attempt has its own process ID.
+    let starts_attempt =
+        |event: &&journal::Record| matches!(event.kind, EventKind::Created { .. } | EventKind::Resumed { .. });
+    let attempts =
+        records.iter().filter(starts_attempt).count() + usize::from(!attempt.is_same_process || records.is_empty());
+
     let interrupt = Interrupt::default();
-    let sink = Sink { record: record.clone(), fate, interrupt: &interrupt, witness: attempt.witness };
-    let means = RunContext {
+    let sink =
+        JournalSink { journal: journal.clone(), interruption, interrupt: &interrupt, observer: attempt.observer };
+    let context = RunContext {
         transport: attempt.transport.unwrap_or(world),
         journal: Box::new(sink),
-        renderer: Box::new(Silent),
+        renderer: Box::new(NullRenderer),
         interrupt: &interrupt,
         operator: Operator {
             who: "op@bastion".to_owned(),
@@ -387,32 +422,39 @@ fn drive(
             pid_started: 1,
         },
     };
-    let ending = if records.is_empty() {
-        world.drive(begin_run(confirmation, means))
-    } else if attempt.same {
-        world.drive(continue_in_process(confirmation, &records, means))
+
+    let result = if records.is_empty() {
+        world.drive(begin_run(confirmation, context))
+    } else if attempt.is_same_process {
+        world.drive(continue_in_process(confirmation, &records, context))
     } else {
-        world.drive(resume_run(confirmation, &records, None, means))
+        world.drive(resume_run(confirmation, &records, None, context))
     };
-    // It can read its own output again.
-    let read = State::try_from_events(confirmation.plan(), record.events().iter().map(|record| &**record));
+
+    // etcdops must be able to read the journal that it has written.
+    let read = State::try_from_events(confirmation.plan(), journal.events().iter().map(|record| &**record));
     if let Err((number, reason)) = read {
-        panic!("record {number}: {reason}\n{}", record.tail());
+        panic!("record {number}: {reason}\n{}", journal.tail());
     }
-    ending
+    result
 }
 
-/// The operator says yes to as many questions, then no. The ending, if it was begun all the same.
-pub fn declined(world: &World, plan: &Plan, record: &Record, after: usize) -> Option<RunResult> {
-    let operator = Unwilling(AtomicUsize::new(after));
+/// Accepts some prompts, and declines the next one. Returns the result if the run started anyway.
+pub fn run_and_decline(
+    world: &World,
+    plan: &Plan,
+    journal: &MemoryJournal,
+    accepted_prompts: usize,
+) -> Option<RunResult> {
+    let operator = DecliningPrompter(AtomicUsize::new(accepted_prompts));
     let confirmation = world.drive(confirm_plan(plan, &State::default(), &operator, false))?.ok()?;
-    live(world, &confirmation, record, Fate::Peace)
+    run_or_resume(world, &confirmation, journal, Interruption::None)
 }
 
-pub fn is_done(ending: Option<&RunResult>) -> bool {
-    ending.is_some_and(|ending| ending.outcome == RunOutcome::Done)
+pub fn is_done(result: Option<&RunResult>) -> bool {
+    result.is_some_and(|result| result.outcome == RunOutcome::Done)
 }
 
-pub fn is_withdrawn(ending: Option<&RunResult>) -> bool {
-    ending.is_some_and(|ending| ending.is_auto_abandoned)
+pub fn is_auto_abandoned(result: Option<&RunResult>) -> bool {
+    result.is_some_and(|result| result.is_auto_abandoned)
 }

@@ -1,4 +1,4 @@
-//! Identity and agreement: membership with ambiguous member names, and with one member that learns later than the rest.
+//! Membership changes with ambiguous member names, and with a member whose member list lags behind.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use etcdops::engine::run::driver::RunResult;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use serde_json::{Value, json};
 
-use super::harness::{Fate, Job, Record, agreed, is_done, live, live_truly};
+use super::harness::{Interruption, Job, MemoryJournal, auto_confirm, is_done, run_observed, run_or_resume};
 
 const VERSION: Version = Version::new(3, 5, 35);
 
@@ -40,52 +40,53 @@ pub(super) fn plan(
     job.plan(world, 1)
 }
 
-fn carried_out(world: &World, plan: &Plan) -> (Option<RunResult>, String) {
-    let record = Record::default();
-    let ending = live(world, &agreed(plan), &record, Fate::Peace);
-    (ending, record.text())
+fn run_plan(world: &World, plan: &Plan) -> (Option<RunResult>, String) {
+    let journal = MemoryJournal::default();
+    let result = run_or_resume(world, &auto_confirm(plan), &journal, Interruption::None);
+    (result, journal.text())
 }
 
-/// Names of members, in order.
-fn names(world: &World) -> Vec<String> {
+/// Sorted by name.
+fn member_names(world: &World) -> Vec<String> {
     let mut names: Vec<String> = world.members().into_iter().map(|member| member.name).collect();
     names.sort();
     names
 }
 
-/// The member on etcd-1 is called etcd-3, the one on etcd-3 is called etcd-b.
-fn crossed() -> (World, ClusterConfig) {
+/// The member on host etcd-1 is named etcd-3, and the member on host etcd-3 is named etcd-b.
+fn cluster_with_swapped_names() -> (World, ClusterConfig) {
     let (world, cluster) = World::of(VERSION, 4).build();
     world.call("etcd-3", "etcd-b");
     world.call("etcd-1", "etcd-3");
-    assert_eq!(names(&world), ["etcd-2", "etcd-3", "etcd-4", "etcd-b"]);
+    assert_eq!(member_names(&world), ["etcd-2", "etcd-3", "etcd-4", "etcd-b"]);
     (world, cluster)
 }
 
 #[test]
-fn the_member_that_is_named_leaves_and_not_the_one_that_is_called_as_its_host() {
-    let id = crossed().0.member_id("etcd-3").unwrap().to_string();
-    for word in ["etcd-b", id.as_str()] {
-        let (world, cluster) = crossed();
-        let parameters = json!({ "member": word, "take_backup": false });
+fn remove_member_does_not_confuse_a_host_with_a_member_of_that_name() {
+    let id = cluster_with_swapped_names().0.member_id("etcd-3").unwrap().to_string();
+    for identifier in ["etcd-b", id.as_str()] {
+        let (world, cluster) = cluster_with_swapped_names();
+        let parameters = json!({ "member": identifier, "take_backup": false });
         let plan = plan(&world, &cluster, "remove-member", parameters).unwrap();
         assert_eq!(plan.parameters["member"], id);
-        let (ending, text) = carried_out(&world, &plan);
-        assert!(is_done(ending.as_ref()), "{ending:?}\n{text}");
-        assert_eq!(names(&world), ["etcd-2", "etcd-3", "etcd-4"], "{word}");
-        assert_eq!(world.member_id("etcd-3"), None, "{word}");
+        let (result, text) = run_plan(&world, &plan);
+        assert!(is_done(result.as_ref()), "{result:?}\n{text}");
+        assert_eq!(member_names(&world), ["etcd-2", "etcd-3", "etcd-4"], "{identifier}");
+        assert_eq!(world.member_id("etcd-3"), None, "{identifier}");
     }
 }
 
 #[test]
-fn a_word_for_two_members_is_refused_with_the_ids_to_type() {
-    let refused = |world: &World, cluster: &ClusterConfig, runbook: &str, word: &str| {
+fn an_ambiguous_member_is_refused_with_the_ids_to_use() {
+    let assert_refused = |world: &World, cluster: &ClusterConfig, runbook: &str, identifier: &str| {
         let before = world.essence();
         let changes = world.changes();
-        let mut parameters = json!({ "member": word, "take_backup": false });
+        let mut parameters = json!({ "member": identifier, "take_backup": false });
         if runbook == "update-member" {
             parameters["peer_url"] = json!("http://etcd-3:2390");
         }
+
         let refusals = plan(world, cluster, runbook, parameters).unwrap_err();
         let [refusal] = refusals.as_slice() else {
             panic!("{refusals:?}");
@@ -99,59 +100,64 @@ fn a_word_for_two_members_is_refused_with_the_ids_to_type() {
         }
         assert_eq!((world.essence(), world.changes()), (before, changes));
     };
-    // The name of one, the host of another.
-    let (world, cluster) = crossed();
-    // The name of both.
+
+    // `etcd-3` is the name of one member, and the host of another.
+    let (world, cluster) = cluster_with_swapped_names();
+    // Two members have the same name.
     let (twins, twin_cluster) = World::of(VERSION, 3).build();
     for host in ["etcd-1", "etcd-3"] {
         twins.call(host, "twin");
     }
+
     for runbook in ["remove-member", "replace-member", "update-member", "promote-member"] {
-        refused(&world, &cluster, runbook, "etcd-3");
-        refused(&twins, &twin_cluster, runbook, "twin");
+        assert_refused(&world, &cluster, runbook, "etcd-3");
+        assert_refused(&twins, &twin_cluster, runbook, "twin");
     }
 }
 
 #[test]
-fn a_restart_is_about_the_member_on_the_host() {
-    let (world, cluster) = crossed();
+fn restart_selects_members_by_host() {
+    let (world, cluster) = cluster_with_swapped_names();
     let plan = plan(&world, &cluster, "restart", json!({ "hosts": "etcd-1,etcd-3" })).unwrap();
-    let (ending, text) = carried_out(&world, &plan);
-    assert!(is_done(ending.as_ref()), "{ending:?}\n{text}");
+    let (result, text) = run_plan(&world, &plan);
+    assert!(is_done(result.as_ref()), "{result:?}\n{text}");
     assert_eq!(world.check_promises(), Vec::<String>::new());
 }
 
 #[test]
-fn a_removal_is_done_when_every_member_knows_of_it() {
-    let behind = |length: u64| {
+fn a_removal_waits_until_every_member_has_applied_it() {
+    let run_with_lag = |seconds: u64| {
         let (world, cluster) = World::of(VERSION, 4).build();
         let parameters = json!({ "member": "etcd-4", "take_backup": false });
         let plan = plan(&world, &cluster, "remove-member", parameters).unwrap();
-        world.keep_list("etcd-2", Duration::from_secs(length));
-        carried_out(&world, &plan)
+        world.keep_list("etcd-2", Duration::from_secs(seconds));
+        run_plan(&world, &plan)
     };
-    let (ending, text) = behind(30);
-    assert!(is_done(ending.as_ref()), "{ending:?}\n{text}");
-    let (ending, text) = behind(3600);
-    assert!(!is_done(ending.as_ref()), "{text}");
+
+    let (result, text) = run_with_lag(30);
+    assert!(is_done(result.as_ref()), "{result:?}\n{text}");
+
+    let (result, text) = run_with_lag(3600);
+    assert!(!is_done(result.as_ref()), "{text}");
     assert!(text.contains("the member list of etcd-2 differs"), "{text}");
 }
 
-/// When the removal begins, another member leads.
 #[test]
-fn the_leader_hands_over_before_it_is_removed() {
+fn leadership_moves_before_the_leader_is_removed() {
     let (world, cluster) = World::of(VERSION, 3).build();
-    let leader = world.leader().expect("somebody leads");
+    let leader = world.leader().expect("the cluster has a leader");
     let parameters = json!({ "member": leader, "take_backup": false });
     let plan = plan(&world, &cluster, "remove-member", parameters).unwrap();
-    let record = Record::default();
-    let (ending, lies, moments) = live_truly(&world, &agreed(&plan), &record);
-    assert!(is_done(ending.as_ref()) && lies.is_empty(), "{ending:?} {lies:?}");
-    let removes = record
+
+    let journal = MemoryJournal::default();
+    let (result, mismatches, checkpoints) = run_observed(&world, &auto_confirm(&plan), &journal);
+    assert!(is_done(result.as_ref()) && mismatches.is_empty(), "{result:?} {mismatches:?}");
+
+    let removes = journal
         .events()
         .iter()
         .position(|event| matches!(&event.kind, EventKind::CallStarted { step, .. } if step.ends_with("/remove")));
-    let led_by = moments[removes.expect("it is removed")].world.leader();
-    assert!(led_by.is_some_and(|host| host != leader), "{leader} still leads");
-    assert!(!names(&world).contains(&leader));
+    let new_leader = checkpoints[removes.expect("the run removes the member")].world.leader();
+    assert!(new_leader.is_some_and(|host| host != leader), "{leader} still leads");
+    assert!(!member_names(&world).contains(&leader));
 }

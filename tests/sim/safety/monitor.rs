@@ -1,4 +1,4 @@
-//! After a successful run and its timers, a monitor has no warning about the work of etcdops.
+//! After a successful run and its timers, `health` must not warn about anything that etcdops has done.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use etcdops::procedures::health::examine::{Request, examine};
 use etcdops::procedures::health::leftovers;
 use etcdops::transport::Transport;
 
-use super::harness::Record;
+use super::harness::MemoryJournal;
 use super::scenarios::Scenario;
 use crate::world::World;
 
@@ -25,13 +25,20 @@ const TIMEOUT: Span = Span::seconds(10);
 const LONGEST_TIMER: Duration = Duration::from_mins(70);
 
 /// The warnings that the scenario did not start with, and that the operator did not ask for.
-pub fn find_undeserved_warnings(scenario: &Scenario, after: &World, plan: &Plan, record: &Record) -> Vec<String> {
-    let state = State::try_from_events(plan, record.events().iter().map(|record| &**record)).unwrap();
+pub fn find_unexpected_warnings(
+    scenario: &Scenario,
+    after: &World,
+    plan: &Plan,
+    journal: &MemoryJournal,
+) -> Vec<String> {
+    let state = State::try_from_events(plan, journal.events().iter().map(|journal| &**journal)).unwrap();
     let departed = summary::summarize_run(plan, &state).changes.departed;
+
     let after = after.fork();
     after.pass(LONGEST_TIMER);
     let mut found = collect_warnings(scenario, &after, &departed);
     found.retain(|problem| !is_requested(scenario, &after, problem.code));
+
     if !found.is_empty() {
         let before = collect_warnings(scenario, &scenario.world.fork(), &[]);
         found.retain(|problem| before.iter().all(|known| known.code != problem.code));
@@ -39,7 +46,7 @@ pub fn find_undeserved_warnings(scenario: &Scenario, after: &World, plan: &Plan,
     found.iter().map(|problem| format!("the monitor reports {:?}: {}", problem.code, problem.text)).collect()
 }
 
-/// Whether the warning describes the very state that the runbook is meant to leave.
+/// Whether the warning describes the state that the runbook is meant to produce.
 fn is_requested(scenario: &Scenario, after: &World, code: Code) -> bool {
     let members = |world: &World| {
         world.model().members.into_iter().map(|one| (one.peer_urls, one.learner)).collect::<BTreeSet<_>>()
@@ -65,13 +72,15 @@ fn collect_warnings(scenario: &Scenario, world: &World, departed: &[String]) -> 
         .drive(async {
             let examined = examine(cluster, world, Request::new(TIMEOUT, Depth::Brief)).await;
             let mut found: Vec<Problem> = examined.health.report.problems().cloned().collect();
-            let mut left = leftovers::ask(&cluster.hosts.iter().collect::<Vec<_>>(), world, TIMEOUT).await;
-            for (host, response) in &mut left {
+
+            let mut host_leftovers = leftovers::ask(&cluster.hosts.iter().collect::<Vec<_>>(), world, TIMEOUT).await;
+            for (host, response) in &mut host_leftovers {
                 if let Ok(state) = response {
                     state.departed |= departed.contains(host);
                 }
             }
-            found.extend(leftovers::problems(&left, &|_| Hint::text("resume")));
+            found.extend(leftovers::problems(&host_leftovers, &|_| Hint::text("resume")));
+
             let listed =
                 observe::execute_query(&Query::BackupStore(BackupStoreOp::List), cluster, world, TIMEOUT).await;
             let store = listed.read::<BackupList>().unwrap();

@@ -1,4 +1,5 @@
-//! Starts, stops and restarts of several hosts: one at a time, the leader last and not leading any more, each well before the next.
+//! `start`, `stop` and `restart` handle one host at a time, and finish it before the next. The leader goes last, after
+//! it has transferred leadership.
 
 use std::time::Duration;
 
@@ -7,30 +8,30 @@ use etcdops::cluster::version::Version;
 use etcdops::engine::event::{CallEnd, EventKind};
 use serde_json::json;
 
-use super::harness::{Record, agreed, is_done, live_truly};
+use super::harness::{MemoryJournal, auto_confirm, is_done, run_observed};
 use super::members::plan;
 
 const VERSIONS: [Version; 3] = [Version::new(3, 3, 25), Version::new(3, 5, 35), Version::new(3, 7, 3)];
 
-/// One host's turn: the world just before it.
+/// A host, and the world just before the step runs on it.
 struct Turn {
     host: String,
     world: World,
 }
 
 impl Turn {
-    /// So many voters are healthy, and another host leads.
+    /// Asserts the number of healthy voters, and that the leader is on another host.
     #[track_caller]
-    fn finds(&self, healthy: usize, version: Version) {
+    fn assert_cluster_state(&self, healthy: usize, version: Version) {
         let Self { host, world } = self;
         assert_eq!(world.model().healthy_voters(), healthy, "{version}: at the turn of {host}");
-        let leads = world.leader();
-        assert!(leads.is_some_and(|leads| leads != *host), "{version}: {host} leads");
+        let leader = world.leader();
+        assert!(leader.is_some_and(|leader| leader != *host), "{version}: {host} leads");
     }
 }
 
-/// The turns of the hosts at this step, each begun when the one before it had ended well.
-fn turns(
+/// Runs the runbook, and lists the hosts of one step in order. Asserts that each call succeeds before the next starts.
+fn run_and_list_turns(
     world: &World,
     cluster: &etcdops::cluster::host::ClusterConfig,
     runbook: &str,
@@ -38,24 +39,26 @@ fn turns(
     step: &str,
 ) -> Vec<Turn> {
     let plan = plan(world, cluster, runbook, json!({ "hosts": hosts.join(",") })).unwrap();
-    let record = Record::default();
-    let (ending, lies, moments) = live_truly(world, &agreed(&plan), &record);
-    assert!(is_done(ending.as_ref()) && lies.is_empty(), "{ending:?} {lies:?}\n{}", record.text());
+    let journal = MemoryJournal::default();
+    let (result, mismatches, checkpoints) = run_observed(world, &auto_confirm(&plan), &journal);
+    assert!(is_done(result.as_ref()) && mismatches.is_empty(), "{result:?} {mismatches:?}\n{}", journal.text());
+
     let mut found = Vec::new();
-    let mut open = false;
-    let text = record.text();
-    let events = record.events().clone();
-    for (event, moment) in events.iter().zip(moments) {
+    let mut is_in_progress = false;
+    let text = journal.text();
+    let events = journal.events().clone();
+
+    for (event, checkpoint) in events.iter().zip(checkpoints) {
         match &event.kind {
             EventKind::CallStarted { step: at, host, .. } if at.ends_with(step) => {
-                assert!(!open, "two at a time:\n{text}");
-                open = true;
+                assert!(!is_in_progress, "two calls overlap:\n{text}");
+                is_in_progress = true;
                 let host = host.clone().unwrap();
-                found.push(Turn { host, world: moment.world });
+                found.push(Turn { host, world: checkpoint.world });
             }
             EventKind::CallEnded { step: at, end, .. } if at.ends_with(step) => {
                 assert!(matches!(end, CallEnd::Done { .. }), "{end:?}");
-                open = false;
+                is_in_progress = false;
             }
             _ => {}
         }
@@ -67,7 +70,7 @@ fn order(turns: &[Turn]) -> Vec<&str> {
     turns.iter().map(|turn| turn.host.as_str()).collect()
 }
 
-/// The followers, by name; then the leader.
+/// The followers in their given order, then the leader.
 fn leader_last<'a>(hosts: &[&'a str], leader: &str) -> Vec<&'a str> {
     let (leading, mut order): (Vec<&str>, Vec<&str>) = hosts.iter().partition(|host| **host == leader);
     order.extend(leading);
@@ -80,13 +83,14 @@ fn restarts_go_one_by_one_the_leader_last_and_each_is_back_before_the_next() {
         let (world, cluster) = World::of(version, 3).catch_up(Duration::from_secs(20)).build();
         let leader = world.leader().unwrap();
         let hosts = ["etcd-1", "etcd-2", "etcd-3"];
-        let turns = turns(&world, &cluster, "restart", &hosts, "/restart");
+        let turns = run_and_list_turns(&world, &cluster, "restart", &hosts, "/restart");
+
         assert_eq!(order(&turns), leader_last(&hosts, &leader), "{version}");
-        assert_ne!(order(&turns), hosts, "{version}: the leader is not the last one by name");
+        assert_ne!(order(&turns), hosts, "{version}: the test needs a leader that is not last by name");
         for turn in &turns {
-            turn.finds(3, version);
+            turn.assert_cluster_state(3, version);
         }
-        assert_eq!(hosts.map(|host| world.starts(host)), [2; 3], "{version}: once each");
+        assert_eq!(hosts.map(|host| world.starts(host)), [2; 3], "{version}: each host must restart once");
     }
 }
 
@@ -97,10 +101,11 @@ fn stops_go_one_by_one_the_leader_last_and_the_others_keep_running() {
         let leader = world.leader().unwrap();
         let hosts = ["etcd-1", "etcd-2"];
         assert!(hosts.contains(&leader.as_str()), "{leader}");
-        let turns = turns(&world, &cluster, "stop", &hosts, "/stop");
+        let turns = run_and_list_turns(&world, &cluster, "stop", &hosts, "/stop");
+
         assert_eq!(order(&turns), leader_last(&hosts, &leader), "{version}");
-        for (place, turn) in turns.iter().enumerate() {
-            turn.finds(5 - place, version);
+        for (index, turn) in turns.iter().enumerate() {
+            turn.assert_cluster_state(5 - index, version);
         }
     }
 }
@@ -114,13 +119,15 @@ fn starts_go_one_by_one_and_wait_for_no_quorum_in_between() {
         for host in hosts {
             world.stop_etcd(host);
         }
-        let turns = turns(&world, &cluster, "start", &hosts, "start");
+
+        let turns = run_and_list_turns(&world, &cluster, "start", &hosts, "start");
         assert_eq!(order(&turns), hosts, "{version}");
-        for (place, turn) in turns.iter().enumerate() {
+        for (index, turn) in turns.iter().enumerate() {
             let started = hosts.map(|host| turn.world.starts(host) - 1);
-            let before = [0, 1, 2].map(|other| u32::from(other < place));
+            let before = [0, 1, 2].map(|other| u32::from(other < index));
             assert_eq!(started, before, "{version}: when {} is started", turn.host);
         }
+
         world.pass(Duration::from_secs(30));
         assert_eq!(world.model().healthy_voters(), 3, "{version}");
     }
@@ -135,10 +142,11 @@ fn starts_wait_for_each_member_while_there_is_a_quorum() {
             world.stop_etcd(host);
         }
         world.pass(Duration::from_secs(30));
-        let turns = turns(&world, &cluster, "start", &hosts, "/start");
+
+        let turns = run_and_list_turns(&world, &cluster, "start", &hosts, "/start");
         assert_eq!(order(&turns), hosts, "{version}");
-        for (place, turn) in turns.iter().enumerate() {
-            turn.finds(3 + place, version);
+        for (index, turn) in turns.iter().enumerate() {
+            turn.assert_cluster_state(3 + index, version);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which runbook is tried on which world, with which parameters.
+//! The scenarios of the sweep. Each combines a runbook and its parameters with a prepared world.
 
 mod certificates;
 mod containers;
@@ -37,7 +37,7 @@ pub const VERSIONS: [Version; 6] = [
 
 pub struct Scenario {
     pub name: String,
-    /// Its special feature.
+    /// Distinguishes the variants of a runbook. It is part of the scenario's name, which seeds the sampling of cases.
     pub label: String,
     pub version: Version,
     pub size: usize,
@@ -46,19 +46,19 @@ pub struct Scenario {
     pub runbook: Runbook,
     pub parameters: BTreeMap<String, Value>,
     pub dead: Vec<String>,
-    /// Overrides that stay after a good end, and `freeze` if that does.
-    pub kept: &'static [&'static str],
-    /// It must be refused.
+    /// The overrides that remain after a successful run. Includes `freeze` if configuration management stays frozen.
+    pub kept_overrides: &'static [&'static str],
+    /// The plan must be refused.
     pub refused: bool,
-    /// The text of the refusal.
+    /// Text that the refusal must contain.
     pub refusal: &'static str,
-    /// It brings a cluster back: old members may return in the middle.
+    /// The runbook recovers a cluster, so old members may return during the run.
     pub recovers: bool,
-    /// A boot takes back what it did: the unit starts, /run is empty.
-    pub reboot_undoes: bool,
-    /// The faults at the end of the undisturbed run, which is the standard for all others.
-    pub end: fn(&World) -> Option<String>,
-    books: Arc<BTreeMap<String, Runbook>>,
+    /// A reboot undoes the runbook's work, because it starts the unit and clears /run.
+    pub undone_by_reboot: bool,
+    /// Returns an error if the undisturbed run leaves the wrong state. All other cases are compared with that state.
+    pub check_end: fn(&World) -> Option<String>,
+    runbooks: Arc<BTreeMap<String, Runbook>>,
 }
 
 /// What is known of a scenario before its world is built.
@@ -90,7 +90,7 @@ impl Scenario {
             name: &self.name,
             runbook: &self.runbook,
             includes: Box::leak(Box::new(|name: &str| {
-                let found = self.books.get(name).cloned();
+                let found = self.runbooks.get(name).cloned();
                 found.ok_or_else(|| format!("there is no runbook {name}"))
             })),
             cluster: &self.cluster,
@@ -100,52 +100,52 @@ impl Scenario {
     }
 }
 
-/// One way to try a runbook.
-struct Way {
+/// One way to test a runbook. [`Scenario`] documents the fields that both have.
+struct Variant {
     label: &'static str,
     sizes: &'static [usize],
     spares: usize,
-    /// Configuration management that starts what is stopped.
+    /// The hosts have configuration management, which starts a stopped etcd.
     agent: bool,
-    /// How etcd runs on the hosts, if not in a unit of its own.
-    runs: fn(Builder) -> Builder,
-    kept: &'static [&'static str],
-    /// Tried on this size and version at all.
-    on: fn(usize, Version) -> bool,
+    /// Selects containers or static pods instead of a systemd unit.
+    deployment: fn(Builder) -> Builder,
+    kept_overrides: &'static [&'static str],
+    /// Whether the variant runs on this size and version.
+    applies_to: fn(usize, Version) -> bool,
     refused: fn(usize, Version) -> bool,
     refusal: &'static str,
     recovers: bool,
-    reboot_undoes: bool,
+    undone_by_reboot: bool,
     prepare: fn(&World, usize),
-    /// Additional values in the inventory.
+    /// Changes the inventory.
     inventory: fn(&mut ClusterConfig),
-    end: fn(&World) -> Option<String>,
+    check_end: fn(&World) -> Option<String>,
     parameters: fn(usize) -> Value,
     /// Hosts that the operator declares dead.
     dead: fn(usize) -> Vec<String>,
 }
 
-const PLAIN: Way = Way {
+const DEFAULT: Variant = Variant {
     label: "",
     sizes: &[1, 2, 3, 5],
     spares: 0,
     agent: true,
-    runs: |world| world,
-    kept: &[],
-    on: |_, _| true,
+    deployment: |world| world,
+    kept_overrides: &[],
+    applies_to: |_, _| true,
     refused: |_, _| false,
     refusal: "",
     recovers: false,
-    reboot_undoes: false,
+    undone_by_reboot: false,
     prepare: |_, _| {},
     inventory: |_| {},
-    end: |_| None,
+    check_end: |_| None,
     parameters: |_| json!({}),
     dead: |_| Vec::new(),
 };
 
-/// These hosts are gone for good.
-fn lose(world: &World, numbers: RangeInclusive<usize>) {
+/// Destroys these hosts permanently, even if that loses quorum.
+fn destroy_hosts(world: &World, numbers: RangeInclusive<usize>) {
     world.allow_quorum_loss();
     numbers.for_each(|number| world.scrap(&host(number)));
 }
@@ -159,18 +159,18 @@ fn all_hosts(size: usize) -> Value {
     json!({ "hosts": names.join(",") })
 }
 
-/// The ways to try a runbook. A new runbook must be added there.
-fn ways(name: &str) -> Vec<Way> {
-    let mut found = daily::ways(name)
-        .or_else(|| certificates::ways(name))
-        .or_else(|| membership::ways(name))
-        .or_else(|| recovery::ways(name))
-        .or_else(|| settings::ways(name))
-        .unwrap_or_else(|| panic!("nobody has said how to try the runbook {name}"));
-    found.extend(leases::ways(name));
-    found.extend(pods::ways(name));
+/// The variants of a runbook. Every runbook needs an entry in one of these modules.
+fn variants(name: &str) -> Vec<Variant> {
+    let mut found = daily::variants(name)
+        .or_else(|| certificates::variants(name))
+        .or_else(|| membership::variants(name))
+        .or_else(|| recovery::variants(name))
+        .or_else(|| settings::variants(name))
+        .unwrap_or_else(|| panic!("the runbook {name} has no scenarios"));
+    found.extend(leases::variants(name));
+    found.extend(pods::variants(name));
     found.extend(pods::with_control_planes(name));
-    found.extend(containers::ways(name));
+    found.extend(containers::variants(name));
     found
 }
 
@@ -188,7 +188,8 @@ pub enum Clusters {
 }
 
 impl Clusters {
-    /// Selects among the clusters of the variant with this number. A single cluster is one that is not refused, where possible.
+    /// Selects among the clusters of the variant with this number. A single cluster is one that is not refused, where
+    /// possible.
     fn select(self, number: usize, all: Vec<Outline<'_>>) -> Vec<Outline<'_>> {
         let one = match self {
             Self::All => return all,
@@ -202,7 +203,7 @@ impl Clusters {
             Self::Rotating => {
                 let version = VERSIONS[number % VERSIONS.len()];
                 // The size advances once more after each round of versions, so that all pairs occur.
-                let size = PLAIN.sizes[(number + number / VERSIONS.len()) % PLAIN.sizes.len()];
+                let size = DEFAULT.sizes[(number + number / VERSIONS.len()) % DEFAULT.sizes.len()];
                 all.into_iter().min_by_key(|it| (it.refused, it.version < version, it.version, it.size.abs_diff(size)))
             }
         };
@@ -214,18 +215,20 @@ impl Clusters {
 pub fn build(catalogue: &Catalogue, clusters: Clusters, wanted: impl Fn(&Outline) -> bool) -> Vec<Scenario> {
     let parts = PARTS.iter().map(|(name, _)| *name);
     let load = |name: &str| Some((name.to_owned(), catalogue.load(name).ok()?.runbook.clone()));
-    let books = Arc::new(catalogue.names().chain(parts).filter_map(load).collect());
-    let variants = catalogue.names().flat_map(|name| ways(name).into_iter().map(move |way| (name, way)));
+    let runbooks = Arc::new(catalogue.names().chain(parts).filter_map(load).collect());
+
+    let all_variants =
+        catalogue.names().flat_map(|name| variants(name).into_iter().map(move |variant| (name, variant)));
     let mut found = Vec::new();
-    for (number, (name, way)) in variants.enumerate() {
-        let selected = clusters.select(number, way.outlines(name));
-        found.extend(selected.into_iter().filter(&wanted).map(|outline| way.build(outline, &books)));
+    for (number, (name, variant)) in all_variants.enumerate() {
+        let selected = clusters.select(number, variant.outlines(name));
+        found.extend(selected.into_iter().filter(&wanted).map(|outline| variant.build(outline, &runbooks)));
     }
     assert!(!found.is_empty(), "no scenario matches the filter");
     found
 }
 
-impl Way {
+impl Variant {
     /// Oldest version first.
     fn outlines<'a>(&self, name: &'a str) -> Vec<Outline<'a>> {
         let all = VERSIONS.into_iter().flat_map(|version| self.sizes.iter().map(move |&size| (version, size)));
@@ -236,20 +239,22 @@ impl Way {
             size,
             refused: (self.refused)(size, version),
         };
-        all.filter(|&(version, size)| (self.on)(size, version)).map(outline).collect()
+        all.filter(|&(version, size)| (self.applies_to)(size, version)).map(outline).collect()
     }
 
-    fn build(&self, outline: Outline, books: &Arc<BTreeMap<String, Runbook>>) -> Scenario {
+    fn build(&self, outline: Outline, runbooks: &Arc<BTreeMap<String, Runbook>>) -> Scenario {
         let Outline { name, label, version, size, refused } = outline;
         let builder = World::of(version, size).spare(self.spares).writer();
         let builder = if self.agent { builder.agent() } else { builder };
-        let (world, mut cluster) = (self.runs)(builder).build();
+        let (world, mut cluster) = (self.deployment)(builder).build();
         (self.inventory)(&mut cluster);
         (self.prepare)(&world, size);
+
         world.tell_content();
         world.leap();
         let dead = (self.dead)(size);
         world.declare_dead(&dead);
+
         Scenario {
             name: name.to_owned(),
             label: label.to_owned(),
@@ -257,24 +262,24 @@ impl Way {
             size,
             world,
             cluster,
-            runbook: books[name].clone(),
+            runbook: runbooks[name].clone(),
             parameters: serde_json::from_value((self.parameters)(size)).unwrap(),
             dead,
-            kept: self.kept,
+            kept_overrides: self.kept_overrides,
             refused,
             refusal: self.refusal,
             recovers: self.recovers,
-            reboot_undoes: self.reboot_undoes,
-            end: self.end,
-            books: Arc::clone(books),
+            undone_by_reboot: self.undone_by_reboot,
+            check_end: self.check_end,
+            runbooks: Arc::clone(runbooks),
         }
     }
 }
 
 #[test]
 fn rotating_clusters_cover_every_version_with_every_size() {
-    let all = PLAIN.outlines("restart");
+    let all = DEFAULT.outlines("restart");
     let selected = (0..all.len()).flat_map(|number| Clusters::Rotating.select(number, all.clone()));
     let pairs: BTreeSet<(Version, usize)> = selected.map(|it| (it.version, it.size)).collect();
-    assert_eq!(pairs.len(), VERSIONS.len() * PLAIN.sizes.len());
+    assert_eq!(pairs.len(), VERSIONS.len() * DEFAULT.sizes.len());
 }

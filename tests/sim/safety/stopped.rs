@@ -1,4 +1,5 @@
-//! Stopped members: started until they serve, left alone by other commands, and stopped as a whole on request.
+//! Commands on stopped members: `start` waits until they serve, other commands leave them stopped, and `stop` can stop
+//! a whole cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,25 +20,25 @@ use etcdops::ui::paint::Paint;
 use etcdops::ui::plan_view::{View, short};
 use serde_json::{Value, json};
 
-use super::harness::{Record, agreed, is_done, live_truly};
+use super::harness::{MemoryJournal, auto_confirm, is_done, run_observed};
 use super::members::plan;
 
 const VERSIONS: [Version; 3] = [Version::new(3, 4, 23), Version::new(3, 5, 35), Version::new(3, 7, 3)];
 const ALL: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 
-/// Carried out to a good end, with a model that was the world's all the way.
+/// Runs the plan. Asserts that it succeeds, and that its models match the world at every step.
 #[track_caller]
-fn done(world: &World, plan: &Plan) -> Record {
-    let record = Record::default();
-    let (ending, lies, _) = live_truly(world, &agreed(plan), &record);
-    let text = record.text();
-    assert!(is_done(ending.as_ref()) && lies.is_empty(), "{ending:?} {lies:?}\n{text}");
-    record
+fn run_to_success(world: &World, plan: &Plan) -> MemoryJournal {
+    let journal = MemoryJournal::default();
+    let (result, mismatches, _) = run_observed(world, &auto_confirm(plan), &journal);
+    let text = journal.text();
+    assert!(is_done(result.as_ref()) && mismatches.is_empty(), "{result:?} {mismatches:?}\n{text}");
+    journal
 }
 
-/// The step's output at its end.
-fn said(record: &Record, step: &str) -> Option<String> {
-    let events = record.events();
+/// The message in the output of a finished step.
+fn step_message(journal: &MemoryJournal, step: &str) -> Option<String> {
+    let events = journal.events();
     events.iter().find_map(|event| match &event.kind {
         EventKind::CallEnded { step: at, end: CallEnd::Done { output, .. }, .. } if at == step => {
             output["says"].as_str().map(str::to_owned)
@@ -56,31 +57,32 @@ fn all_stopped(version: Version) -> (World, ClusterConfig) {
 }
 
 #[test]
-fn a_start_of_all_ends_when_they_serve() {
+fn starting_all_members_waits_until_they_serve() {
     for version in VERSIONS {
         let (world, cluster) = all_stopped(version);
         let plan = plan(&world, &cluster, "start", json!({ "hosts": ALL.join(",") })).unwrap();
-        let record = done(&world, &plan);
-        assert_eq!(world.model().healthy_voters(), 3, "{version}\n{}", record.text());
-        assert_eq!(said(&record, "served").as_deref(), Some("they serve"), "{version}");
+        let journal = run_to_success(&world, &plan);
+        assert_eq!(world.model().healthy_voters(), 3, "{version}\n{}", journal.text());
+        assert_eq!(step_message(&journal, "served").as_deref(), Some("they serve"), "{version}");
     }
 }
 
 #[test]
-fn a_start_of_too_few_ends_and_says_who_is_missing() {
+fn starting_a_minority_succeeds_and_names_the_missing_members() {
     for version in VERSIONS {
         let (world, cluster) = all_stopped(version);
         let one = plan(&world, &cluster, "start", json!({ "hosts": "etcd-1" })).unwrap();
-        let record = done(&world, &one);
+        let journal = run_to_success(&world, &one);
         assert_eq!(
-            said(&record, "served").as_deref(),
+            step_message(&journal, "served").as_deref(),
             Some("1 of 3 members run and wait for a quorum, which needs 2; start etcd on: etcd-2, etcd-3"),
             "{version}"
         );
-        // The second makes a quorum with the first.
+
+        // The second member completes the quorum.
         let two = plan(&world, &cluster, "start", json!({ "hosts": "etcd-2" })).unwrap();
-        let record = done(&world, &two);
-        assert_eq!(world.model().healthy_voters(), 2, "{version}\n{}", record.text());
+        let journal = run_to_success(&world, &two);
+        assert_eq!(world.model().healthy_voters(), 2, "{version}\n{}", journal.text());
     }
 }
 
@@ -92,18 +94,20 @@ fn the_forecast_of_a_start_counts_a_member_that_only_lacks_a_quorum() {
         world.stop_etcd(host);
     }
     world.pass(Duration::from_secs(10));
+
     let plan = plan(&world, &cluster, "start", json!({ "hosts": "etcd-3" })).unwrap();
     let text = short::render(&plan, &View::new(200, Paint::PLAIN), true);
     assert!(text.contains("Downtime   until step 1 is done"), "{text}");
     assert!(text.contains("●●○ 2 of 3 afterwards"), "{text}");
     let after = plan.steps[0].model_after.as_ref().unwrap();
-    assert!(!after.has_quorum(), "nothing but the forecast counts it: {after:?}");
-    done(&world, &plan);
+    assert!(!after.has_quorum(), "only the forecast may count the running member: {after:?}");
+
+    run_to_success(&world, &plan);
     assert_eq!(world.model().healthy_voters(), 2);
 }
 
-/// A plan that takes the refusal of this guard upon the operator.
-fn accepting(
+/// Plans as if the operator had passed `--accept` for this guard.
+fn plan_with_accepted_guard(
     world: &World,
     cluster: &ClusterConfig,
     runbook: &str,
@@ -127,23 +131,24 @@ fn accepting(
 }
 
 #[test]
-fn a_whole_cluster_is_stopped_by_those_who_type_its_name() {
+fn stopping_a_whole_cluster_needs_the_cluster_name() {
     for version in VERSIONS {
         let (world, cluster) = World::of(version, 3).build();
         let hosts = json!({ "hosts": ALL.join(",") });
         let refusals = plan(&world, &cluster, "stop", hosts.clone()).unwrap_err();
         assert!(refusals[0].reason.contains("quorum would be lost"), "{refusals:#?}");
         assert_eq!(refusals[0].accept.as_deref(), Some("quorum"));
-        accepting(&world, &cluster, "stop", hosts.clone(), "disk").unwrap_err();
+        plan_with_accepted_guard(&world, &cluster, "stop", hosts.clone(), "disk").unwrap_err();
 
-        let plan = accepting(&world, &cluster, "stop", hosts, "quorum").unwrap();
+        let plan = plan_with_accepted_guard(&world, &cluster, "stop", hosts, "quorum").unwrap();
         assert_eq!(plan.accepted, ["quorum"]);
-        let asked = list_questions(&plan, &State::default());
-        assert_eq!(asked[0].kind, QuestionKind::TypedPlan("sim".to_owned()));
+        let questions = list_questions(&plan, &State::default());
+        assert_eq!(questions[0].kind, QuestionKind::TypedPlan("sim".to_owned()));
         let text = short::render(&plan, &View::new(200, Paint::PLAIN), true);
         assert!(text.contains("○○○ 0 of 3 afterwards"), "{text}");
+
         world.allow_quorum_loss();
-        done(&world, &plan);
+        run_to_success(&world, &plan);
         assert_eq!(world.model().healthy_voters(), 0, "{version}");
     }
 }
@@ -160,12 +165,14 @@ fn debug_logging_starts_nothing_that_is_stopped() {
         }
         world.stop_etcd("etcd-1");
         let starts = world.starts("etcd-1");
+
         let plan = plan(&world, &cluster, runbook, json!({})).unwrap();
-        let text = done(&world, &plan).text();
+        let text = run_to_success(&world, &plan).text();
         assert_eq!(world.starts("etcd-1"), starts, "{version} {runbook}\n{text}");
         assert_eq!(world.model().healthy_voters(), 4, "{version} {runbook}");
-        let told = plan.summary.warnings.iter().filter(|text| text.contains("etcd is not running on etcd-1"));
-        assert_eq!(told.count(), usize::from(runbook == "debug-log-on"));
+
+        let warnings = plan.summary.warnings.iter().filter(|text| text.contains("etcd is not running on etcd-1"));
+        assert_eq!(warnings.count(), usize::from(runbook == "debug-log-on"));
     }
 }
 
@@ -176,6 +183,7 @@ fn an_absent_host_does_not_prevent_debug_logging_on_the_others() {
     let refusals = plan(&world, &cluster, "debug-log-on", json!({})).unwrap_err();
     let hint = refusals[0].hint.clone().unwrap_or_default();
     assert!(hint.ends_with("to skip etcd-2, name only the other hosts: etcd-1 etcd-3"), "{refusals:#?}");
+
     let plan = plan(&world, &cluster, "debug-log-on", json!({ "hosts": "etcd-1,etcd-3" })).unwrap();
-    done(&world, &plan);
+    run_to_success(&world, &plan);
 }

@@ -1,63 +1,65 @@
-//! Counts cases, and keeps the first failure of each sort.
+//! Counts cases, and keeps the first failure of each kind.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use super::harness::Record;
+use super::harness::MemoryJournal;
 use super::scenarios::Scenario;
 
-/// The number of kinds of failures that are shown in full; the rest is only counted.
-const TOLD: usize = 5;
+/// How many kinds of failures are shown in full. The others are only counted.
+const MAX_EXAMPLES: usize = 5;
 
-/// The attempts, and their results.
+/// The results of a sweep.
 #[derive(Default)]
 pub struct Tally {
     pub cases: AtomicUsize,
-    /// The markers that only `runs abandon` removes: the reason, and their number.
+    /// How many markers needed `runs abandon`, by reason.
     pub abandoned: Mutex<BTreeMap<&'static str, usize>>,
-    /// The outcomes of runs during which old members came back.
+    /// How many runs with returning old members had each outcome.
     pub returned: Mutex<BTreeMap<&'static str, usize>>,
-    /// By sort of failure: how many, and the first.
+    /// The count and the first example of each kind of failure.
     failures: Mutex<BTreeMap<String, (usize, String)>>,
 }
 
 impl Tally {
-    pub fn case(&self) {
-        self.more(1);
+    pub fn count_case(&self) {
+        self.count_cases(1);
     }
 
-    pub fn more(&self, cases: usize) {
+    pub fn count_cases(&self, cases: usize) {
         self.cases.fetch_add(cases, Ordering::Relaxed);
     }
 
     /// Prints the counts, and fails if any case failed.
-    pub fn close(&self, scenarios: usize) {
+    pub fn finish(&self, scenarios: usize) {
         let cases = self.cases.load(Ordering::Relaxed);
         let failures = self.failures.lock().unwrap();
-        let told = |counts: &BTreeMap<&str, usize>| {
-            let told: Vec<String> = counts.iter().map(|(what, count)| format!("{count} {what}")).collect();
-            if told.is_empty() { "none".to_owned() } else { told.join(", ") }
+        let format_counts = |counts: &BTreeMap<&str, usize>| {
+            let parts: Vec<String> = counts.iter().map(|(label, count)| format!("{count} {label}")).collect();
+            if parts.is_empty() { "none".to_owned() } else { parts.join(", ") }
         };
+
         println!(
-            "sweep: {scenarios} scenarios, {cases} cases, {} failed; needed `runs abandon`: {}; old members back: {}",
+            "sweep: {scenarios} scenarios, {cases} cases, {} failed; needed `runs abandon`: {}; with returning members: {}",
             failures.values().map(|(count, _)| count).sum::<usize>(),
-            told(&self.abandoned.lock().unwrap()),
-            told(&self.returned.lock().unwrap()),
+            format_counts(&self.abandoned.lock().unwrap()),
+            format_counts(&self.returned.lock().unwrap()),
         );
-        let examples = failures.values().take(TOLD);
+
+        let examples = failures.values().take(MAX_EXAMPLES);
         let examples: Vec<String> = examples.map(|(count, example)| format!("{count} like this: {example}")).collect();
         assert!(failures.is_empty(), "{}", examples.join("\n"));
     }
 
-    pub fn fail(&self, scenario: &Scenario, what: &str, reason: &str, record: Option<&Record>) {
-        let sort: String = reason.chars().filter(|letter| !letter.is_ascii_digit()).take(60).collect();
+    pub fn fail(&self, scenario: &Scenario, case: &str, reason: &str, journal: Option<&MemoryJournal>) {
+        let kind: String = reason.chars().filter(|character| !character.is_ascii_digit()).take(60).collect();
         let mut failures = self.failures.lock().unwrap();
-        let (count, example) = failures.entry(sort).or_default();
+        let (count, example) = failures.entry(kind).or_default();
         *count += 1;
         if *count == 1 {
-            let journal = record.map(Record::text).unwrap_or_default();
-            *example = format!("{scenario}, {what}: {reason}\n{journal}");
+            let records = journal.map(MemoryJournal::text).unwrap_or_default();
+            *example = format!("{scenario}, {case}: {reason}\n{records}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Starting, stopping, logging, backing up.
+//! Scenarios for routine operations, such as restarts, debug logging, backups, defragmentation and upgrades.
 
 use std::time::Duration;
 
@@ -7,30 +7,30 @@ use etcdops::cluster::host::{Install, OffSite};
 use etcdops::cluster::version::Version;
 use serde_json::json;
 
-use super::{PLAIN, Way, all_hosts, host};
+use super::{DEFAULT, Variant, all_hosts, host};
 
 /// Longer than any case.
-const LONG: Duration = Duration::from_hours(24);
+const DEBUG_LOG_DURATION: Duration = Duration::from_hours(24);
 
-/// The restart of one of two takes the quorum away.
-fn restart_of_two(size: usize, version: Version) -> bool {
+/// Restarting one of two members loses quorum.
+fn restart_loses_quorum(size: usize, version: Version) -> bool {
     size == 2 && version.log_level_needs_restart()
 }
 
-pub(super) fn all_log_more(world: &World, size: usize) {
+pub(super) fn enable_debug_logging(world: &World, size: usize) {
     if size <= 2 {
         world.allow_quorum_loss();
     }
-    (1..=size).for_each(|number| world.debug_log(&host(number), LONG));
+    (1..=size).for_each(|number| world.debug_log(&host(number), DEBUG_LOG_DURATION));
 }
 
-pub(super) fn no_member_logs_more(world: &World) -> Option<String> {
-    let end = world.essence();
-    let left = end.lines().find(|line| line.contains("debug=true") || line.contains("debug-log"));
-    left.map(str::to_owned)
+pub(super) fn check_debug_logging_is_off(world: &World) -> Option<String> {
+    let state = world.essence();
+    let leftover = state.lines().find(|line| line.contains("debug=true") || line.contains("debug-log"));
+    leftover.map(str::to_owned)
 }
 
-pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
+pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
     services(name)
         .or_else(|| logging(name))
         .or_else(|| backups(name))
@@ -39,28 +39,31 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
         .or_else(|| keys(name))
 }
 
-/// Bytes of old revisions that make a database worth a defragmentation.
-const HISTORY: u64 = 1 << 30;
+/// Enough old revisions to make defragmentation worthwhile.
+const HISTORY_BYTES: u64 = 1 << 30;
 
-fn v2_migrations() -> Vec<Way> {
-    const SERVED: Way = Way {
+fn v2_migrations() -> Vec<Variant> {
+    const SERVED: Variant = Variant {
         sizes: &[1, 3],
-        on: |_, version| version.has_v2_api(),
+        applies_to: |_, version| version.has_v2_api(),
         prepare: |world, _| world.serve_v2_data(),
-        ..PLAIN
+        ..DEFAULT
     };
     vec![
-        Way { end: |world| (!world.v2_state().is_copied).then(|| "the keys are not copied".to_owned()), ..SERVED },
-        Way {
-            label: "that drops the data",
-            parameters: |_| json!({ "drop": true }),
-            end: |world| (!world.v2_state().is_dropped).then(|| "the data is left".to_owned()),
+        Variant {
+            check_end: |world| (!world.v2_state().is_copied).then(|| "the keys are not copied".to_owned()),
             ..SERVED
         },
-        Way { label: "without v2 data", sizes: &[3], ..PLAIN },
-        Way {
+        Variant {
+            label: "that drops the data",
+            parameters: |_| json!({ "drop": true }),
+            check_end: |world| (!world.v2_state().is_dropped).then(|| "the v2 data still exists".to_owned()),
+            ..SERVED
+        },
+        Variant { label: "without v2 data", sizes: &[3], ..DEFAULT },
+        Variant {
             label: "while the v2 API is disabled",
-            on: |_, version| version.series() == (3, 5),
+            applies_to: |_, version| version.series() == (3, 5),
             prepare: |world, _| world.hold_v2_data(),
             refused: |_, _| true,
             refusal: "the v2 API is disabled",
@@ -69,19 +72,19 @@ fn v2_migrations() -> Vec<Way> {
     ]
 }
 
-fn databases(name: &str) -> Option<Vec<Way>> {
+fn databases(name: &str) -> Option<Vec<Variant>> {
     if name == "migrate-v2" {
         return Some(v2_migrations());
     }
     if name == "move-leader" {
         return Some(vec![
-            PLAIN,
-            Way { label: "to one", sizes: &[3], parameters: |_| json!({ "to": "etcd-2" }), ..PLAIN },
+            DEFAULT,
+            Variant { label: "to one", sizes: &[3], parameters: |_| json!({ "to": "etcd-2" }), ..DEFAULT },
         ]);
     }
     if name == "disarm-alarms" {
         return Some(vec![
-            Way {
+            Variant {
                 label: "whose cause is gone",
                 sizes: &[1, 3],
                 prepare: |world, _| {
@@ -89,10 +92,10 @@ fn databases(name: &str) -> Option<Vec<Way>> {
                     world.raise_alarm("etcd-1", "CORRUPT");
                 },
                 parameters: |_| json!({ "alarms": "nospace,corrupt" }),
-                end: |world| (!world.write()).then(|| "no write is accepted".to_owned()),
-                ..PLAIN
+                check_end: |world| (!world.write()).then(|| "no write is accepted".to_owned()),
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of a full database",
                 sizes: &[3],
                 refused: |_, _| true,
@@ -102,7 +105,7 @@ fn databases(name: &str) -> Option<Vec<Way>> {
                     world.raise_alarm("etcd-1", "NOSPACE");
                 },
                 parameters: |_| json!({ "alarms": "nospace" }),
-                ..PLAIN
+                ..DEFAULT
             },
         ]);
     }
@@ -110,69 +113,69 @@ fn databases(name: &str) -> Option<Vec<Way>> {
         return None;
     }
     Some(vec![
-        Way {
+        Variant {
             label: "of a full database",
             prepare: |world, _| {
-                world.grow_history(HISTORY);
+                world.grow_history(HISTORY_BYTES);
                 world.raise_alarm("etcd-1", "NOSPACE");
             },
             parameters: |_| json!({ "compact": true }),
-            end: |world| {
+            check_end: |world| {
                 let size = world.largest_database();
-                let full = size > HISTORY || !world.write();
-                full.then(|| format!("{size} bytes are left, or no write is accepted"))
+                let full = size > HISTORY_BYTES || !world.write();
+                full.then(|| format!("the database still has {size} bytes, or rejects writes"))
             },
-            ..PLAIN
+            ..DEFAULT
         },
-        Way {
+        Variant {
             label: "of one, after a compaction",
             sizes: &[3],
             prepare: |world, _| {
-                world.grow_history(HISTORY);
+                world.grow_history(HISTORY_BYTES);
                 world.compact();
             },
             parameters: |_| json!({ "members": "etcd-1" }),
-            ..PLAIN
+            ..DEFAULT
         },
-        Way {
+        Variant {
             label: "with a learner",
             sizes: &[3],
             spares: 1,
-            on: |_, version| version.has_learners(),
+            applies_to: |_, version| version.has_learners(),
             prepare: |world, size| world.join(&host(size + 1), true),
             parameters: |_| json!({ "min_gain": 0 }),
-            ..PLAIN
+            ..DEFAULT
         },
-        Way { label: "with little to gain", sizes: &[3], parameters: |_| json!({ "min_gain": 50 }), ..PLAIN },
+        Variant { label: "with little to gain", sizes: &[3], parameters: |_| json!({ "min_gain": 50 }), ..DEFAULT },
     ])
 }
 
-fn keys(name: &str) -> Option<Vec<Way>> {
+fn keys(name: &str) -> Option<Vec<Variant>> {
     let of_backup = |_| json!({ "backup": "before", "prefix": "/" });
-    let plain = Way { sizes: &[1, 3], parameters: of_backup, ..PLAIN };
+    let plain = Variant { sizes: &[1, 3], parameters: of_backup, ..DEFAULT };
     if name == "undo-restore-keys" {
-        return Some(vec![Way {
+        return Some(vec![Variant {
             label: "that deleted keys",
             sizes: &[3],
             parameters: |_| json!({ "of": "before" }),
             prepare: |world, _| world.lose_keys(5, "before"),
-            end: |world| (world.missing_keys("before") > 0).then(|| "keys are missing".to_owned()),
-            ..PLAIN
+            check_end: |world| (world.missing_keys("before") > 0).then(|| "keys are missing".to_owned()),
+            ..DEFAULT
         }]);
     }
     (name == "restore-keys").then(|| {
         vec![
-            Way {
+            Variant {
                 label: "that a client has deleted",
                 prepare: |world, _| world.lose_keys(5, "before"),
-                end: |world| {
+                check_end: |world| {
                     let missing = world.missing_keys("before");
                     (missing > 0).then(|| format!("{missing} keys are missing"))
                 },
                 ..plain
             },
-            Way { label: "while nothing differs", prepare: |world, _| world.take_backup("before"), ..plain },
-            Way {
+            Variant { label: "while nothing differs", prepare: |world, _| world.take_backup("before"), ..plain },
+            Variant {
                 label: "without a quorum",
                 sizes: &[3],
                 agent: false,
@@ -190,143 +193,143 @@ fn keys(name: &str) -> Option<Vec<Way>> {
     })
 }
 
-/// All members run 3.6.16, and no downgrade is under way.
-fn not_downgraded(world: &World) -> Option<String> {
-    let end = world.essence();
-    let older = end.lines().find(|line| line.contains("version=") && !line.contains("version=3.6.16"));
-    older.map(str::to_owned).or_else(|| world.downgrade().map(|to| format!("a downgrade to {to} is under way")))
+/// Checks that all members run 3.6.16, and that no downgrade is in progress.
+fn check_not_downgraded(world: &World) -> Option<String> {
+    let state = world.essence();
+    let older = state.lines().find(|line| line.contains("version=") && !line.contains("version=3.6.16"));
+    older.map(str::to_owned).or_else(|| world.downgrade().map(|to| format!("a downgrade to {to} is in progress")))
 }
 
-/// To another version, with programs of a folder on the bastion.
-const UP: Way = Way {
+/// An upgrade with binaries from a directory on the bastion.
+const UPGRADE: Variant = Variant {
     sizes: &[3],
     inventory: |cluster| cluster.install = Some(Install::Binaries(BINARY_DIR.to_owned())),
-    end: |world| {
-        let end = world.essence();
-        let left = end.lines().find(|line| line.contains("raft-snapshot") || line.contains("version=3.3"));
-        left.map(str::to_owned)
+    check_end: |world| {
+        let state = world.essence();
+        let leftover = state.lines().find(|line| line.contains("raft-snapshot") || line.contains("version=3.3"));
+        leftover.map(str::to_owned)
     },
-    ..PLAIN
+    ..DEFAULT
 };
 
-fn upgrades(name: &str) -> Option<Vec<Way>> {
+fn upgrades(name: &str) -> Option<Vec<Variant>> {
     (name == "upgrade").then(|| {
         vec![
-            Way {
+            Variant {
                 label: "from 3.3 to 3.7",
                 sizes: &[1],
-                on: |_, version| version == Version::new(3, 3, 25),
+                applies_to: |_, version| version == Version::new(3, 3, 25),
                 parameters: |_| json!({ "to": "3.7" }),
-                ..UP
+                ..UPGRADE
             },
-            Way {
+            Variant {
                 label: "from 3.5 to 3.6, whose patch release comes first",
                 sizes: &[2, 3],
-                on: |_, version| version == Version::new(3, 5, 16),
+                applies_to: |_, version| version == Version::new(3, 5, 16),
                 refused: |size, _| size == 2,
                 refusal: "quorum would be lost",
                 parameters: |_| json!({ "to": "3.6.16", "take_backup": false }),
-                ..UP
+                ..UPGRADE
             },
-            Way {
+            Variant {
                 label: "from 3.6 to 3.7",
-                on: |_, version| version == Version::new(3, 6, 16),
+                applies_to: |_, version| version == Version::new(3, 6, 16),
                 parameters: |_| json!({ "to": "3.7" }),
-                ..UP
+                ..UPGRADE
             },
-            Way {
+            Variant {
                 label: "to the version that runs",
-                on: |_, version| version == Version::new(3, 7, 3),
+                applies_to: |_, version| version == Version::new(3, 7, 3),
                 parameters: |_| json!({ "to": "3.7.3" }),
-                ..UP
+                ..UPGRADE
             },
-            Way {
+            Variant {
                 label: "back up after a downgrade that was stopped",
-                on: |_, version| version == Version::new(3, 6, 16),
+                applies_to: |_, version| version == Version::new(3, 6, 16),
                 prepare: |world, _| world.stop_downgrade_after(&["etcd-1"]),
                 parameters: |_| json!({ "to": "3.6.16", "take_backup": false }),
-                end: not_downgraded,
-                ..UP
+                check_end: check_not_downgraded,
+                ..UPGRADE
             },
-            Way {
+            Variant {
                 label: "to the version that runs, after a downgrade was announced",
-                on: |_, version| version == Version::new(3, 6, 16),
+                applies_to: |_, version| version == Version::new(3, 6, 16),
                 inventory: |_| {},
                 prepare: |world, _| world.stop_downgrade_after(&[]),
                 parameters: |_| json!({ "to": "3.6.16" }),
-                end: not_downgraded,
-                ..UP
+                check_end: check_not_downgraded,
+                ..UPGRADE
             },
-            Way {
+            Variant {
                 label: "back from 3.7 to 3.5",
                 sizes: &[1, 3],
-                on: |_, version| version == Version::new(3, 7, 3),
+                applies_to: |_, version| version == Version::new(3, 7, 3),
                 parameters: |_| json!({ "to": "3.5", "down": true }),
-                ..UP
+                ..UPGRADE
             },
-            Way {
+            Variant {
                 label: "back to what etcd does not allow",
-                on: |_, version| version == Version::new(3, 5, 35),
+                applies_to: |_, version| version == Version::new(3, 5, 35),
                 refused: |_, _| true,
                 refusal: "goes back to 3.5 at the lowest",
                 parameters: |_| json!({ "to": "3.4", "down": true }),
-                ..UP
+                ..UPGRADE
             },
-            Way {
+            Variant {
                 label: "with keys of the v2 API",
-                on: |_, version| version == Version::new(3, 5, 35),
+                applies_to: |_, version| version == Version::new(3, 5, 35),
                 refused: |_, _| true,
                 refusal: "v2 data (/app)",
                 prepare: |world, _| world.hold_v2_data(),
                 parameters: |_| json!({ "to": "3.6" }),
-                ..UP
+                ..UPGRADE
             },
         ]
     })
 }
 
-fn services(name: &str) -> Option<Vec<Way>> {
+fn services(name: &str) -> Option<Vec<Variant>> {
     Some(match name {
         "restart" => vec![
-            Way {
+            Variant {
                 label: "of all",
                 refused: |size, _| size == 2,
                 refusal: "quorum would be lost",
                 parameters: all_hosts,
-                ..PLAIN
+                ..DEFAULT
             },
-            Way { label: "of one", sizes: &[3, 7], parameters: |_| json!({ "hosts": "etcd-1" }), ..PLAIN },
+            Variant { label: "of one", sizes: &[3, 7], parameters: |_| json!({ "hosts": "etcd-1" }), ..DEFAULT },
         ],
         "reboot" => vec![
-            Way {
+            Variant {
                 label: "of all",
                 refused: |size, _| size == 2,
                 refusal: "quorum would be lost",
                 parameters: all_hosts,
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of one whose etcd is not started at boot",
                 sizes: &[3],
                 agent: false,
-                // Another boot leaves it stopped.
-                reboot_undoes: true,
+                // A later reboot leaves etcd stopped.
+                undone_by_reboot: true,
                 prepare: |world, _| world.disable("etcd-1"),
                 parameters: |_| json!({ "hosts": "etcd-1" }),
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         "recover-start" => [services("start")?, fenced()].into_iter().flatten().collect(),
         "start" => vec![
-            Way {
+            Variant {
                 label: "of one that is stopped",
                 sizes: &[1, 3, 5],
                 agent: false,
                 prepare: |world, _| world.stop_etcd("etcd-1"),
                 parameters: all_hosts,
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of all, stopped",
                 sizes: &[1, 2, 3],
                 agent: false,
@@ -335,27 +338,27 @@ fn services(name: &str) -> Option<Vec<Way>> {
                     (1..=size).for_each(|number| world.stop_etcd(&host(number)));
                 },
                 parameters: all_hosts,
-                ..PLAIN
+                ..DEFAULT
             },
         ],
-        "stop" => vec![Way {
+        "stop" => vec![Variant {
             label: "of one",
             sizes: &[1, 2, 3, 4],
-            kept: &["freeze"],
-            reboot_undoes: true,
+            kept_overrides: &["freeze"],
+            undone_by_reboot: true,
             refused: |size, _| size == 2,
             refusal: "quorum would be lost",
             parameters: |_| json!({ "hosts": "etcd-1" }),
-            ..PLAIN
+            ..DEFAULT
         }],
         _ => return None,
     })
 }
 
-/// The remains of an abandoned recovery.
-fn fenced() -> Vec<Way> {
+/// Hosts that an abandoned recovery has left fenced.
+fn fenced() -> Vec<Variant> {
     vec![
-        Way {
+        Variant {
             label: "of all, fenced by a recovery that was given up",
             sizes: &[1, 3],
             agent: false,
@@ -364,13 +367,13 @@ fn fenced() -> Vec<Way> {
                 (1..=size).for_each(|number| world.fence(&host(number)));
             },
             parameters: all_hosts,
-            end: |world| {
-                let end = world.essence();
-                end.contains("fenced=true").then(|| "a fence is left".to_owned())
+            check_end: |world| {
+                let state = world.essence();
+                state.contains("fenced=true").then(|| "a host is still fenced".to_owned())
             },
-            ..PLAIN
+            ..DEFAULT
         },
-        Way {
+        Variant {
             label: "of two that were fenced, while the third one went on alone and cannot be read",
             sizes: &[3],
             agent: false,
@@ -382,53 +385,53 @@ fn fenced() -> Vec<Way> {
                 world.unplug("etcd-3");
             },
             parameters: all_hosts,
-            ..PLAIN
+            ..DEFAULT
         },
     ]
 }
 
-fn logging(name: &str) -> Option<Vec<Way>> {
+fn logging(name: &str) -> Option<Vec<Variant>> {
     Some(match name {
         "debug-log-on" => vec![
-            Way {
+            Variant {
                 label: "on all",
                 sizes: &[1, 2, 3, 4, 5],
-                kept: &["debug-log"],
-                reboot_undoes: true,
-                refused: restart_of_two,
+                kept_overrides: &["debug-log"],
+                undone_by_reboot: true,
+                refused: restart_loses_quorum,
                 refusal: "quorum",
                 parameters: all_hosts,
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "while one is down",
                 sizes: &[3, 4],
                 agent: false,
-                on: |_, version| version.log_level_needs_restart(),
+                applies_to: |_, version| version.log_level_needs_restart(),
                 refused: |_, _| true,
                 refusal: "quorum",
                 prepare: |world, _| world.stop_etcd("etcd-1"),
                 parameters: |_| json!({ "hosts": "etcd-2" }),
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         "debug-log-off" => {
-            let on_all = Way {
+            let on_all = Variant {
                 label: "on all, which log more",
                 sizes: &[1, 2, 3, 4, 5],
-                refused: restart_of_two,
+                refused: restart_loses_quorum,
                 refusal: "quorum",
-                prepare: all_log_more,
-                end: no_member_logs_more,
+                prepare: enable_debug_logging,
+                check_end: check_debug_logging_is_off,
                 parameters: all_hosts,
-                ..PLAIN
+                ..DEFAULT
             };
             vec![
-                Way {
+                Variant {
                     label: "where the override is gone and nobody was restarted",
-                    on: |_, version| version.log_level_needs_restart(),
+                    applies_to: |_, version| version.log_level_needs_restart(),
                     prepare: |world, size| {
-                        all_log_more(world, size);
+                        enable_debug_logging(world, size);
                         (1..=size).for_each(|number| world.lose_debug_log(&host(number)));
                     },
                     ..on_all
@@ -436,44 +439,46 @@ fn logging(name: &str) -> Option<Vec<Way>> {
                 on_all,
             ]
         }
-        "health" => vec![Way { sizes: &[1, 3], ..PLAIN }],
-        "debug-log-status" => vec![Way { label: "on all", sizes: &[1, 3], parameters: all_hosts, ..PLAIN }],
+        "health" => vec![Variant { sizes: &[1, 3], ..DEFAULT }],
+        "debug-log-status" => vec![Variant { label: "on all", sizes: &[1, 3], parameters: all_hosts, ..DEFAULT }],
         _ => return None,
     })
 }
 
-/// Backups that are also kept away from the bastion.
-const COPIED: Way = Way {
+/// A backup with an off-site copy.
+const WITH_OFF_SITE_COPIES: Variant = Variant {
     label: "with copies elsewhere",
     sizes: &[1, 3],
     inventory: |cluster| {
         cluster.backups.copies = vec![OffSite { to: OFF_SITE.to_owned(), ..OffSite::default() }];
     },
-    end: |world| {
+    check_end: |world| {
         let own = world.backups();
         let copies = world.off_site_copies();
-        (own != copies).then(|| format!("{own:?} have the copies {copies:?}"))
+        (own != copies).then(|| format!("the backups are {own:?}, but the off-site copies are {copies:?}"))
     },
-    ..PLAIN
+    ..DEFAULT
 };
 
-fn backups(name: &str) -> Option<Vec<Way>> {
+fn backups(name: &str) -> Option<Vec<Variant>> {
     Some(match name {
         "backup" => vec![
-            PLAIN,
-            Way {
+            DEFAULT,
+            Variant {
                 label: "without quorum",
                 sizes: &[3],
                 prepare: |world, size| {
                     world.take_backup("good");
-                    super::lose(world, 2..=size);
+                    super::destroy_hosts(world, 2..=size);
                 },
                 inventory: |cluster| cluster.backups.keep.last = Some(1),
                 parameters: |_| json!({ "without_quorum": true }),
-                end: |world| (world.backups().len() != 2).then(|| format!("the backups are {:?}", world.backups())),
-                ..PLAIN
+                check_end: |world| {
+                    (world.backups().len() != 2).then(|| format!("the backups are {:?}", world.backups()))
+                },
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "where the inventory keeps two",
                 sizes: &[1, 3],
                 prepare: |world, _| {
@@ -482,55 +487,55 @@ fn backups(name: &str) -> Option<Vec<Way>> {
                     }
                 },
                 inventory: |cluster| cluster.backups.keep.last = Some(2),
-                end: |world| {
+                check_end: |world| {
                     let names = world.backups();
-                    let right = names.len() == 2 && names[0] == "third";
-                    (!right).then(|| format!("not the last two are left, but {names:?}"))
+                    let is_expected = names.len() == 2 && names[0] == "third";
+                    (!is_expected).then(|| format!("expected the last two backups, found {names:?}"))
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            COPIED,
+            WITH_OFF_SITE_COPIES,
         ],
         "backup-database" => vec![
-            Way { sizes: &[1, 3], parameters: |_| json!({ "host": "etcd-1" }), ..PLAIN },
-            Way {
+            Variant { sizes: &[1, 3], parameters: |_| json!({ "host": "etcd-1" }), ..DEFAULT },
+            Variant {
                 label: "of a host without data",
                 sizes: &[3],
                 spares: 1,
                 refused: |_, _| true,
                 refusal: "empty",
                 parameters: |_| json!({ "host": "etcd-4" }),
-                ..PLAIN
+                ..DEFAULT
             },
         ],
-        "salvage" => vec![Way { sizes: &[1, 3], parameters: |_| json!({ "hosts": "etcd-1" }), ..PLAIN }],
+        "salvage" => vec![Variant { sizes: &[1, 3], parameters: |_| json!({ "hosts": "etcd-1" }), ..DEFAULT }],
         "backup-offline" => vec![
-            Way { sizes: &[1, 3], parameters: |_| json!({ "host": "etcd-1" }), ..PLAIN },
-            Way {
+            Variant { sizes: &[1, 3], parameters: |_| json!({ "host": "etcd-1" }), ..DEFAULT },
+            Variant {
                 label: "while another one is down",
                 sizes: &[3],
                 prepare: |world, size| world.scrap(&host(size)),
                 parameters: |_| json!({ "host": "etcd-1" }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of a member that somebody has stopped",
                 sizes: &[3],
                 agent: false,
-                reboot_undoes: true,
+                undone_by_reboot: true,
                 prepare: |world, _| world.stop_etcd("etcd-1"),
                 parameters: |_| json!({ "host": "etcd-1" }),
-                end: |world| world.member_id("etcd-1").map(|_| "it was started".to_owned()),
-                ..PLAIN
+                check_end: |world| world.member_id("etcd-1").map(|_| "the stopped member was started".to_owned()),
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of a host without data",
                 sizes: &[3],
                 spares: 1,
                 refused: |_, _| true,
                 refusal: "empty",
                 parameters: |_| json!({ "host": "etcd-4" }),
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         _ => return None,

@@ -3,44 +3,44 @@
 use crate::world::World;
 use etcdops::cluster::version::Version;
 
-use super::{PLAIN, Way, host, lose};
+use super::{DEFAULT, Variant, destroy_hosts, host};
 
 const BACKUP: &str = "2026-11-20-1200-k3f9-take";
 
-/// No member still has the old leader key.
-fn revoked(world: &World) -> Option<String> {
+/// Checks that no member still has the old leader key.
+fn check_leases_revoked(world: &World) -> Option<String> {
     let mut members = (1..=world.members().len()).map(host);
     members.find(|host| !world.has_revoked_leases(host)).map(|host| format!("{host} has not revoked the leases"))
 }
 
-const LOCKED: Way = Way {
+const WITH_LEADER_KEY: Variant = Variant {
     label: "with an old leader key",
     sizes: &[3],
-    on: |_, version| version == Version::new(3, 5, 35),
+    applies_to: |_, version| version == Version::new(3, 5, 35),
     agent: false,
-    end: revoked,
-    ..PLAIN
+    check_end: check_leases_revoked,
+    ..DEFAULT
 };
 
-pub(super) fn ways(name: &str) -> Option<Way> {
+pub(super) fn variants(name: &str) -> Option<Variant> {
     Some(match name {
-        "recover-from-backup" => Way {
+        "recover-from-backup" => Variant {
             prepare: |world, _| {
                 world.hold_patroni_data();
                 world.take_backup(BACKUP);
             },
-            ..LOCKED
+            ..WITH_LEADER_KEY
         },
-        "recover-from-survivor" => Way {
+        "recover-from-survivor" => Variant {
             recovers: true,
             prepare: |world, size| {
                 world.hold_patroni_data();
-                lose(world, 2..=size);
+                destroy_hosts(world, 2..=size);
             },
             dead: |size| (2..=size).map(host).collect(),
-            ..LOCKED
+            ..WITH_LEADER_KEY
         },
-        "recover-put-back" => Way {
+        "recover-put-back" => Variant {
             prepare: |world, size| {
                 world.hold_patroni_data();
                 world.take_backup(BACKUP);
@@ -48,7 +48,7 @@ pub(super) fn ways(name: &str) -> Option<Way> {
                 world.allow_quorum_loss();
                 (1..=size).map(host).for_each(|host| world.put_data_aside(&host));
             },
-            ..LOCKED
+            ..WITH_LEADER_KEY
         },
         _ => return None,
     })

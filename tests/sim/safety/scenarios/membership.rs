@@ -1,15 +1,15 @@
-//! The members.
+//! Scenarios that change the membership.
 
 use serde_json::{Value, json};
 
-use super::{PLAIN, Way, host};
+use super::{DEFAULT, Variant, host};
 use crate::world::World;
 
 fn last_member(size: usize) -> Value {
     json!({ "member": host(size), "take_backup": with_backup(size) })
 }
 
-/// One size of each takes its backup: what comes before the change is then killed and troubled, too.
+/// Only one cluster size takes a backup first. That is enough to cover the backup steps with kills and faults.
 fn with_backup(size: usize) -> bool {
     size == 5
 }
@@ -20,65 +20,65 @@ fn diverged_leader(world: &World) {
     world.raise_alarm("etcd-2", "CORRUPT");
 }
 
-pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
+pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
     Some(match name {
         // Nothing starts etcd in the simulation, so the run does not wait for it.
-        "join-pod" => vec![Way {
+        "join-pod" => vec![Variant {
             sizes: &[2, 3, 4],
             spares: 1,
             agent: false,
-            on: |_, version| version.has_learners(),
+            applies_to: |_, version| version.has_learners(),
             parameters: |size| json!({ "host": host(size + 1), "peer_url": format!("http://{}:2380", host(size + 1)), "wait": false }),
-            ..PLAIN
+            ..DEFAULT
         }],
         "promote-member" => vec![
-            Way {
+            Variant {
                 sizes: &[1, 2, 3, 4, 5, 6],
                 spares: 1,
-                on: |_, version| version.has_learners(),
+                applies_to: |_, version| version.has_learners(),
                 prepare: |world, size| world.join(&host(size + 1), true),
                 parameters: |size| json!({ "member": host(size + 1), "take_backup": size == 3 }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way { label: "that votes", sizes: &[3], parameters: |_| json!({ "member": "etcd-1" }), ..PLAIN },
+            Variant { label: "that votes", sizes: &[3], parameters: |_| json!({ "member": "etcd-1" }), ..DEFAULT },
         ],
         "remove-member" => vec![
-            Way {
+            Variant {
                 label: "that is alive",
                 sizes: &[1, 2, 3, 4, 5, 6, 7],
                 refused: |size, _| size == 1,
                 refusal: "only voter",
                 parameters: last_member,
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that is dead",
                 sizes: &[2, 3, 4, 5, 6, 7],
                 refused: |size, _| size == 2,
                 refusal: "quorum",
                 prepare: |world, size| world.scrap(&host(size)),
                 parameters: last_member,
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that lives, with another one down",
                 sizes: &[3],
                 refused: |_, _| true,
                 refusal: "quorum survives the removal of",
                 prepare: |world, _| world.scrap("etcd-1"),
                 parameters: last_member,
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that is gone",
                 sizes: &[3],
                 spares: 1,
                 parameters: |size| json!({ "member": host(size + 1), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         "replace-member" => vec![
-            Way {
+            Variant {
                 label: "that is dead, on another host",
                 sizes: &[2, 3, 4, 5, 6, 7],
                 spares: 1,
@@ -86,9 +86,9 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 refusal: "quorum",
                 prepare: |world, size| world.scrap(&host(size)),
                 parameters: |size| json!({ "member": host(size), "host": host(size + 1), "take_backup": with_backup(size) }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "whose data is lost, on its own host",
                 sizes: &[3, 4, 5, 6, 7],
                 prepare: |world, size| {
@@ -96,17 +96,17 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.wipe_data(&host(size));
                 },
                 parameters: |size| json!({ "member": host(size), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that is stopped, on its own host",
                 sizes: &[3],
                 agent: false,
                 prepare: |world, size| world.stop_etcd(&host(size)),
                 parameters: |size| json!({ "member": host(size), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "whose data lie in a folder that etcd may not write, on its own host",
                 sizes: &[3],
                 agent: false,
@@ -115,75 +115,75 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.give_dir(&host(size), "/var/lib/etcd", "root:root");
                 },
                 parameters: |size| json!({ "member": host(size), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that is alive, on another host",
                 sizes: &[1, 2, 3, 4, 5, 6, 7],
                 spares: 1,
-                on: |size, version| size > 1 || version.has_learners(),
+                applies_to: |size, version| size > 1 || version.has_learners(),
                 parameters: |size| json!({ "member": host(size), "host": host(size + 1), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that is alive, on its own host",
                 sizes: &[1, 2, 3, 4, 5, 6, 7],
                 refused: |size, _| size == 1,
                 refusal: "is the only voter and cannot be removed",
                 parameters: |size| json!({ "member": host(size), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that has diverged and leads",
                 sizes: &[3],
                 spares: 1,
-                on: |_, version| version.has_learners(),
+                applies_to: |_, version| version.has_learners(),
                 prepare: |world, _| diverged_leader(world),
                 parameters: |_| json!({ "member": "etcd-1", "host": "etcd-4", "take_backup": false }),
-                end: |world| world.corrupt_hosts().first().map(|host| format!("{host} holds corrupt data")),
-                ..PLAIN
+                check_end: |world| world.corrupt_hosts().first().map(|host| format!("{host} holds corrupt data")),
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of the majority while another has diverged",
                 sizes: &[3],
-                on: |_, version| version.has_learners(),
+                applies_to: |_, version| version.has_learners(),
                 refused: |_, _| true,
                 refusal: "it holds the majority's data",
                 prepare: |world, _| diverged_leader(world),
                 parameters: |_| json!({ "member": "etcd-2", "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that is gone, on its own host",
                 sizes: &[2, 3],
                 spares: 1,
                 parameters: |size| json!({ "member": host(size + 1), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         "add-member" => vec![
-            Way {
+            Variant {
                 sizes: &[1, 2, 3, 4, 5, 6],
                 spares: 1,
                 parameters: |size| json!({ "host": host(size + 1), "take_backup": with_backup(size) }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that was added before and never started",
                 sizes: &[1, 2, 3, 4, 5, 6],
                 spares: 1,
-                on: |size, version| size > 1 || version.has_learners(),
+                applies_to: |size, version| size > 1 || version.has_learners(),
                 prepare: |world, size| world.list(&host(size + 1)),
                 parameters: |size| json!({ "host": host(size + 1), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that is one already",
                 sizes: &[3],
                 parameters: |_| json!({ "host": "etcd-2", "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "where etcd may not make its data directory",
                 sizes: &[3],
                 spares: 1,
@@ -191,9 +191,9 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 refusal: "/var/lib/etcd",
                 prepare: |world, size| world.give_dir(&host(size + 1), "/var/lib/etcd", "root:root"),
                 parameters: |size| json!({ "host": host(size + 1), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "with one down",
                 sizes: &[3, 4, 5, 6],
                 spares: 1,
@@ -201,47 +201,49 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 refusal: "etcd refuses to add a member while",
                 prepare: |world, size| world.scrap(&host(size)),
                 parameters: |size| json!({ "host": host(size + 1), "take_backup": false }),
-                ..PLAIN
+                ..DEFAULT
             },
         ],
-        // Parts of `add-member` and `replace-member`, and of `recover-from-backup`, which are tried.
+        // The scenarios of `add-member`, `replace-member` and `recover-from-backup` cover these parts.
         "join-member" | "prepare-restore" => Vec::new(),
-        "update-member" => vec![Way {
+        "update-member" => vec![Variant {
             sizes: &[1, 2, 3, 4, 5, 6, 7],
-            // etcd must restart for it: of one member that is an outage to agree to, of two there would be no quorum to restart into.
+            // The update restarts etcd. With one member, the operator confirms the outage. With two, there would be no
+            // quorum to rejoin.
             refused: |size, _| size == 2,
             refusal: "quorum would be lost",
             parameters: |size| json!({ "member": host(size), "peer_url": format!("http://etcd-{size}:2390"), "take_backup": with_backup(size) }),
-            ..PLAIN
+            ..DEFAULT
         }],
-        "grow" => vec![Way {
+        "grow" => vec![Variant {
             sizes: &[1, 2, 3, 4, 5, 6],
             spares: 1,
             agent: false,
-            // Without learners its own guard refuses the second voter, which costs the quorum until it has started.
-            on: |size, version| size > 1 || version.has_learners(),
+            // Without learners, the runbook's guard refuses a second voter, because quorum is lost until that voter
+            // starts.
+            applies_to: |size, version| size > 1 || version.has_learners(),
             prepare: |world, size| world.configure_joiner(&host(size + 1)),
             parameters: |size| json!({ "host": host(size + 1) }),
-            ..PLAIN
+            ..DEFAULT
         }],
         "cold-copy" => {
-            vec![Way { sizes: &[3, 5], agent: false, parameters: |_| json!({ "host": "etcd-1" }), ..PLAIN }]
+            vec![Variant { sizes: &[3, 5], agent: false, parameters: |_| json!({ "host": "etcd-1" }), ..DEFAULT }]
         }
         "shrink" => vec![
-            Way {
+            Variant {
                 label: "by one that is alive",
                 sizes: &[2, 3, 4, 5, 6, 7],
                 agent: false,
                 parameters: |size| json!({ "member": host(size) }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "by one that is dead",
                 sizes: &[3, 4, 5, 6, 7],
                 agent: false,
                 prepare: |world, size| world.scrap(&host(size)),
                 parameters: |size| json!({ "member": host(size) }),
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         _ => return None,

@@ -1,4 +1,4 @@
-//! Bringing a cluster back.
+//! Scenarios that recover a cluster.
 
 use serde_json::json;
 
@@ -8,15 +8,15 @@ use std::time::Duration;
 use crate::world::World;
 use etcdops::cluster::version::Version;
 
-use super::{PLAIN, Way, host, lose};
+use super::{DEFAULT, Variant, destroy_hosts, host};
 
-/// The name of a backup that was taken before.
+/// The name of an existing backup.
 const BACKUP: &str = "2026-11-20-1200-k3f9-take";
 
 /// Long enough for clients to write a few times.
-const REST: Duration = Duration::from_secs(30);
+const SETTLE_TIME: Duration = Duration::from_secs(30);
 
-/// Stopped, and nothing is left of their data.
+/// Stops etcd on these hosts, and deletes its data.
 fn wipe(world: &World, hosts: RangeInclusive<usize>) {
     world.allow_quorum_loss();
     for host in hosts.map(host) {
@@ -25,61 +25,67 @@ fn wipe(world: &World, hosts: RangeInclusive<usize>) {
     }
 }
 
-/// The way in which old data leaves a host is the same for all versions.
+/// Old data is moved off a host in the same way on all versions, so one version is enough.
 const NEWEST: Version = Version::new(3, 7, 3);
 
 /// The destination of old data.
-const OLD: &str = "/srv/old";
+const OLD_DATA_DIR: &str = "/srv/old";
 
-fn all_of(size: usize) -> String {
+fn host_list(size: usize) -> String {
     (1..=size).map(host).collect::<Vec<_>>().join(",")
 }
 
-/// This host has the only copy of all other members' old data.
-fn moved_off(world: &World, keeper: &str) -> Option<String> {
-    let kept = world.archives(keeper);
+/// Checks that the old data of all other members exists only as archives on `archive_host`.
+fn check_old_data_moved(world: &World, archive_host: &str) -> Option<String> {
+    let archives = world.archives(archive_host);
     let members: Vec<String> = (1..=world.members().len()).map(host).collect();
-    let others = members.iter().filter(|member| *member != keeper);
-    let beside: Vec<&String> = members.iter().filter(|member| world.has_old_data(member)).collect();
-    let own = members.iter().filter(|member| *member == keeper).collect::<Vec<_>>();
-    let wrong = beside != own || kept.len() != others.count();
-    wrong.then(|| format!("on {keeper}: {kept:?}; beside the new data of {beside:?}"))
+    let others = members.iter().filter(|member| *member != archive_host);
+    let with_old_data: Vec<&String> = members.iter().filter(|member| world.has_old_data(member)).collect();
+    let own = members.iter().filter(|member| *member == archive_host).collect::<Vec<_>>();
+    let violations = with_old_data != own || archives.len() != others.count();
+    violations
+        .then(|| format!("archives on {archive_host}: {archives:?}; hosts that still have old data: {with_old_data:?}"))
 }
 
-/// An alarm in the restored data is disarmed.
-fn no_alarm(world: &World) -> Option<String> {
+/// Checks that any alarm in the restored data was disarmed.
+fn check_no_alarm(world: &World) -> Option<String> {
     let none = world.essence().contains("alarms=0");
-    (!none).then(|| "an alarm is left".to_owned())
+    (!none).then(|| "an alarm is still active".to_owned())
 }
 
-pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
+pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
     Some(match name {
-        "fence-members" => vec![Way {
+        "fence-members" => vec![Variant {
             sizes: &[1, 3],
             parameters: super::all_hosts,
-            end: |world| world.member_id("etcd-1").map(|_| "etcd-1 still runs".to_owned()),
-            ..PLAIN
+            check_end: |world| world.member_id("etcd-1").map(|_| "etcd-1 still runs".to_owned()),
+            ..DEFAULT
         }],
         "recover-from-backup" => vec![
-            Way { label: "while it serves", sizes: &[1, 3], prepare: |world, _| world.take_backup(BACKUP), ..PLAIN },
-            Way {
+            Variant {
+                label: "while it serves",
+                sizes: &[1, 3],
+                prepare: |world, _| world.take_backup(BACKUP),
+                ..DEFAULT
+            },
+            Variant {
                 label: "with its revision raised",
                 sizes: &[3],
                 prepare: |world, _| world.take_backup(BACKUP),
                 parameters: |_| json!({ "raise": true }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "that carries a full database",
                 sizes: &[3],
                 prepare: |world, _| {
                     world.raise_alarm("etcd-2", "NOSPACE");
                     world.take_backup(BACKUP);
                 },
-                end: no_alarm,
-                ..PLAIN
+                check_end: check_no_alarm,
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when all data is gone",
                 sizes: &[3, 5],
                 agent: false,
@@ -87,60 +93,60 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.take_backup(BACKUP);
                     wipe(world, 1..=size);
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "with disks that cannot hold old data and new",
                 sizes: &[1, 3],
-                on: |_, version| version == NEWEST,
+                applies_to: |_, version| version == NEWEST,
                 spares: 1,
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
-                    world.make_dir(&host(size + 1), OLD);
+                    world.make_dir(&host(size + 1), OLD_DATA_DIR);
                 },
-                parameters: |size| json!({ "members": all_of(size), "old_data_on": host(size + 1), "old_data_path": OLD }),
-                end: |world| moved_off(world, &host(world.members().len() + 1)),
-                ..PLAIN
+                parameters: |size| json!({ "members": host_list(size), "old_data_on": host(size + 1), "old_data_path": OLD_DATA_DIR }),
+                check_end: |world| check_old_data_moved(world, &host(world.members().len() + 1)),
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "with old data that goes to one of its own hosts, some of which lack the tool",
                 sizes: &[3],
-                on: |_, version| version == Version::new(3, 4, 23),
+                applies_to: |_, version| version == Version::new(3, 4, 23),
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
-                    world.make_dir("etcd-2", OLD);
+                    world.make_dir("etcd-2", OLD_DATA_DIR);
                     world.take_tools("etcd-1");
                     world.take_tools("etcd-3");
                 },
-                parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD }),
-                end: |world| moved_off(world, "etcd-2"),
-                ..PLAIN
+                parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD_DATA_DIR }),
+                check_end: |world| check_old_data_moved(world, "etcd-2"),
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "with old data that may go nowhere",
                 sizes: &[3],
-                on: |_, version| version == NEWEST,
+                applies_to: |_, version| version == NEWEST,
                 refused: |_, _| true,
                 refusal: "etcd-2:/srv/old does not exist",
                 prepare: |world, _| world.take_backup(BACKUP),
-                parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD }),
-                ..PLAIN
+                parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD_DATA_DIR }),
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "with a log behind a link that old data would leave behind",
                 sizes: &[3],
-                on: |_, version| version == NEWEST,
+                applies_to: |_, version| version == NEWEST,
                 refused: |_, _| true,
                 refusal: "etcd-1: /var/lib/etcd/default/member/wal is a symbolic link",
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
-                    world.make_dir("etcd-2", OLD);
+                    world.make_dir("etcd-2", OLD_DATA_DIR);
                     world.link_log("etcd-1");
                 },
-                parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD }),
-                ..PLAIN
+                parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD_DATA_DIR }),
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when some hosts lack the tool",
                 sizes: &[3],
                 prepare: |world, _| {
@@ -148,9 +154,9 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.take_tools("etcd-1");
                     world.take_tools("etcd-3");
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when only a host that stays out has the tool",
                 sizes: &[1],
                 spares: 1,
@@ -159,12 +165,12 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.take_tools("etcd-1");
                 },
                 parameters: |_| json!({ "members": "etcd-1" }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when only a machine without etcd has the tool",
                 sizes: &[1],
-                on: |_, version| version == NEWEST,
+                applies_to: |_, version| version == NEWEST,
                 spares: 1,
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
@@ -172,19 +178,19 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.remove_unit(&host(size + 1));
                 },
                 parameters: |_| json!({ "members": "etcd-1" }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when no host has the tool",
                 sizes: &[3],
-                on: |_, version| version == NEWEST,
+                applies_to: |_, version| version == NEWEST,
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
                     (1..=size).for_each(|number| world.take_tools(&host(number)));
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "on fewer hosts, the rest being stopped",
                 sizes: &[3],
                 agent: false,
@@ -195,59 +201,59 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     (1..=size).for_each(|number| world.stop_etcd(&host(number)));
                 },
                 parameters: |_| json!({ "members": "etcd-1,etcd-2" }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "on a survivor and new hosts, two being gone for good",
                 sizes: &[3],
                 spares: 2,
                 recovers: true,
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
-                    // Configured as by their administrators.
+                    // Their administrators have already configured the new hosts.
                     world.configure_joiner("etcd-4");
                     world.configure_joiner("etcd-5");
-                    lose(world, 2..=size);
+                    destroy_hosts(world, 2..=size);
                 },
                 parameters: |_| json!({ "members": "etcd-1,etcd-4,etcd-5" }),
                 dead: |size| (2..=size).map(host).collect(),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "on whoever is left, two being gone for good",
                 sizes: &[3, 5],
                 recovers: true,
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
-                    lose(world, size - 1..=size);
+                    destroy_hosts(world, size - 1..=size);
                 },
                 dead: |size| (size - 1..=size).map(host).collect(),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when one is gone and nobody says so",
                 sizes: &[3],
                 refused: |_, _| true,
                 refusal: "etcd-3",
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
-                    lose(world, size..=size);
+                    destroy_hosts(world, size..=size);
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when there is v2 data",
                 sizes: &[3],
-                on: |_, version| version < Version::new(3, 5, 0),
+                applies_to: |_, version| version < Version::new(3, 5, 0),
                 refused: |_, _| true,
                 refusal: "data of the v2 API on etcd-1, etcd-2, etcd-3",
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
                     world.hold_v2_data();
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when the peer certificate of one has ended",
                 sizes: &[3],
                 refused: |_, _| true,
@@ -256,26 +262,26 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.take_backup(BACKUP);
                     world.certify("etcd-2", "/etc/etcd/peer.pem", -86_400, 3_600);
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when one that is called dead answers",
                 sizes: &[3],
                 refused: |_, _| true,
                 refusal: "etcd-3 is not dead",
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
-                    lose(world, 2..=2);
+                    destroy_hosts(world, 2..=2);
                     world.stop_etcd("etcd-3");
                 },
                 agent: false,
                 parameters: |_| json!({ "members": "etcd-1" }),
                 dead: |_| vec![host(2), host(3)],
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         "recover-put-back" => vec![
-            Way {
+            Variant {
                 label: "when all data was put aside",
                 sizes: &[1, 3],
                 agent: false,
@@ -284,57 +290,57 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.allow_quorum_loss();
                     (1..=size).map(host).for_each(|host| world.put_data_aside(&host));
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when nothing was put aside",
                 sizes: &[3],
                 refused: |_, _| true,
                 refusal: "the data in use is intact",
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         "recover-from-v2-backup" => vec![
-            Way {
+            Variant {
                 label: "while it serves",
                 sizes: &[3],
-                on: |_, version| version < Version::new(3, 5, 0),
+                applies_to: |_, version| version < Version::new(3, 5, 0),
                 prepare: |world, _| world.copy_offline(BACKUP, "etcd-2"),
                 parameters: |_| json!({ "backup": BACKUP }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "when two of three are gone for good",
                 sizes: &[3],
                 recovers: true,
-                on: |_, version| version < Version::new(3, 5, 0),
+                applies_to: |_, version| version < Version::new(3, 5, 0),
                 prepare: |world, size| {
                     world.copy_offline(BACKUP, "etcd-1");
-                    lose(world, 2..=size);
+                    destroy_hosts(world, 2..=size);
                 },
                 parameters: |_| json!({ "backup": BACKUP, "host": "etcd-1" }),
                 dead: |size| (2..=size).map(host).collect(),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "from a data directory of 3.5",
                 sizes: &[3],
-                on: |_, version| version == Version::new(3, 5, 35),
+                applies_to: |_, version| version == Version::new(3, 5, 35),
                 prepare: |world, _| {
                     world.hold_v2_data();
                     world.copy_offline(BACKUP, "etcd-2");
                 },
                 parameters: |_| json!({ "backup": BACKUP }),
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         "recover-full" => vec![
-            Way {
+            Variant {
                 label: "from a survivor onto spare hosts, two being gone for good",
                 sizes: &[3],
                 spares: 2,
                 recovers: true,
-                prepare: |world, size| lose(world, 2..=size),
+                prepare: |world, size| destroy_hosts(world, 2..=size),
                 parameters: |_| {
                     json!({
                         "quorum": "survivor", "source": "etcd-1", "voters": "etcd-1,etcd-4,etcd-5", "spares": "etcd-4,etcd-5",
@@ -342,17 +348,17 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     })
                 },
                 dead: |size| (2..=size).map(host).collect(),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "with a full database, without a host that still serves",
                 sizes: &[3],
                 spares: 1,
                 prepare: |world, _| world.raise_alarm("etcd-1", "NOSPACE"),
                 parameters: |_| json!({ "voters": "etcd-1,etcd-2,etcd-4", "join": "etcd-4", "retire": "etcd-3", "without": ["etcd-3"], "defragment": true }),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "with quorum, one member stopped and one wiped",
                 sizes: &[5],
                 agent: false,
@@ -360,10 +366,10 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.stop_etcd("etcd-4");
                     wipe(world, 5..=5);
                 },
-                parameters: |size| json!({ "voters": all_of(size), "start": "etcd-4", "remove": "etcd-5", "join": "etcd-5" }),
-                ..PLAIN
+                parameters: |size| json!({ "voters": host_list(size), "start": "etcd-4", "remove": "etcd-5", "join": "etcd-5" }),
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "by a start, one member stopped and one wiped",
                 sizes: &[3],
                 agent: false,
@@ -373,13 +379,13 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                 },
                 parameters: |size| {
                     json!({
-                        "quorum": "start", "source": "etcd-1", "voters": all_of(size), "overrule": "etcd-3",
+                        "quorum": "start", "source": "etcd-1", "voters": host_list(size), "overrule": "etcd-3",
                         "start": "etcd-1,etcd-2", "remove": "etcd-3", "join": "etcd-3",
                     })
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "from a backup, all members wiped",
                 sizes: &[3],
                 agent: false,
@@ -387,54 +393,54 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     world.take_backup(BACKUP);
                     wipe(world, 1..=size);
                 },
-                parameters: |size| json!({ "quorum": "backup", "backup": BACKUP, "voters": all_of(size) }),
-                ..PLAIN
+                parameters: |size| json!({ "quorum": "backup", "backup": BACKUP, "voters": host_list(size) }),
+                ..DEFAULT
             },
         ],
         "recover-from-survivor" => vec![
-            Way {
+            Variant {
                 label: "of three, two gone for good",
                 sizes: &[3],
                 recovers: true,
-                prepare: |world, size| lose(world, 2..=size),
+                prepare: |world, size| destroy_hosts(world, 2..=size),
                 dead: |size| (2..=size).map(host).collect(),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of three, the data of two lost",
                 sizes: &[3],
                 agent: false,
                 recovers: true,
                 prepare: |world, size| wipe(world, 2..=size),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of three, two gone for good, with a full database",
                 sizes: &[3],
                 recovers: true,
                 prepare: |world, size| {
                     world.raise_alarm("etcd-1", "NOSPACE");
-                    lose(world, 2..=size);
+                    destroy_hosts(world, 2..=size);
                 },
-                end: no_alarm,
+                check_end: check_no_alarm,
                 dead: |size| (2..=size).map(host).collect(),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of five, two left, one of them behind",
                 sizes: &[5],
                 recovers: true,
                 prepare: |world, size| {
                     world.allow_quorum_loss();
                     world.stop_etcd("etcd-1");
-                    world.pass(REST);
-                    lose(world, 3..=size);
+                    world.pass(SETTLE_TIME);
+                    destroy_hosts(world, 3..=size);
                     world.start_etcd("etcd-1");
                 },
                 dead: |size| (3..=size).map(host).collect(),
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of three, the data of two lost, and the peer certificate of one that would join has ended",
                 sizes: &[3],
                 agent: false,
@@ -444,42 +450,42 @@ pub(super) fn ways(name: &str) -> Option<Vec<Way>> {
                     wipe(world, 2..=size);
                     world.certify("etcd-3", "/etc/etcd/peer.pem", -86_400, 3_600);
                 },
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of three, while two could be started",
                 sizes: &[3],
                 agent: false,
                 refused: |_, _| true,
                 refusal: "etcd-1, etcd-2 is intact and makes a quorum",
                 prepare: |world, size| {
-                    lose(world, 3..=size);
+                    destroy_hosts(world, 3..=size);
                     (1..=2).for_each(|number| world.stop_etcd(&host(number)));
                 },
                 dead: |_| vec![host(3)],
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of three, while two of them serve",
                 sizes: &[3],
                 refused: |_, _| true,
                 refusal: "knows a leader",
-                prepare: |world, size| lose(world, 3..=size),
+                prepare: |world, size| destroy_hosts(world, 3..=size),
                 dead: |_| vec![host(3)],
-                ..PLAIN
+                ..DEFAULT
             },
-            Way {
+            Variant {
                 label: "of three, one called dead that answers",
                 sizes: &[3],
                 agent: false,
                 refused: |_, _| true,
                 refusal: "etcd-3 is not dead",
                 prepare: |world, _| {
-                    lose(world, 2..=2);
+                    destroy_hosts(world, 2..=2);
                     world.stop_etcd("etcd-3");
                 },
                 dead: |_| vec![host(2), host(3)],
-                ..PLAIN
+                ..DEFAULT
             },
         ],
         _ => return None,

@@ -1,4 +1,4 @@
-//! The one question before the first change, and the warnings that precede it.
+//! The single prompt before the first change, and the warnings above it.
 
 use crate::world::World;
 use etcdops::cluster::version::Version;
@@ -11,11 +11,16 @@ use serde_json::{Value, json};
 use super::members::plan;
 
 const VERSION: Version = Version::new(3, 5, 35);
-const EVEN: &str = "4 voters tolerate no more failures than 3";
-const BARE: &str = "loses quorum if any voter fails";
+const EVEN_VOTERS_WARNING: &str = "4 voters tolerate no more failures than 3";
+const NO_TOLERANCE_WARNING: &str = "loses quorum if any voter fails";
 
-/// The short plan, and the kind of the only question.
-fn asked(size: usize, prepare: impl FnOnce(&World), runbook: &str, parameters: Value) -> (String, QuestionKind) {
+/// Returns the short plan, and the kind of its only prompt.
+fn render_with_prompt(
+    size: usize,
+    prepare: impl FnOnce(&World),
+    runbook: &str,
+    parameters: Value,
+) -> (String, QuestionKind) {
     let (world, cluster) = World::of(VERSION, size).spare(1).build();
     prepare(&world);
     let plan = plan(&world, &cluster, runbook, parameters).unwrap();
@@ -23,46 +28,47 @@ fn asked(size: usize, prepare: impl FnOnce(&World), runbook: &str, parameters: V
     (short::render(&plan, &View::new(200, Paint::PLAIN), true), question.kind)
 }
 
-/// The short plan of a command for which `y` is enough.
-fn shown(size: usize, prepare: impl FnOnce(&World), runbook: &str, parameters: Value) -> String {
-    let (text, kind) = asked(size, prepare, runbook, parameters);
+/// Returns the short plan of a command that needs only `y` as confirmation.
+fn render_plan(size: usize, prepare: impl FnOnce(&World), runbook: &str, parameters: Value) -> String {
+    let (text, kind) = render_with_prompt(size, prepare, runbook, parameters);
     assert_eq!(kind, QuestionKind::Plan, "{text}");
     text
 }
 
-fn removal(size: usize, prepare: impl FnOnce(&World)) -> String {
-    shown(size, prepare, "remove-member", json!({ "member": format!("etcd-{size}"), "take_backup": false }))
+fn render_removal(size: usize, prepare: impl FnOnce(&World)) -> String {
+    render_plan(size, prepare, "remove-member", json!({ "member": format!("etcd-{size}"), "take_backup": false }))
 }
 
 #[test]
 fn the_plan_warns_about_an_even_number_of_voters() {
-    let grown = shown(3, |_| {}, "add-member", json!({ "host": "etcd-4", "take_backup": false }));
-    assert!(grown.contains(EVEN), "{grown}");
+    let grown = render_plan(3, |_| {}, "add-member", json!({ "host": "etcd-4", "take_backup": false }));
+    assert!(grown.contains(EVEN_VOTERS_WARNING), "{grown}");
     let dead = json!({ "member": "etcd-3", "host": "etcd-4", "take_backup": false });
-    for text in [removal(4, |_| {}), shown(3, |world| world.scrap("etcd-3"), "replace-member", dead)] {
-        assert!(!text.contains("tolerate no more") && !text.contains(BARE), "{text}");
+    for text in [render_removal(4, |_| {}), render_plan(3, |world| world.scrap("etcd-3"), "replace-member", dead)] {
+        assert!(!text.contains("tolerate no more") && !text.contains(NO_TOLERANCE_WARNING), "{text}");
     }
 }
 
 #[test]
 fn the_plan_warns_if_it_leaves_no_voter_to_spare() {
-    let stopped = shown(3, |_| {}, "stop", json!({ "hosts": "etcd-3" }));
-    for text in [removal(3, |_| {}), removal(4, |world| world.scrap("etcd-1")), stopped] {
-        assert!(text.contains(BARE), "{text}");
+    let stopped = render_plan(3, |_| {}, "stop", json!({ "hosts": "etcd-3" }));
+    for text in [render_removal(3, |_| {}), render_removal(4, |world| world.scrap("etcd-1")), stopped] {
+        assert!(text.contains(NO_TOLERANCE_WARNING), "{text}");
     }
-    let restarted = shown(3, |_| {}, "restart", json!({ "hosts": "etcd-3" }));
+
+    let restarted = render_plan(3, |_| {}, "restart", json!({ "hosts": "etcd-3" }));
     // The backup does not cause this state.
     let (world, cluster) = World::of(VERSION, 3).build();
     world.scrap("etcd-3");
     let backup = plan(&world, &cluster, "backup", json!({})).unwrap();
     for text in [restarted, short::render(&backup, &View::new(200, Paint::PLAIN), true)] {
-        assert!(!text.contains(BARE), "{text}");
+        assert!(!text.contains(NO_TOLERANCE_WARNING), "{text}");
     }
 }
 
 #[test]
 fn restarting_the_only_voter_needs_the_cluster_name() {
-    let (text, kind) = asked(1, |_| {}, "restart", json!({ "hosts": "etcd-1" }));
+    let (text, kind) = render_with_prompt(1, |_| {}, "restart", json!({ "hosts": "etcd-1" }));
     assert_eq!(kind, QuestionKind::TypedPlan("sim".to_owned()));
     assert!(text.contains("Downtime   during step 1"), "{text}");
 }
@@ -70,12 +76,12 @@ fn restarting_the_only_voter_needs_the_cluster_name() {
 #[test]
 fn a_healthy_member_is_identified_by_its_host_if_others_share_its_name() {
     let rename = |world: &World| (1..=3).for_each(|number| world.call(&format!("etcd-{number}"), "default"));
-    let text = shown(3, rename, "replace-member", json!({ "member": "etcd-3", "take_backup": false }));
+    let text = render_plan(3, rename, "replace-member", json!({ "member": "etcd-3", "take_backup": false }));
     assert!(text.lines().next().unwrap().contains("etcd-3"), "{text}");
     assert!(text.lines().any(|line| line.starts_with("  ! ") && line.contains("etcd-3")), "{text}");
 }
 
-/// The bastion reaches the hosts over ssh and no port of etcd: what it cannot see it does not stop.
+/// The bastion reaches the hosts over ssh, but no port of etcd. It must not stop a member whose role it cannot check.
 #[test]
 fn a_running_etcd_is_not_stopped_without_a_member_list() {
     let (world, mut cluster) = World::of(VERSION, 3).build();
@@ -83,6 +89,7 @@ fn a_running_etcd_is_not_stopped_without_a_member_list() {
     for host in &mut cluster.hosts {
         (host.client_url, host.peer_url) = (Some("http://nowhere:2379".to_owned()), None);
     }
+
     for (runbook, parameters) in
         [("stop", json!({ "hosts": "etcd-2" })), ("restart", json!({ "hosts": "etcd-1, etcd-2, etcd-3" }))]
     {
@@ -91,7 +98,8 @@ fn a_running_etcd_is_not_stopped_without_a_member_list() {
         assert!(refusal.reason.contains("no member returned the member list"), "{refusal:#?}");
         assert_eq!(refusal.accept.as_deref(), Some("quorum"), "{refusal:#?}");
     }
-    // Nothing is lost by the stop of what does not run.
+
+    // Stopping a member that is already stopped is harmless.
     world.stop_etcd("etcd-2");
     plan(&world, &cluster, "stop", json!({ "hosts": "etcd-2" })).unwrap();
 }

@@ -8,58 +8,71 @@ use etcdops::engine::event::EventKind;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use serde_json::{Value, json};
 
-use super::harness::{Fate, Record, agreed, before, is_done, live, live_on, live_truly};
+use super::harness::{
+    Interruption, MemoryJournal, auto_confirm, continue_run, is_done, restore_checkpoint, run_observed, run_or_resume,
+};
 use super::scenarios::{self, Clusters, Outline, Scenario};
 
-/// One more command of the operator, carried out to its good end.
-fn then(catalogue: &Catalogue, scenario: &mut Scenario, world: &World, (name, with): (&str, Value), attempt: u64) {
+/// Runs another command on the same world. It must succeed.
+fn run_next_command(
+    catalogue: &Catalogue,
+    scenario: &mut Scenario,
+    world: &World,
+    name: &str,
+    parameters: Value,
+    attempt: u64,
+) {
     name.clone_into(&mut scenario.name);
     scenario.runbook = catalogue.load(name).unwrap().runbook.clone();
-    scenario.parameters = serde_json::from_value::<BTreeMap<String, Value>>(with).unwrap();
+    scenario.parameters = serde_json::from_value::<BTreeMap<String, Value>>(parameters).unwrap();
     scenario.dead = Vec::new();
+
     let plan = scenario.job().plan(world, attempt).unwrap_or_else(|reason| panic!("{name}: {reason:#?}"));
-    let record = Record::default();
-    let ending = live(world, &agreed(&plan), &record, Fate::Peace);
-    assert!(is_done(ending.as_ref()), "{name}: {ending:?}");
+    let journal = MemoryJournal::default();
+    let result = run_or_resume(world, &auto_confirm(&plan), &journal, Interruption::None);
+    assert!(is_done(result.as_ref()), "{name}: {result:?}");
 }
 
-/// The run ends and says how the others get in without it; and that is so.
+/// The run must fail with a hint on how to add the remaining hosts, and they must then be able to join.
 #[test]
-fn a_joiner_that_dies_for_good_does_not_keep_the_others_out() {
+fn a_host_that_dies_while_joining_does_not_block_the_others() {
     let catalogue = Catalogue::open(Path::new("/nonexistent")).unwrap();
     let wanted = |scenario: &Outline| {
         scenario.name == "recover-from-survivor" && scenario.label.contains("data of two lost")
             && !scenario.label.contains("certificate")
-            // Without learners a joiner that dies takes the quorum of a cluster of one with it.
+            // Without learners, a single-member cluster loses quorum if the joining member dies.
             && scenario.version.has_learners()
     };
+
     for mut scenario in scenarios::build(&catalogue, Clusters::All, wanted) {
         scenario.world.allow_quorum_loss();
         let world = scenario.world.fork();
         let plan = scenario.job().plan(&world, 1).unwrap();
-        let confirmation = agreed(&plan);
-        let record = Record::default();
-        let (ending, _, moments) = live_truly(&world, &confirmation, &record);
-        assert!(is_done(ending.as_ref()), "{scenario}: {ending:?}");
+        let confirmation = auto_confirm(&plan);
+        let journal = MemoryJournal::default();
+        let (result, _, checkpoints) = run_observed(&world, &confirmation, &journal);
+        assert!(is_done(result.as_ref()), "{scenario}: {result:?}");
+
         let joins = |kind: &EventKind| matches!(kind, EventKind::StepStarted { step } if step == "grow[etcd-2]/join/joined/sync" || step == "frozen/grow[etcd-2]/join/joined/sync");
-        let number = record.events().iter().position(|event| joins(&event.kind));
+        let number = journal.events().iter().position(|event| joins(&event.kind));
         let number = number.expect("etcd-2 joins first");
 
-        let (world, record) = before(&moments, &scenario.world, &record, |at, _| at <= number);
+        let (world, journal) = restore_checkpoint(&checkpoints, &scenario.world, &journal, |at, _| at <= number);
         world.power_off("etcd-2");
-        let ending = live_on(&world, &confirmation, &record, Fate::Peace).expect("nobody kills it");
-        assert!(!is_done(Some(&ending)), "{scenario}");
+        let result = continue_run(&world, &confirmation, &journal, Interruption::None).expect("the run is not killed");
+        assert!(!is_done(Some(&result)), "{scenario}");
         let abandon = format!("etcdops runs abandon {}", plan.run);
         for part in [abandon.as_str(), "plan again from the present state: etcdops recover"] {
-            assert!(ending.text().contains(part), "{scenario}: no `{part}` in: {}", ending.text());
+            assert!(result.text().contains(part), "{scenario}: no `{part}` in: {}", result.text());
         }
 
         world.abandon(&plan.run);
         let without_backup = |key: &str, host: &str| json!({ key: host, "take_backup": false });
-        let remove = ("remove-member", without_backup("member", "etcd-2"));
-        then(&catalogue, &mut scenario, &world, remove, 2);
-        let add = ("add-member", without_backup("host", "etcd-3"));
-        then(&catalogue, &mut scenario, &world, add, 3);
+        let remove = without_backup("member", "etcd-2");
+        run_next_command(&catalogue, &mut scenario, &world, "remove-member", remove, 2);
+        let add = without_backup("host", "etcd-3");
+        run_next_command(&catalogue, &mut scenario, &world, "add-member", add, 3);
+
         let voters = world.members().into_iter().filter(|member| !member.learner).count();
         assert_eq!(voters, 2, "{scenario}");
         assert_eq!(world.check_end(End::Unfinished, &[]), Vec::<String>::new(), "{scenario}");

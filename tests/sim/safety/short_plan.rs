@@ -1,4 +1,4 @@
-//! The short plan of every embedded runbook: all losses, on one screen.
+//! The short plan of every embedded runbook must list all losses, and fit on one screen.
 
 use etcdops::cluster::version::Version;
 use etcdops::engine::plan::types::Plan;
@@ -8,16 +8,15 @@ use etcdops::ui::plan_view::{View, short};
 
 use super::scenarios::{self, Clusters, Outline};
 
-/// Lines of a plan for three members, at 80 columns.
+/// The limit for a plan for three members, at 80 columns.
 const MAX_LINES: usize = 26;
 
-/// Words without the places where lines were broken.
-fn joined(text: &str) -> String {
+fn unwrap_lines(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// What is lost, around the name of the host: several share a sentence.
-fn lost(plan: &Plan) -> Vec<String> {
+/// Splits each loss at its host name, because the plan merges the losses of several hosts into one sentence.
+fn list_loss_fragments(plan: &Plan) -> Vec<String> {
     let calls = plan.steps.iter().flat_map(|step| &step.calls);
     let parts = calls.filter_map(|call| {
         let host = call.host.as_deref().unwrap_or("\0");
@@ -32,29 +31,34 @@ fn lost(plan: &Plan) -> Vec<String> {
 fn the_short_plan_has_every_loss_and_fits_on_a_screen() {
     let catalogue = Catalogue::open(std::path::Path::new("/nonexistent/etcdops/runbooks")).unwrap();
     let wanted = |it: &Outline| it.version == Version::new(3, 5, 35) && it.size <= 3 && !it.refused;
-    let mut shown = 0;
-    let mut lines = 0;
-    let mut wrong = Vec::new();
+    let mut plan_count = 0;
+    let mut line_count = 0;
+    let mut violations = Vec::new();
+
     for scenario in scenarios::build(&catalogue, Clusters::All, wanted) {
         let planned = scenario.job().plan(&scenario.world.fork(), 1);
         let plan = planned.unwrap_or_else(|refusals| panic!("{scenario}: {refusals:#?}"));
         let text = short::render(&plan, &View::new(80, Paint::PLAIN), true);
         println!("# {scenario}, {} steps\n{text}\n", plan.steps.len());
-        let words = joined(&text);
+
+        let words = unwrap_lines(&text);
         let declared = plan.summary.warnings.iter().chain(&plan.summary.data_loss).chain(&plan.summary.downtime);
-        let lacks = declared.filter(|loss| !words.contains(&joined(loss)));
-        wrong.extend(lacks.map(|loss| format!("{scenario}: `{loss}` is not in\n{text}")));
+        let missing = declared.filter(|loss| !words.contains(&unwrap_lines(loss)));
+        violations.extend(missing.map(|loss| format!("{scenario}: `{loss}` is not in\n{text}")));
+
         // A plan from a file has no phases, and shows what each step loses instead.
         let from_file =
-            joined(&short::render(&plan.regenerate_descriptions().unwrap(), &View::new(80, Paint::PLAIN), true));
-        let lacks = lost(&plan).into_iter().filter(|loss| !from_file.contains(&joined(loss)));
-        wrong.extend(lacks.map(|loss| format!("{scenario}: `{loss}` is not in\n{from_file}")));
+            unwrap_lines(&short::render(&plan.regenerate_descriptions().unwrap(), &View::new(80, Paint::PLAIN), true));
+        let missing = list_loss_fragments(&plan).into_iter().filter(|loss| !from_file.contains(&unwrap_lines(loss)));
+        violations.extend(missing.map(|loss| format!("{scenario}: `{loss}` is not in\n{from_file}")));
+
         if text.lines().count() > MAX_LINES || text.lines().any(|line| line.chars().count() > 80) {
-            wrong.push(format!("{scenario}: too long or too wide:\n{text}"));
+            violations.push(format!("{scenario}: too long or too wide:\n{text}"));
         }
-        (shown, lines) = (shown + 1, lines + text.lines().count());
+        (plan_count, line_count) = (plan_count + 1, line_count + text.lines().count());
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
-    assert!(shown > 50, "{shown}");
-    assert!(lines <= shown * 16, "{lines} lines for {shown} plans");
+
+    assert!(violations.is_empty(), "{}", violations.join("\n\n"));
+    assert!(plan_count > 50, "{plan_count}");
+    assert!(line_count <= plan_count * 16, "{line_count} lines for {plan_count} plans");
 }
