@@ -11,12 +11,14 @@ impl ServiceState {
     pub fn data_dir_doubt(&self) -> Option<Blocked> {
         const NAME_IT: &str = "give etcd an absolute data-dir, or name it with `data_dir:` in the inventory";
         let doubt = |message: String, remedy: &str| Some(Blocked { message, remedy: remedy.to_owned() });
+
         if self.config.unmapped_data.is_some() {
             return self.config.unmapped_data.clone();
         }
         let Some(data) = &self.data_dir else {
             return doubt("etcd's data directory is unknown".to_owned(), NAME_IT);
         };
+
         for (what, path) in std::iter::once(("data", data)).chain(self.wal_dir.iter().map(|path| ("WAL", path))) {
             if !path.starts_with('/') {
                 return doubt(format!("the {what} directory {path} is relative to an unknown directory"), NAME_IT);
@@ -33,14 +35,19 @@ impl ServiceState {
                 return doubt(message, "remove that BindPaths= entry, and give etcd the path on the host");
             }
         }
+
         if let Some(file) = &self.start_environment.needs.open_elsewhere {
             let message = format!("etcd has {file} open, which is not in the host's {data}");
             return doubt(message, "set data-dir in the unit to the host directory that etcd really uses");
         }
+
         let now = self.start_environment.runs_on.as_ref()?;
         let next = &self.start_environment.data.as_ref()?.path;
+        if now == next {
+            return None;
+        }
         let message = format!("etcd runs on {now}, but its next start uses {next}");
-        doubt(message, &format!("set data-dir back to {now}, or stop etcd and move the data")).filter(|_| now != next)
+        doubt(message, &format!("set data-dir back to {now}, or stop etcd and move the data"))
     }
 
     /// The other directory that the unit's `BindPaths=` mounts at or above this path.

@@ -76,6 +76,7 @@ impl ServiceManager for Standalone {
         let name = host.service.unit.as_str();
         let fence = format!("{}/container-{name}.fence", host.state_root());
         let keep_stopped = || vec![join([engine, "update", "--restart=no", name]), join([engine, "stop", name])];
+
         Some(match intent {
             Intent::Inspect | Intent::ReadConfig => vec![join([engine, "container", "inspect", name])],
             Intent::Log { lines } => vec![join([engine, "logs", "--tail", &lines.to_string(), name])],

@@ -56,7 +56,7 @@ impl ServiceManager for StaticPod {
     ) -> Option<Vec<String>> {
         let manifest = service.and_then(|service| service.unit_file.as_deref()).unwrap_or(DEFAULT_MANIFEST);
         let logs = service.and_then(|service| service.pod_logs_dir.as_deref()).unwrap_or("/var/log/pods");
-        Some(typed(fence, intent, manifest, logs))
+        Some(commands_for(fence, intent, manifest, logs))
     }
 
     fn settings_hint(&self) -> (&'static str, Option<&'static str>) {
@@ -124,12 +124,13 @@ pub fn config(
     if dir.linked {
         live.splice(..0, moved.first().copied());
     }
-    let Some(one) = live.first().or(moved.first()) else {
+    let Some(chosen) = live.first().or(moved.first()) else {
         return ConfigState::default();
     };
-    let version = version.or_else(|| manifest::version(one.text.as_deref()?));
+
+    let version = version.or_else(|| manifest::version(chosen.text.as_deref()?));
     let later = |file: &&ConfigText| PendingManifest { path: later(&file.path, dir.aside), exists: dir.changed };
-    let read = manifest::read((*one).clone(), version, file);
+    let read = manifest::read((*chosen).clone(), version, file);
     ConfigState {
         pending_manifest: live.first().filter(|_| !dir.linked).map(later),
         live: !live.is_empty(),
@@ -188,31 +189,30 @@ fn sed(script: &str, path: &str, aside: &str) -> String {
     format!("sed -i {} $({places} 2>/dev/null)", quote(script))
 }
 
-/// The commands to type.
-fn typed(fence: &str, intent: Intent<'_>, path: &str, logs: &str) -> Vec<String> {
+/// The commands with which an operator achieves `intent` by hand.
+fn commands_for(fence: &str, intent: Intent<'_>, path: &str, logs: &str) -> Vec<String> {
     let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
     let aside = format!("{dir}.etcdops");
-    let out = || {
+    let move_aside = || {
         vec![
             join(["mkdir", "-p", &aside]),
             join(["mv", path, &format!("{aside}/")]),
             "while pgrep -x etcd; do sleep 1; done".to_owned(),
         ]
     };
-    let back = join(["mv", &format!("{aside}/{name}"), &format!("{dir}/")]);
+    let move_back = join(["mv", &format!("{aside}/{name}"), &format!("{dir}/")]);
+
     match intent {
         Intent::Inspect => vec!["pgrep -ax etcd".to_owned()],
         Intent::ReadConfig => vec![join(["cat", path])],
         Intent::Log { lines } => vec![format!("tail -n {lines} {}/*_etcd-*/etcd/*.log", join([logs]))],
-        Intent::Start { unfence, .. } => {
-            let unfence = unfence.then(|| join(["rm", "-f", fence]));
-            unfence.into_iter().chain([back]).collect()
-        }
-        Intent::Stop { .. } => out(),
-        Intent::Restart => out().into_iter().chain([back]).collect(),
+        Intent::Start { unfence: true, .. } => vec![join(["rm", "-f", fence]), move_back],
+        Intent::Start { unfence: false, .. } => vec![move_back],
+        Intent::Stop { .. } => move_aside(),
+        Intent::Restart => move_aside().into_iter().chain([move_back]).collect(),
         Intent::Fence => {
             let mark = format!("touch {}", quote(fence));
-            std::iter::once(mark).chain(out()).collect()
+            std::iter::once(mark).chain(move_aside()).collect()
         }
         Intent::Override { settings, .. } => {
             let flags = settings.iter().map(|(key, value)| format!("\\n\\1- --{key}={value}"));

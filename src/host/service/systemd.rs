@@ -83,10 +83,12 @@ impl Properties {
 
 fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properties) {
     let property = |key: &str| properties.property(key);
+
     let state = property("LoadState");
     service.exists = state.as_ref().is_some_and(|state| state != "not-found" && state != "masked");
     let named = property("Names").filter(|_| state.as_deref() == Some("masked"));
     service.masked = named.and_then(|names| names.split(' ').next().map(str::to_owned));
+
     service.active = property("ActiveState").unwrap_or_default();
     service.sub = property("SubState").unwrap_or_default();
     service.invocation = property("InvocationID");
@@ -96,6 +98,7 @@ fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properti
         Some("disabled" | "masked" | "masked-runtime") => Some(false),
         _ => None,
     };
+
     service.unit_file = property("FragmentPath");
     service.drop_ins = property("DropInPaths")
         .map(|paths| paths.split_ascii_whitespace().map(str::to_owned).collect())
@@ -103,6 +106,7 @@ fn read_state(service: &mut ServiceState, records: &Frame, properties: &Properti
     service.user = property("User");
     service.restarts = property("NRestarts").and_then(|count| count.parse().ok()).unwrap_or(0);
     service.has_job = property("Job").is_some_and(|job| job != "0");
+
     read_run(service, records);
     if !service.is_active() || service.is_restarting() {
         service.exit_status = exit_status(&property);

@@ -24,6 +24,7 @@ use crate::host::settings::{self, ConfigState, Doubt};
 pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     let mut service = ServiceState::default();
     read_versions(&mut service, frame);
+
     let mut config = service::manager(host).read(host, frame, &mut service);
     config.exists = service.exists || service.masked.is_some();
     service.exec_start.clone_from(&config.arguments);
@@ -31,23 +32,26 @@ pub(super) fn read(host: &Host, frame: &Frame) -> ServiceState {
     service.at_next_start = settings::diff_settings(&service.settings, &config.settings);
     service.unreadable = config.unreadable();
     service.config = Arc::new(config);
+
     dirs::read(host, &mut service, frame);
     service.start_environment.needs = needs::read(&host.service.unit, &service, frame);
     boot::read(&mut service, frame);
     service.ports_open = open_ports(host, &service, frame);
     service.identity = identity::read(frame);
-    let overrides = titled(frame, "override").into_iter().map(|(name, lines)| {
-        let settings = lines.lines().filter_map(|line| line.split_once('='));
-        let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        (name, settings.collect())
-    });
-    service.overrides = overrides.collect();
+
+    for (name, lines) in titled(frame, "override") {
+        let pairs = lines.lines().filter_map(|line| line.split_once('='));
+        let settings = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        service.overrides.insert(name, settings.collect());
+    }
     (service.revert_timers, service.abandoned_revert_timers) = parse_revert_timers(frame);
     service.restart_timer_armed = frame.is_yes("starts_again");
+
     // k3s and rke2 start and stop their control plane themselves.
     if let Some(urls) = frame.non_empty_text("api_server_endpoints").filter(|_| service.kind != ServiceKind::K3s) {
         service.api_server_endpoints = urls.split(',').map(str::to_owned).collect();
     }
+
     service.traces = Traces {
         kubeadm: frame.is_yes("kubeadm"),
         usual_data: frame.is_yes("usual_data"),

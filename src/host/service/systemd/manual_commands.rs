@@ -14,6 +14,7 @@ pub(super) fn commands(host: &Host, fence: &str, intent: Intent<'_>, service: Op
     let drop_in = |name: &str| format!("/run/systemd/system/{unit}.service.d/zz-etcdops-{name}.conf");
     let fence_conf = format!("/etc/systemd/system/{unit}.service.d/zz-etcdops-fence.conf");
     let reload = || "systemctl daemon-reload".to_owned();
+
     match intent {
         Intent::Inspect => vec![join(["systemctl", "status", unit])],
         Intent::ReadConfig => vec![join(["systemctl", "cat", unit])],
@@ -78,6 +79,7 @@ fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, ser
         let words: Vec<String> = text.lines().map(quote).collect();
         format!("printf '%s\\n' {} >{}", words.join(" "), quote(path))
     };
+
     let mut lines = vec![join(["mkdir", "-p", &to.dir(), &to.drop_in_dir()])];
     if let Some((original, text)) = &draft.config {
         // The copy keeps owner and mode.
@@ -85,9 +87,12 @@ fn override_of(host: &Host, name: &str, settings: &BTreeMap<String, String>, ser
         lines.push(written(text, &to.config_file()));
     }
     if let Some((original, text)) = &draft.wrapper {
-        lines.extend((!original.is_empty()).then(|| join(["cp", "-p", original, &to.wrapper_file()])));
+        if !original.is_empty() {
+            lines.push(join(["cp", "-p", original, &to.wrapper_file()]));
+        }
         lines.push(written(text, &to.wrapper_file()));
     }
+
     lines.push(if draft.environment.is_empty() {
         join(["touch", &to.env_file()])
     } else {

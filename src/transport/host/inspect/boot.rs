@@ -6,12 +6,18 @@ use crate::host::service::boot::{BootFault, StorageFault};
 use crate::host::service::{ServiceState, titled};
 
 pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
-    service.boot_faults.extend(frame.non_empty_text("not_at_boot").map(BootFault::UnitDisabled));
-    service.boot_faults.extend(frame.is_yes("no_restart_policy").then_some(BootFault::NoRestartPolicy));
+    if let Some(unit) = frame.non_empty_text("not_at_boot") {
+        service.boot_faults.push(BootFault::UnitDisabled(unit));
+    }
+    if frame.is_yes("no_restart_policy") {
+        service.boot_faults.push(BootFault::NoRestartPolicy);
+    }
+
     // The data files of such a unit are reported as not checked.
     if frame.is_yes("private_paths") {
         return;
     }
+
     let own = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
     for (directory, record) in titled(frame, "storage").into_iter().filter(|(path, _)| own.contains(&Some(path))) {
         let (fault, mount_point) = record.split_once(' ').unwrap_or_default();
@@ -22,11 +28,8 @@ pub(super) fn read(service: &mut ServiceState, frame: &Frame) {
             "other-source" => StorageFault::OtherSource,
             "hidden" => StorageFault::Hidden,
             _ => {
-                service
-                    .start_environment
-                    .needs
-                    .unchecked
-                    .push((Check::DataFiles, Gap::Unavailable(format!("the mount of {directory} is unknown"))));
+                let gap = Gap::Unavailable(format!("the mount of {directory} is unknown"));
+                service.start_environment.needs.unchecked.push((Check::DataFiles, gap));
                 continue;
             }
         };

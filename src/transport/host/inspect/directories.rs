@@ -147,6 +147,7 @@ impl<'a> Needed<'a> {
         let places = places(self.frame);
         let mut obstacle = self.unmounted(&places);
         let mut missing: BTreeMap<&str, bool> = BTreeMap::new();
+
         // systemd alone knows the ID of a dynamic user.
         for (path, tested) in self.targets().into_iter().filter(|_| !self.unit.has_dynamic_user) {
             let Some(place) = places.get(tested) else { continue };
@@ -157,6 +158,7 @@ impl<'a> Needed<'a> {
             if exists || is_left_to_unit || is_data_link && place.dangling.is_some() {
                 continue;
             }
+
             obstacle = obstacle.or_else(|| self.obstacle(path, place));
             let parents = path.match_indices('/').map(|(end, _)| &path[..end]);
             for parent in parents.filter(|parent| parent.len() > place.existing.len()) {
@@ -166,6 +168,7 @@ impl<'a> Needed<'a> {
             }
             missing.insert(path, true);
         }
+
         let missing = missing.into_iter().map(|(path, is_private)| NewDirectory { path: path.to_owned(), is_private });
         Directories { missing: missing.collect(), group: self.unit.group.clone(), obstacle }
     }

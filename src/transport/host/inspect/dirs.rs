@@ -43,7 +43,7 @@ fn unset_data_dir(host: &Host, name: Option<&str>, working: Option<&str>) -> Opt
     host.data_dir.clone().or_else(|| resolve(working, &format!("./{name}.etcd")))
 }
 
-/// Reads where data and log are, and what is there.
+/// Reads the paths of the data directory and the WAL directory, and what they contain.
 pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
     let working = directories::working_directory(host, service, frame);
     let working = working.as_deref();
@@ -51,15 +51,19 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
         let set = service.setting(key).map(without_slashes).filter(|path| !path.is_empty());
         set.map(|path| absolute(path, working)).or_else(|| known.clone())
     };
+
     // The file that the process has read may be gone, as after a temporary override. It may have set the directory.
     let has_same_file = service.setting("config-file") == service.config.value("config-file");
     let default = unset_data_dir(host, service.setting("name"), working.filter(|_| has_same_file));
     let data = configured("data-dir", &default);
-    let log = configured("wal-dir", &host.wal_dir);
+    let configured_wal = configured("wal-dir", &host.wal_dir);
+
     service.data_dir = data.as_ref().map(|path| without_links(path, frame));
     service.data_dir_link = data.clone().filter(|_| data != service.data_dir);
     let usual = service.data_dir.as_ref().map(|data| format!("{data}/member/wal"));
-    service.wal_dir = log.as_ref().map(|path| without_links(path, frame)).filter(|log| Some(log) != usual.as_ref());
+    service.wal_dir =
+        configured_wal.as_ref().map(|path| without_links(path, frame)).filter(|wal| Some(wal) != usual.as_ref());
+
     if let Some(path) = &service.data_dir {
         service.data_dir_exists = frame.all_texts("dir").contains(path);
         service.data_dir_empty = frame.all_texts("dir_empty").contains(path);
@@ -72,13 +76,16 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
     if let Some(path) = &service.wal_dir {
         service.wal_dir_is_mount = frame.all_texts("dir_mount").contains(path);
     }
-    let log = log.filter(|_| service.wal_dir.is_some());
+
+    let separate_wal = configured_wal.filter(|_| service.wal_dir.is_some());
     service.directories = directories::read(host, service, frame);
-    service.create_data_error = cannot_begin(service, frame, log.as_ref());
+    service.create_data_error = explain_create_failure(service, frame, separate_wal.as_ref());
+
     let ours = [service.data_dir.as_ref(), service.wal_dir.as_ref()];
     let holders = titled(frame, "holder").into_iter().filter(|(path, _)| ours.contains(&Some(path)));
     let holders: BTreeSet<String> = holders.map(|(_, holder)| holder.trim().to_owned()).collect();
     service.holders = holders.into_iter().collect();
+
     service.raft_snapshot = titled(frame, "raft_snapshot").into_iter().find_map(|(dir, name)| {
         let index = name.trim().strip_suffix(".snap")?.rsplit('-').next()?;
         let index = u64::from_str_radix(index, 16).ok()?;
@@ -86,7 +93,7 @@ pub(super) fn read(host: &Host, service: &mut ServiceState, frame: &Frame) {
     });
     service.has_v2_traces = frame.text("v2_traces").is_some();
     service.ids = member_ids(service, frame);
-    service.start_environment = ground(host, service, frame, working);
+    service.start_environment = read_start_environment(host, service, frame, working);
 }
 
 fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
@@ -101,21 +108,22 @@ fn member_ids(service: &ServiceState, frame: &Frame) -> Option<MemberIds> {
     reader.finish().identity.map(|(member, cluster)| MemberIds { cluster: Id(cluster), member: Id(member) })
 }
 
-/// What the next start will find: its directories for data and log, and those that are in use now.
-fn ground(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&str>) -> Ground {
-    let there = frame.all_texts("dir");
+/// What the next start will find: its data and WAL directories, and those that are in use now.
+fn read_start_environment(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&str>) -> Ground {
+    let existing = frame.all_texts("dir");
     let empty = frame.all_texts("dir_empty");
     let dir = |key: &str, known: &Option<String>| {
         let set = service.config.value(key).map(without_slashes).filter(|path| !path.is_empty());
         // The inventory counts only if there is no setting.
         let known = known.as_deref().filter(|_| !service.settings.contains_key(key));
         let path = without_links(&absolute(set.or(known)?, working), frame);
-        let filled = there.contains(&path) && !empty.contains(&path);
+        let filled = existing.contains(&path) && !empty.contains(&path);
         Some(ResolvedDir { path, filled })
     };
     let data = dir("data-dir", &unset_data_dir(host, service.config.value("name"), working));
     let usual = data.as_ref().map(|data| format!("{}/member/wal", data.path));
     let log = dir("wal-dir", &host.wal_dir).filter(|log| Some(&log.path) != usual.as_ref());
+
     // k3s runs etcd in its own process.
     let runs = (service.main_pid.is_some() || frame.bytes("held").is_some()) && service.process_read_error.is_none();
     // The script also reports the host's unrelated directory at the path that the data has in a container.
@@ -123,6 +131,7 @@ fn ground(host: &Host, service: &ServiceState, frame: &Frame, working: Option<&s
         let outside = service.config.mounts().and_then(|mounts| mounts.outside(path));
         data.as_ref().is_some_and(|data| data.path == *path || outside.as_ref() == Some(&data.path))
     };
+
     Ground {
         runs_on: service.data_dir.clone().filter(|_| runs),
         logs_to: service.wal_dir.clone().filter(|_| runs),
@@ -175,15 +184,17 @@ fn defrag_left(service: &ServiceState, frame: &Frame) -> BTreeMap<String, u64> {
     files.filter_map(|(path, size)| Some((path, size.trim().parse().ok()?))).collect()
 }
 
-/// Why etcd could not start without its present data. It creates a missing data directory, but not the target of a link. It creates a
-/// new log next to the final place, and then renames it. `log`: its configured path.
-fn cannot_begin(service: &ServiceState, frame: &Frame, log: Option<&String>) -> Option<String> {
+/// Why etcd could not start without its present data. It creates a missing data directory, but not the target of a
+/// link. It creates a new WAL next to the final path, and then renames it. `wal_dir` is the configured path.
+fn explain_create_failure(service: &ServiceState, frame: &Frame, wal_dir: Option<&String>) -> Option<String> {
     let user = service.user.as_deref().unwrap_or("root");
     let closed = |key: &str, path: &String| frame.all_texts(key).contains(path);
+
     if let Some(link) = service.data_dir_link.as_ref().filter(|_| !service.data_dir_exists) {
         let to = service.data_dir.as_deref().unwrap_or_default();
         return Some(format!("{link} is a link to {to}, which does not exist, and etcd does not create it"));
     }
+
     if let Some(path) = service.data_dir_link.as_ref().or(service.data_dir.as_ref()) {
         let stays = service.data_dir_empty || service.data_dir_is_mount || service.data_dir_link.is_some();
         let kept = service.data_dir_exists && stays;
@@ -195,7 +206,8 @@ fn cannot_begin(service: &ServiceState, frame: &Frame, log: Option<&String>) -> 
             });
         }
     }
-    let path = log?;
+
+    let path = wal_dir?;
     if service.wal_dir_is_mount {
         return Some(format!(
             "{path} is a mount point: etcd renames a new log to that name, which a mount point does not allow"

@@ -14,6 +14,7 @@ pub(super) fn read(frame: &Frame) -> Identity {
     let sockets = listening.lines().filter_map(|line| line.strip_prefix("socket ")?.split_once('='));
     let sockets: BTreeMap<&str, SocketAddr> =
         sockets.filter_map(|(at, inode)| Some((inode, SocketAddr::from(listener(at)?)))).collect();
+
     let shown = text("show");
     let aliases = shown.lines().find_map(|line| line.strip_prefix("Names=")).unwrap_or_default();
     let mut identity = Identity {
@@ -22,15 +23,17 @@ pub(super) fn read(frame: &Frame) -> Identity {
         aliases: aliases.split(' ').filter_map(|name| name.strip_suffix(".service")).map(str::to_owned).collect(),
         ..Identity::default()
     };
+
     let units = text("other_units");
-    let containers = text("other_containers");
     let units = units.lines().filter_map(|line| {
         let name = line.strip_suffix(" enabled");
         Some(Candidate { service: ServiceName::Unit(valid(name.unwrap_or(line))?), enabled: name.is_some() })
     });
+    let containers = text("other_containers");
     let containers = containers
         .lines()
         .filter_map(|name| Some(Candidate { service: ServiceName::Container(valid(name)?), enabled: true }));
+
     let is_running = |name: &ServiceName| identity.servers.iter().any(|server| server.service.as_ref() == Some(name));
     let is_idle = |candidate: &Candidate| !is_running(&candidate.service) && !identity.lacks(&candidate.service);
     let mut candidates: Vec<Candidate> = units.filter(is_idle).collect();

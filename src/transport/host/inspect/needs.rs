@@ -24,12 +24,14 @@ pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
     if frame.is_yes("wrapped") || frame.is_yes("private_paths") {
         needs.open_elsewhere = files.as_ref().ok().and_then(|files| Some(files.displaced()?.path.clone()));
     }
+
     let private = || frame.is_yes("private_paths").then(|| "etcd sees other paths than the host".to_owned());
     if let Some(cause) = service.config.unmapped_data.as_ref().map(|reason| reason.message.clone()).or_else(private) {
         let gap = Gap::Unavailable(cause);
         needs.unchecked = [Check::DataFiles, Check::Certificates].map(|check| (check, gap.clone())).into();
         return needs;
     }
+
     needs.unusable = frame.all_texts("unusable").iter().filter_map(|record| unusable(record)).collect();
     needs.prepared = frame.is_yes("prepared");
     needs.pem = pem_files(&frame.text("pem").unwrap_or_default());
@@ -40,10 +42,13 @@ pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
         let is_holder = service.holders.iter().any(|holder| holder.split(' ').next() == Some(pid));
         Some(OutsideProcess { pid: pid.parse().ok().filter(|_| is_holder)?, user: user.to_owned() })
     });
-    match if needs.open_elsewhere.is_some() { Err("a script starts etcd with other paths") } else { files } {
+
+    let files = if needs.open_elsewhere.is_some() { Err("a script starts etcd with other paths") } else { files };
+    match files {
         Ok(files) => needs.stored = Some(files),
         Err(reason) => needs.unchecked.push((Check::DataFiles, Gap::Unavailable(reason.to_owned()))),
     }
+
     if frame.bytes("needs_tested").is_some() {
         let has_version = frame.text("versions").is_some_and(|text| text.contains("etcd Version"));
         needs.broken_binary = frame.text("binary").filter(|path| path.starts_with('/') && !has_version);
@@ -51,7 +56,10 @@ pub(super) fn read(unit: &str, service: &ServiceState, frame: &Frame) -> Needs {
         let gap = Gap::Unavailable("testing file permissions needs root and setpriv".to_owned());
         needs.unchecked.push((Check::Configuration, gap));
     }
-    needs.unchecked.extend(unchecked_certificates(service, &needs).map(|gap| (Check::Certificates, gap)));
+
+    if let Some(gap) = unchecked_certificates(service, &needs) {
+        needs.unchecked.push((Check::Certificates, gap));
+    }
     needs
 }
 
@@ -97,6 +105,7 @@ fn unusable(record: &str) -> Option<Unusable> {
         "o" => Purpose::UnitOutput,
         _ => return None,
     };
+
     let fault = match lines.next()? {
         "missing" => PathFault::Missing,
         "closed" => PathFault::Closed,
@@ -105,6 +114,7 @@ fn unusable(record: &str) -> Option<Unusable> {
         "not-executable" => PathFault::NotExecutable,
         _ => PathFault::Denied,
     };
+
     let at = lines.next().filter(|at| !at.is_empty()).unwrap_or(path).to_owned();
     let (owner, mode) = lines.next().and_then(|line| line.split_once(' ')).unwrap_or(("unknown", "unknown"));
     Some(Unusable { path: path.to_owned(), purpose, fault, at, owner: owner.to_owned(), mode: mode.to_owned() })
@@ -176,12 +186,14 @@ fn data_files(service: &ServiceState, frame: &Frame) -> Result<DataFiles, &'stat
     if !wal_dir.starts_with('/') {
         return Err("wal-dir is a relative path");
     }
+
     let db = format!("{data}/member/snap/db");
     let wal_dir = format!("{wal_dir}/");
     let wal_name = |path: &str| path.strip_prefix(&wal_dir).filter(|name| !name.contains('/')).map(str::to_owned);
     let mut wal: Vec<String> = on_disk.lines().filter_map(wal_name).collect();
     wal.sort();
     wal.dedup();
+
     let stray = frame.text("stray").unwrap_or_default();
     let mapped = frame.text("mapped").unwrap_or_default();
     let is_db = |path: &&str| path.rsplit('/').next().is_some_and(|name| name.starts_with("db"));
