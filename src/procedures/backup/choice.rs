@@ -32,21 +32,22 @@ pub fn doubt(manifest: &Manifest, cluster: &ClusterConfig, whose: ClusterIdentit
             manifest.cluster
         ));
     }
+
     let members = &manifest.content.members;
     if whose.lineage.is_some_and(|lineage| lineage.has_any_member(members)) {
         return None;
     }
-    let has_known_member = members.iter().any(|member| {
-        let is_known = |url: &String| {
-            let mut hosts = cluster.hosts.iter();
-            hosts.any(|host| host.peer_url.as_ref() == Some(url)) || whose.peer_urls.contains(url)
-        };
-        cluster.host(&member.name).is_some() || member.peer_urls.iter().any(is_known)
-    });
+
+    let is_known_url = |url: &String| {
+        cluster.hosts.iter().any(|host| host.peer_url.as_ref() == Some(url)) || whose.peer_urls.contains(url)
+    };
+    let has_known_member =
+        members.iter().any(|member| cluster.host(&member.name).is_some() || member.peer_urls.iter().any(is_known_url));
     let is_member = |member: &Member| whose.members.contains(&member.id);
     if has_known_member && (whose.members.is_empty() || members.iter().any(is_member)) {
         return None;
     }
+
     let mut known: Vec<String> =
         members.iter().map(|member| format!("{} ({})", member.name, member.peer_urls.join(", "))).collect();
     known.sort();

@@ -32,6 +32,7 @@ pub fn find_newer<'a>(
     let selected = own.backup_list.default_for_restore(&Lineage::of(own.backup_list, own.cluster, known), now);
     let cluster_id = known.cluster_id.or_else(|| selected?.manifest.source.cluster_id);
     let is_same_entry = is_same_cluster(own.cluster, other.cluster);
+
     let candidate = if cluster_id.is_some() {
         // The addresses of an unrelated entry must not make its backups count as this cluster's.
         let addresses = if is_same_entry { other.cluster } else { own.cluster };
@@ -49,6 +50,7 @@ pub fn find_newer<'a>(
             .default_for_restore(None, now)
             .filter(|_| is_same_entry || own.cluster.name == other.cluster.name)?
     };
+
     let is_newer = selected.is_none_or(|selected| candidate.manifest.is_newer_than(&selected.manifest));
     let is_known = own.backup_list.find(&candidate.manifest.name).is_some_and(|same| same.manifest.is_good());
     (is_newer && !is_known).then_some(candidate)

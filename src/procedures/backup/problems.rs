@@ -13,16 +13,25 @@ const OLD: i64 = 25;
 
 /// Reports a missing or old verified backup, and one that is dated in the future, whose age is not judged.
 pub fn problems(backup_list: &BackupList, whose: impl ClusterFilter, now: Timestamp) -> Vec<Problem> {
-    let lack = match backup_list.newest_for_monitoring(whose, now) {
-        Some(newest) if newest.manifest.is_ahead(now) => None,
-        Some(newest) => too_old(now.duration_since(newest.manifest.taken).as_hours())
-            .map(|age| (Code::BackupOld, format!("The newest verified backup is {age} old."))),
-        None => Some((Code::BackupMissing, "The backup store has no verified backup of this cluster.".to_owned())),
-    };
-    let ahead = backup_list.backups.iter().find(|backup| backup.manifest.is_ahead(now));
-    let future = ahead.map(|backup| {
+    let mut problems = Vec::new();
+
+    match backup_list.newest_for_monitoring(whose, now) {
+        Some(newest) if newest.manifest.is_ahead(now) => {}
+        Some(newest) => {
+            if let Some(age) = too_old(now.duration_since(newest.manifest.taken).as_hours()) {
+                let text = format!("The newest verified backup is {age} old.");
+                problems.push(warning(Code::BackupOld, text, etcdops("backup")));
+            }
+        }
+        None => {
+            let text = "The backup store has no verified backup of this cluster.".to_owned();
+            problems.push(warning(Code::BackupMissing, text, etcdops("backup")));
+        }
+    }
+
+    if let Some(backup) = backup_list.backups.iter().find(|backup| backup.manifest.is_ahead(now)) {
         let Manifest { name, taken, .. } = &backup.manifest;
-        warning(
+        problems.push(warning(
             Code::BackupInFuture,
             format!(
                 "Backup {name} is dated in the future ({}). The time on this machine is {}.",
@@ -33,10 +42,10 @@ pub fn problems(backup_list: &BackupList, whose: impl ClusterFilter, now: Timest
                 "Check the clock. Retention never removes this backup, so remove it once newer backups exist",
                 etcdops("backups remove").arg(name),
             ),
-        )
-    });
-    let lack = lack.map(|(code, text)| warning(code, text, etcdops("backup")));
-    lack.into_iter().chain(future).collect()
+        ));
+    }
+
+    problems
 }
 
 /// The formatted age of the backup, if it is old.

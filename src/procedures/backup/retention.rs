@@ -46,20 +46,40 @@ pub fn decide(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Back
 }
 
 fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<BackupDecision> {
+    let no_rules = *keep == Keep::default();
+
+    let mut decisions = Vec::new();
+    for (backup, reasons) in backups.iter().zip(list_reasons_to_keep(backups, keep)) {
+        let reason = if no_rules {
+            Some("no retention policy is set".to_owned())
+        } else if !reasons.is_empty() {
+            Some(reasons.join(", "))
+        } else {
+            exempt(backup, now).or_else(|| describe_protection(backup))
+        };
+        decisions.push(BackupDecision {
+            name: backup.manifest.name.clone(),
+            keep: reason.is_some(),
+            why: reason.unwrap_or_else(|| "no rule keeps it".to_owned()),
+        });
+    }
+    decisions
+}
+
+/// For each backup, the reasons to keep it that depend on its position among the others.
+fn list_reasons_to_keep(backups: &[StoredBackup], keep: &Keep) -> Vec<Vec<String>> {
     let mut reasons: Vec<Vec<String>> = vec![Vec::new(); backups.len()];
-    let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
-    let newest = |fits: fn(&Manifest) -> bool| {
-        backups.iter().position(|backup| {
-            is_own(backup) && backup.manifest.is_good() && backup.manifest.is_original() && fits(&backup.manifest)
-        })
-    };
-    let taken = newest(|manifest| manifest.is_restorable() && manifest.source.cluster_id.is_some());
-    let verified = newest(|_| true);
-    let restorable = taken.or_else(|| newest(Manifest::is_restorable));
+
+    // These backups stay regardless of the rules.
+    let verified = find_newest(backups, |_| true);
+    let restorable = find_newest(backups, |manifest| manifest.is_restorable() && manifest.source.cluster_id.is_some())
+        .or_else(|| find_newest(backups, Manifest::is_restorable));
     if let Some(place) = verified {
         reasons[place].push("newest verified backup".to_owned());
     }
-    if let Some(place) = restorable.filter(|_| restorable != verified) {
+    if let Some(place) = restorable
+        && restorable != verified
+    {
         reasons[place].push("default backup for recovery".to_owned());
     }
     for (place, reason) in last_of_clusters(backups) {
@@ -67,6 +87,9 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
             reasons[place].push(reason);
         }
     }
+
+    // Each rule keeps the newest backup of each of its most recent periods.
+    let counted: Vec<usize> = (0..backups.len()).filter(|place| counts(&backups[*place])).collect();
     for (rule, limit, period) in rules(keep) {
         let limit = limit.unwrap_or(0);
         let mut newest = counted.clone();
@@ -75,22 +98,15 @@ fn by_rules(backups: &[StoredBackup], keep: &Keep, now: Timestamp) -> Vec<Backup
             reasons[place].push(format!("{rule} {number} of {limit}"));
         }
     }
-    let no_rules = *keep == Keep::default();
-    let fate = |(backup, reasons): (&StoredBackup, Vec<String>)| {
-        let reason = if no_rules {
-            Some("no retention policy is set".to_owned())
-        } else if !reasons.is_empty() {
-            Some(reasons.join(", "))
-        } else {
-            exempt(backup, now).or_else(|| describe_protection(backup))
-        };
-        BackupDecision {
-            name: backup.manifest.name.clone(),
-            keep: reason.is_some(),
-            why: reason.unwrap_or_else(|| "no rule keeps it".to_owned()),
-        }
-    };
-    backups.iter().zip(reasons).map(fate).collect()
+
+    reasons
+}
+
+/// The position of the newest good, original backup that `fits`.
+fn find_newest(backups: &[StoredBackup], fits: fn(&Manifest) -> bool) -> Option<usize> {
+    backups.iter().position(|backup| {
+        is_own(backup) && backup.manifest.is_good() && backup.manifest.is_original() && fits(&backup.manifest)
+    })
 }
 
 /// The names of the backups to remove.

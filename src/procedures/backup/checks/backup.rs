@@ -121,27 +121,32 @@ impl Condition for BackupIs {
         let name = self.is.known_text();
         let backup = if self.verified { observations.checked_backup(name) } else { observations.backup(name) };
         // For the hint and the lineage.
-        let backup_store =
-            (self.verified || self.known.is_some()).then(|| observations.backup_list()).and_then(Result::ok);
+        let backup_store = if self.verified || self.known.is_some() { observations.backup_list().ok() } else { None };
+
         let Some(backup) = backup? else {
             let saw = format!("there is no backup {name}");
             return refuse(saw, "etcdops backups list");
         };
         let manifest = &backup.manifest;
-        let undecryptable = &backup.undecryptable;
         let name = &manifest.name;
-        if let Some(damage) = manifest.damage.as_ref().filter(|_| !self.asks_only_whose()) {
+
+        if let Some(damage) = &manifest.damage
+            && !self.asks_only_whose()
+        {
             return refuse(
                 format!("backup {name} is damaged: {damage}"),
                 self.instead(context, manifest, backup_store),
             );
         }
-        if let Some(reason) = undecryptable.as_ref().filter(|_| self.restorable || self.v2_backup) {
+        if let Some(reason) = &backup.undecryptable
+            && (self.restorable || self.v2_backup)
+        {
             return refuse(
                 format!("backup {name} cannot be decrypted here: {reason}"),
                 "the same command with --identity FILE",
             );
         }
+
         if self.verified && manifest.verified.is_none() {
             return refuse(format!("backup {name} was never verified"), format!("etcdops backups verify {name}"));
         }
@@ -159,9 +164,11 @@ impl Condition for BackupIs {
                 format!("etcdops recover --from-backup {name}"),
             );
         }
+
         if let Some(reason) = self.another_clusters(context, manifest, backup_store) {
             return refuse(reason, "take one of this cluster: etcdops backups list");
         }
+
         Ok(format!("taken {}", rfc3339(manifest.taken)))
     }
 

@@ -91,6 +91,7 @@ impl Action for BackupSalvage {
                 wal_dir: service.wal_dir.clone(),
             })
         });
+
         let salvage = Salvage {
             name: name(context, self.purpose.as_deref()),
             from: from.collect(),

@@ -61,6 +61,7 @@ impl Action for BackupSend {
         let backup_store = observations.backup_list();
         let backup_store = backup_store.map_or(&[][..], |backup_list| &backup_list.backups);
         let backups = &context.cluster.backups;
+
         let mut only = Deletions::new();
         let mut notes = Vec::new();
         for place in &backups.copies {
@@ -76,6 +77,7 @@ impl Action for BackupSend {
                     continue;
                 }
             };
+
             let due = due(&upcoming.added_to(backup_store, there), there, place.rules(&backups.keep), upcoming.taken);
             let mut names = due.deletions(&listed.abandoned);
             if let Some(allowed) = &self.only {
@@ -85,6 +87,7 @@ impl Action for BackupSend {
                 only.insert(place.to.clone(), names);
             }
         }
+
         Some(NamedDeletions { with: json!(Self { only: Some(only) }), notes })
     }
 
@@ -94,23 +97,27 @@ impl Action for BackupSend {
         let backup_store = observations.backup_list();
         let record = record?;
         let backup_store = backup_store?;
+
         if let Some(place) = places(context).find(|place| !is_current(record, place, backup_store)) {
             return not_yet(format!("{place} lacks the newest backup"));
         }
+
         let count = |place: &str| record.places.get(place).map_or(0, |known| known.backups.len() as u64);
         let mut deleted = Deletions::new();
         let mut summaries = Vec::new();
         for place in places(context) {
             let mut text = format!("{} in {place}", format_count(count(place), "copy", "copies"));
             // Before the first call, the record describes the deletions of another run.
-            if let Some(known) =
-                record.places.get(place).filter(|known| context.attempts > 0 && !known.deleted.is_empty())
+            if let Some(known) = record.places.get(place)
+                && context.attempts > 0
+                && !known.deleted.is_empty()
             {
                 text.push_str(&format!(" (deleted {})", known.deleted.join(", ")));
                 deleted.insert(place.to_owned(), known.deleted.clone());
             }
             summaries.push(text);
         }
+
         Ok(
             json!({ "copies": places(context).map(count).sum::<u64>(), "deleted": deleted, SUMMARY_KEY: summaries.join(", ") }),
         )

@@ -180,6 +180,7 @@ impl Action for BackupTake {
     fn next_call(&self, context: &StepContext<'_>, observations: &Observations) -> Option<Call> {
         let observed = observations.cluster().ok()?;
         let majority = Majority::from_observations(observations);
+
         let agreement = |state: &MemberState| Some(majority.as_ref()?.agreement(state.member.as_ref()?.id));
         let agrees = |state: &&MemberState| agreement(state) == Some(Agreement::Majority);
         let mut candidates = self.candidates(observed);
@@ -188,18 +189,19 @@ impl Action for BackupTake {
         }
         // Each attempt uses another member.
         let member = candidates.get(context.attempts as usize % candidates.len().max(1))?;
-        let compared = majority
-            .as_ref()
-            .zip(member.member.as_ref())
-            .map(|(majority, member)| majority.manifest_agreement(member.id));
-        let mark = compared.or(self.suspect.then_some(Agreement::Disputed));
 
+        let mark = match (&majority, &member.member) {
+            (Some(majority), Some(member)) => Some(majority.manifest_agreement(member.id)),
+            _ if self.suspect => Some(Agreement::Disputed),
+            _ => None,
+        };
         let without_quorum = self.uses_survivor(observed);
         // Members without quorum may agree with each other and still be behind.
         let agreement = match mark {
             None | Some(Agreement::Majority) if without_quorum => Some(Agreement::Unknown),
             mark => mark,
         };
+
         let host = member.host.clone();
         Some(call_store(
             context,

@@ -90,24 +90,33 @@ pub(super) async fn access(place: &OffSite, environment: &AwsEnvironment<'_>) ->
     let variable = |name: &str| environment.variable(name);
     let named = place.profile.clone().or_else(|| variable("AWS_PROFILE"));
     let profile = named.clone().unwrap_or_else(|| "default".to_owned());
+
     let credentials = environment.file("AWS_SHARED_CREDENTIALS_FILE", "credentials");
     let config = environment.file("AWS_CONFIG_FILE", "config");
     let mut sections = Vec::new();
-    if let Some((text, path)) = &credentials {
-        sections.extend(section(text, &profile).map(|own| (own, path)));
+    if let Some((text, path)) = &credentials
+        && let Some(own) = section(text, &profile)
+    {
+        sections.push((own, path));
     }
     if let Some((text, path)) = &config {
-        let own = section(text, &format!("profile {profile}"));
-        let default = || section(text, &profile).filter(|_| profile == "default");
-        sections.extend(own.or_else(default).map(|own| (own, path)));
+        let mut own = section(text, &format!("profile {profile}"));
+        if own.is_none() && profile == "default" {
+            own = section(text, &profile);
+        }
+        if let Some(own) = own {
+            sections.push((own, path));
+        }
     }
     let value = |name: &str| sections.iter().find_map(|(section, _)| section.get(name));
+
     let configured =
         place.endpoint.clone().or_else(|| variable("AWS_ENDPOINT_URL_S3").or_else(|| variable("AWS_ENDPOINT_URL")));
     let endpoint = match (configured, value("services")) {
         (None, Some(services)) => service_endpoint(config.as_ref(), &services)?,
         (configured, _) => configured,
     };
+
     let checksums = variable("AWS_REQUEST_CHECKSUM_CALCULATION").or_else(|| value("request_checksum_calculation"));
     let mut access = Access {
         region: place
@@ -127,10 +136,12 @@ pub(super) async fn access(place: &OffSite, environment: &AwsEnvironment<'_>) ->
     if value("s3.addressing_style").is_some_and(|style| style == "virtual") {
         access.use_virtual_host(place.bucket());
     }
+
     if place.instance_role {
         "the role of this machine".clone_into(&mut access.from);
         return Ok(access);
     }
+
     let variables = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"];
     if place.profile.is_none()
         && let Some(key) = Key::of(variables.map(variable))
@@ -139,6 +150,7 @@ pub(super) async fn access(place: &OffSite, environment: &AwsEnvironment<'_>) ->
         access.key = Some(registered(key));
         return Ok(access);
     }
+
     for (section, path) in &sections {
         access.from = format!("profile {profile} in {path}");
         if let Some(key) = section.key(&access.from).await? {
@@ -146,6 +158,7 @@ pub(super) async fn access(place: &OffSite, environment: &AwsEnvironment<'_>) ->
             return Ok(access);
         }
     }
+
     let is_set = |name: &&str| value(name).is_some();
     Err(if ["role_arn", "sso_session", "sso_start_url"].iter().any(is_set) {
         format!(

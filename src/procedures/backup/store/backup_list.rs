@@ -50,6 +50,7 @@ pub fn list(dir: &Path) -> Result<BackupList, CallError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BackupList::default()),
         Err(error) => return Err(failed(&error)),
     };
+
     let mut backup_list = BackupList::default();
     for name in names {
         let name = name.to_string_lossy();
@@ -62,6 +63,7 @@ pub fn list(dir: &Path) -> Result<BackupList, CallError> {
             Err(reason) => backup_list.broken.push((name.into_owned(), reason)),
         }
     }
+
     newest_first(&mut backup_list.backups);
     backup_list.broken.sort();
     Ok(backup_list)

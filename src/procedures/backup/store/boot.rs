@@ -91,13 +91,14 @@ async fn compare(
 ) -> Result<BootVerification, BootFailure> {
     let content = &backup.manifest.content;
     let revision = content.store_revision();
-    // The log may have more than the database next to it, and leases may end in the meantime.
+    // The WAL may have more than the database next to it, and leases may expire in the meantime.
     if served.revision < revision || (served.revision == revision && served.keys != content.keys) {
         return Err(BootFailure::Damage(format!(
             "etcd {} started from it serves revision {} with {} keys, not {revision} with {}",
             tools.version, served.revision, served.keys, content.keys
         )));
     }
+
     let theirs = client::hashed(dir, revision)
         .await
         .map_err(|reason| BootFailure::failed(format!("etcd {} was asked for its hash: {reason}", tools.version)))?;
@@ -110,6 +111,7 @@ async fn compare(
             tools.version, theirs.hash
         )));
     }
+
     let version = tools.version;
     let v2_keys = if tools.v2_data { client::v2_keys(dir).await } else { None };
     if v2_keys == Some(0) {
@@ -117,6 +119,7 @@ async fn compare(
             "etcd {version} started from it lists no key of the v2 API. Its v2 data is hidden, was deleted, or has only users and roles"
         )));
     }
+
     Ok(BootVerification::Booted { version, v2_keys })
 }
 

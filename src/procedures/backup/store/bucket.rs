@@ -54,10 +54,12 @@ impl ObjectBucket {
     pub(super) async fn open(place: &OffSite, cluster: &str) -> Result<Self, CallError> {
         let shown = format!("{}/{cluster}", place.to);
         let failed = |fault, reason: String| CallError::new(fault, "use the copies", &place.to, reason);
+
         let environment =
             AwsEnvironment { variable: &|name| std::env::var(name).ok(), home: etcetera::home_dir().ok() };
         let access = access(place, &environment).await.map_err(|reason| failed(Fault::Auth, reason))?;
         let client = S3Client::new(place, &access).map_err(|reason| failed(Fault::Tls, reason))?;
+
         let mut builder = AmazonS3Builder::new()
             .with_bucket_name(place.bucket())
             .with_http_connector(client)
@@ -75,6 +77,7 @@ impl ObjectBucket {
         if let Some(endpoint) = &access.endpoint {
             builder = builder.with_endpoint(endpoint);
         }
+
         match &access.key {
             Some(key) => {
                 builder = builder.with_access_key_id(&key.id).with_secret_access_key(key.secret.expose());
@@ -89,6 +92,7 @@ impl ObjectBucket {
                 }
             }
         }
+
         let store = builder.build().map_err(|error| failed(Fault::Refused, error.to_string()))?;
         let dir = [place.prefix(), cluster].join("/");
         Ok(Self { store: Arc::new(store), dir: dir.trim_start_matches('/').to_owned(), shown, access })
@@ -173,20 +177,22 @@ impl ObjectBucket {
         let known = super::stored_sha256(manifest);
         let path = self.path(&[&manifest.name, &manifest.file])?;
         self.write_upload_marker(&manifest.name, &manifest.file).await?;
+
         let store: Arc<dyn ObjectStore> = self.store.clone();
-        let mut goal = BufWriter::with_capacity(store, path, PART).with_max_concurrency(AT_ONCE);
-        match self.upload(from, manifest.stored_size(), &mut goal, watch).await {
+        let mut writer = BufWriter::with_capacity(store, path, PART).with_max_concurrency(AT_ONCE);
+        match self.upload(from, manifest.stored_size(), &mut writer, watch).await {
             Ok(digest) if digest == *known => {
-                goal.shutdown().await.map_err(|error| self.broken(&what, &error))?;
+                writer.shutdown().await.map_err(|error| self.broken(&what, &error))?;
             }
-            ended => {
+            result => {
                 // Parts that have arrived would be charged.
-                let _ = goal.abort().await;
-                let digest = ended?;
+                let _ = writer.abort().await;
+                let digest = result?;
                 let reason = format!("its SHA-256 is {digest}, not {known}: it is damaged here, and was not copied");
                 return Err(CallError::new(Fault::Refused, what, from.display().to_string(), reason));
             }
         }
+
         let path = self.path(&[&manifest.name, MANIFEST])?;
         let sent = self.store.put(&path, to_json(manifest).into()).await;
         sent.map(drop).map_err(|error| self.failed(&what, &error))
@@ -221,7 +227,7 @@ impl ObjectBucket {
     pub(super) async fn get(
         &self,
         backup: &StoredBackup,
-        goal: std::fs::File,
+        target: std::fs::File,
         watch: &dyn ProgressSink,
     ) -> Result<String, CallError> {
         let what = format!("fetch backup {}", backup.manifest.name);
@@ -231,16 +237,18 @@ impl ObjectBucket {
         let on_disk = |error: std::io::Error| {
             CallError::new(Fault::from_disk_error(&error), &what, THIS_MACHINE, error.to_string())
         };
+
         let total = response.meta.size;
         let mut parts = response.into_stream();
-        let mut goal = Sha256Writer::new(goal);
+        let mut writer = Sha256Writer::new(target);
         let mut done = 0;
         while let Some(part) = parts.try_next().await.map_err(|error| self.failed(&what, &error))? {
-            tokio::task::block_in_place(|| std::io::Write::write_all(&mut goal, &part)).map_err(on_disk)?;
+            tokio::task::block_in_place(|| std::io::Write::write_all(&mut writer, &part)).map_err(on_disk)?;
             done += part.len() as u64;
             watch.bytes(done, Some(total));
         }
-        let (file, digest) = goal.finish();
+
+        let (file, digest) = writer.finish();
         tokio::task::block_in_place(|| file.sync_all()).map_err(on_disk)?;
         Ok(digest)
     }

@@ -24,14 +24,16 @@ impl BackupStore {
     /// may be as good as ever.
     pub(super) async fn verify(
         &self,
-        (name, boot): (&str, bool),
+        name: &str,
+        boot: bool,
         run: Option<&RunId>,
         watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
         let what = format!("verify backup {name}");
         let kept = self.kept(name, &what)?;
         let manifest = self.examine(&kept, boot, run, watch).await?;
-        let failed = manifest.damage.clone();
+        let damage = manifest.damage.clone();
+
         // Damage is reported even if it cannot be recorded: this disk may be full or read-only.
         let recorded = update_manifest(&self.dir, name, |stored| {
             // Other processes may have changed these meanwhile.
@@ -39,7 +41,8 @@ impl BackupStore {
             let restored_as = stored.restored_as.clone();
             *stored = Manifest { source, restored_as, ..manifest };
         });
-        match (failed, recorded.map(drop)) {
+
+        match (damage, recorded.map(drop)) {
             (Some(reason), Ok(())) => Err(damaged_error(what, kept.path, reason)),
             (Some(reason), Err(error)) => {
                 let reason = format!("{reason} (which could not be recorded: {})", error.message);
@@ -57,7 +60,7 @@ impl BackupStore {
     pub async fn verify_named(&self, name: &str, boot: bool) -> Result<StoredBackup, CallError> {
         let what = format!("verify backup {name}");
         if !is_path(name) {
-            let ended = self.verify((name, boot), None, &NoProgress).await;
+            let ended = self.verify(name, boot, None, &NoProgress).await;
             self.share_own_entries();
             return ended.and_then(|()| self.kept(name, &what));
         }
@@ -78,12 +81,13 @@ impl BackupStore {
         watch: &dyn ProgressSink,
     ) -> Result<Manifest, CallError> {
         let mut checked = self.checked(backup).await?;
-        let mut boot_result = backup.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
-        let is_closed = backup.manifest.encrypted.is_some() && checked.plain.is_none();
-        if is_closed && backup.manifest.was_taken_damaged() {
+        let is_undecryptable = backup.manifest.encrypted.is_some() && checked.plain.is_none();
+        if is_undecryptable && backup.manifest.was_taken_damaged() {
             return Ok(backup.manifest.clone());
         }
-        if boot && checked.damage.is_none() && is_closed {
+
+        let mut boot_result = backup.manifest.verified.as_ref().and_then(|verified| verified.boot.clone());
+        if boot && checked.damage.is_none() && is_undecryptable {
             boot_result =
                 Some(BootVerification::NotTried("it is encrypted, and the private key is not here".to_owned()));
         } else if boot && checked.damage.is_none() {
@@ -94,6 +98,7 @@ impl BackupStore {
                 Err(BootFailure::Failed(error)) => return Err(error),
             }
         }
+
         let mut manifest = Manifest { damage: checked.damage, ..backup.manifest.clone() };
         if manifest.damage.is_none() {
             // This digest was computed in the same pass as a matching SHA-256, so it is equally trustworthy.
@@ -101,7 +106,10 @@ impl BackupStore {
             manifest.reader = Some(READER);
             manifest.content.log_end = manifest.content.log_end.or(checked.log_end);
             let now = clock::now();
-            if let Some(encrypted) = manifest.encrypted.as_mut().filter(|_| checked.plain.is_some()) {
+
+            if let Some(encrypted) = &mut manifest.encrypted
+                && checked.plain.is_some()
+            {
                 encrypted.content_read = Some(now);
             }
             manifest.verified =

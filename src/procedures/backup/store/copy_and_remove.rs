@@ -54,14 +54,15 @@ impl BackupStore {
             let total = source.metadata()?.len();
             copy_into(source, total, dir, watch)
         };
-        let (file, digest) = copy().map_err(|error| not_copied(what, (from, dir), &error))?;
+        let (file, digest) = copy().map_err(|error| not_copied(what, from, dir, &error))?;
         check_digest(&backup, &digest, what)?;
+
         let mut manifest = backup.manifest;
         if manifest.encrypted.is_some() {
             let path = dir.join(&manifest.file);
-            unnamed_file::link(&file, &path).map_err(|error| not_copied(what, (from, &path), &error))?;
+            unnamed_file::link(&file, &path).map_err(|error| not_copied(what, from, &path, &error))?;
         } else {
-            self.store((&file, dir, &[]), &mut manifest, what, watch)?;
+            self.store(&file, dir, &[], &mut manifest, what, watch)?;
         }
         publish_backup(draft, manifest, what)
     }
@@ -80,20 +81,17 @@ impl BackupStore {
         let failed = |name: &str, error: &io::Error| {
             CallError::new(Fault::Refused, format!("remove backup {name}"), self.label(), error.to_string())
         };
+
         let mut backups = Vec::new();
         for name in names.iter().filter(|name| backup_list::is_dir(name)) {
             match ownership::claim(&self.dir.join(name), Kind::Backup) {
                 Ok(owned) => backups.push((name, owned)),
                 // Another process may have removed it while its manifest was read.
-                Err(_)
-                    if self
-                        .dir
-                        .join(name)
-                        .symlink_metadata()
-                        .is_err_and(|error| error.kind() == io::ErrorKind::NotFound) => {}
+                Err(_) if is_missing(&self.dir.join(name)) => {}
                 Err(error) => return Err(failed(name, &error)),
             }
         }
+
         let mut used = None;
         for (name, mut owned) in backups {
             let Ok(_lock) = in_use::exclude_others(owned.path()) else {
@@ -104,6 +102,7 @@ impl BackupStore {
                 used = Some(failed(name, &io::Error::other(format!("unfinished run {run} needs it"))));
                 continue;
             }
+
             // A new backup of this name may be in the making.
             match owned.rename(&format!(".{name}{}", draft::DELETED_SUFFIX)) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
@@ -111,11 +110,16 @@ impl BackupStore {
             }
             draft::mark_and_delete(&owned).map_err(|error| failed(name, &error))?;
         }
+
         used.map_or(Ok(()), Err)
     }
 }
 
-pub(super) fn not_copied(what: &str, (from, to): (&Path, &Path), error: &io::Error) -> CallError {
+pub(super) fn not_copied(what: &str, from: &Path, to: &Path, error: &io::Error) -> CallError {
     let message = format!("{} to {}: {error}", from.display(), to.display());
     CallError::new(Fault::from_disk_error(error), what, THIS_MACHINE, message)
+}
+
+fn is_missing(path: &Path) -> bool {
+    path.symlink_metadata().is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
 }

@@ -37,9 +37,9 @@ impl BackupStore {
             source: BackupSource { agreement, ..from.source },
             extracted: Some(made.extracted),
             salvaged: from.salvaged,
-            ..self.new_manifest(made.name, from.how, None, (SNAPSHOT, made.found))
+            ..self.new_manifest(made.name, from.how, None, SNAPSHOT, made.found)
         };
-        self.store((made.file, draft.dir(), &keys), &mut manifest, what, watch)?;
+        self.store(made.file, draft.dir(), &keys, &mut manifest, what, watch)?;
         publish_backup(draft, manifest, what)
     }
 }

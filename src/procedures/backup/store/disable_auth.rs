@@ -19,17 +19,20 @@ impl BackupStore {
         let backup = self.kept(from, &what)?;
         let draft = self.begin(name, &what)?;
         let plain = self.plain(&backup)?;
+
         watch.line("copying the database");
         let source = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
         let dir = draft.dir();
         let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
         let file = disable_auth(&source, to).map_err(|damage| refused(&what, damage))?;
+
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
         let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;
         let counts = |content: &BackupContent| (content.revision, content.keys, content.entries, content.users);
         if found.content.auth || counts(&found.content) != counts(&backup.manifest.content) {
             return Err(refused(&what, "the copy does not match the backup"));
         }
+
         let before = backup.manifest.extracted.clone().unwrap_or_default();
         let extracted = Extracted { auth_disabled: true, from: backup.manifest.name.clone(), ..before };
         let made = Derived { name, file: &file, found, extracted, from: backup.manifest };

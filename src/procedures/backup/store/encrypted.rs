@@ -69,19 +69,22 @@ impl BackupStore {
     }
 
     /// Puts the file into the directory of a new backup, and completes the manifest. The file is encrypted to the
-    /// recipients in the inventory; if there are none, to `before`, the keys to which it was encrypted until now.
+    /// recipients in the inventory; if there are none, to `earlier_keys`, the keys to which it was encrypted before.
     pub(super) fn store(
         &self,
-        (file, dir, before): (&File, &Path, &[String]),
+        file: &File,
+        dir: &Path,
+        earlier_keys: &[String],
         manifest: &mut Manifest,
         what: &str,
         watch: &dyn ProgressSink,
     ) -> Result<(), CallError> {
-        let to = if self.encryption.to.is_empty() { before } else { &self.encryption.to };
+        let to = if self.encryption.to.is_empty() { earlier_keys } else { &self.encryption.to };
         if to.is_empty() {
             let path = dir.join(&manifest.file);
             return unnamed_file::link(file, &path).map_err(|error| disk_error(what, &path, &error));
         }
+
         let recipients =
             Recipients::read(to).map_err(|reason| refused(what, format!("cannot encrypt it: {reason}")))?;
         watch.line("compresses and encrypts it");
@@ -90,9 +93,11 @@ impl BackupStore {
         let mut encrypted =
             write_encrypted(file, &path, &recipients).map_err(|error| disk_error(what, &path, &error))?;
         encrypted.content_read = manifest.verified.as_ref().map(|verified| verified.at);
-        let back = directory::open(&path).map_err(|error| disk_error(what, &path, &error))?;
-        let back = blake3_of(&back).map_err(|damage| refused(what, damage))?;
-        check_written(back == encrypted.blake3, what, &path)?;
+
+        let written = directory::open(&path).map_err(|error| disk_error(what, &path, &error))?;
+        let digest = blake3_of(&written).map_err(|damage| refused(what, damage))?;
+        check_written(digest == encrypted.blake3, what, &path)?;
+
         manifest.encrypted = Some(encrypted);
         ENCRYPTED_SCHEMA.clone_into(&mut manifest.schema);
         manifest.made_by = Some(env!("CARGO_PKG_VERSION").to_owned());

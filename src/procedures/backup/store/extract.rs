@@ -24,8 +24,9 @@ use crate::etcd_files::{Extracted, Inspected, Manifest, StoredBackup, WantedDige
 use crate::op::{CallError, ProgressSink};
 
 impl BackupStore {
-    /// Reads the whole archive before the copy, and the whole database after it. Both must match their digests, and have the same
-    /// content. If only the log has the last writes and leaves no doubt about them, they are in the new database as well.
+    /// Reads the whole archive before the copy, and the whole database after it. Both must match their digests, and
+    /// have the same content. If only the WAL has the last writes and leaves no doubt about them, they are in the new
+    /// database as well.
     pub(super) async fn extract(
         &self,
         from: &str,
@@ -41,6 +42,7 @@ impl BackupStore {
             )));
         }
         let draft = self.begin(name, &what)?;
+
         watch.line("reads the archive");
         let plain = block_in_place(|| self.plain(&backup))?;
         let archive = plain.path();
@@ -50,6 +52,7 @@ impl BackupStore {
         }
         let entry = find_database(&entries).filter(|_| !only_v2(&inspected) && !backup.manifest.omits_v3_data());
         let entry = entry.ok_or_else(|| refused(describe_missing_v3_keys(&backup.manifest)))?;
+
         let path = draft.dir().join(SNAPSHOT);
         let (exact, etcd_error) =
             match self.apply_archived_wal(archive, &backup.manifest, &inspected, draft.dir(), watch).await {
@@ -65,19 +68,21 @@ impl BackupStore {
                     .map(|(file, digest)| (file, Some(digest))),
             }
         });
-        let (file, written) = copied.map_err(|error| not_copied(&what, (archive, &path), &error))?;
-        let has_log = written.is_none();
+        let (file, written) = copied.map_err(|error| not_copied(&what, archive, &path, &error))?;
+        let is_wal_applied = written.is_none();
+
         watch.line("reads every page of it");
         let read = file.try_clone().map_err(|error| unreadable(&path, error))?;
         let found =
             block_in_place(|| inspect(read, WantedDigests::Both)).map_err(|damage| unreadable(&path, damage))?;
-        check_written(has_log || found.sha256 == written, &what, &path)?;
-        if !has_log && found.content.hash != inspected.content.hash {
+        check_written(is_wal_applied || found.sha256 == written, &what, &path)?;
+        if !is_wal_applied && found.content.hash != inspected.content.hash {
             return Err(refused("it changed while its database was copied".to_owned()));
         }
+
         let Unapplied { committed, uncertain } = inspected.unapplied;
         let (applied_entries, missing_entries, uncertain_entries) =
-            if has_log { (committed + uncertain, 0, 0) } else { (0, committed, uncertain) };
+            if is_wal_applied { (committed + uncertain, 0, 0) } else { (0, committed, uncertain) };
         let from = backup.manifest.name.clone();
         let extracted = Extracted {
             from,

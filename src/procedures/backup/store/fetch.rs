@@ -24,11 +24,13 @@ impl BackupStore {
         let what = format!("fetch {} from {}", fetch.path, fetch.host);
         let draft = self.begin_draft(&fetch.name, &what)?;
         let (path, hidden) = self.new_file(draft.dir(), ARCHIVE, &what)?;
+
         let (sha256, blake3) = download(fetch, &path, hosts, watch).await?;
         if sha256 != fetch.sha256 {
             let reason = format!("its SHA-256 is {sha256}, on the host it was {}", fetch.sha256);
             return Err(CallError::new(Fault::Refused, what, &fetch.host, reason));
         }
+
         let (found, damage) = match read(&path, fetch.form, WantedDigests::Blake3).await? {
             Ok(found) => (found, None),
             Err(damage) if fetch.keep_damaged => {
@@ -39,6 +41,7 @@ impl BackupStore {
             Err(damage) => return Err(unreadable(&path, damage)),
         };
         check_written(found.blake3 == blake3, &what, &path)?;
+
         let now = clock::now();
         let mut manifest = Manifest {
             // A run may be resumed much later, and a host's clock may be ahead.
@@ -46,7 +49,7 @@ impl BackupStore {
             step: fetch.step.clone(),
             sha256,
             source: with_identity(&fetch.source, found.identity),
-            ..self.new_manifest(&fetch.name, How::Cold, fetch.run.as_ref(), (ARCHIVE, found))
+            ..self.new_manifest(&fetch.name, How::Cold, fetch.run.as_ref(), ARCHIVE, found)
         };
         // Outside of a run, the data may be much older than its download.
         if fetch.run.is_some() {
@@ -56,8 +59,9 @@ impl BackupStore {
             // Without `reader`, a later verification reads the content again instead of trusting the digest.
             manifest = Manifest { damage, verified: None, reader: None, ..manifest };
         }
+
         if let Some(file) = &hidden {
-            tokio::task::block_in_place(|| self.store((file, draft.dir(), &[]), &mut manifest, &what, watch))?;
+            tokio::task::block_in_place(|| self.store(file, draft.dir(), &[], &mut manifest, &what, watch))?;
         }
         publish_backup(draft, manifest, &what).map(drop)
     }
@@ -81,20 +85,22 @@ async fn download(
 ) -> Result<(String, String), CallError> {
     let failed = |error: io::Error| disk_error("fetch a backup", to, &error);
     let file = directory::create(to).map_err(failed)?;
-    let mut goal = Sha256Writer::new(Blake3Writer::new(file));
+    let mut writer = Sha256Writer::new(Blake3Writer::new(file));
     let mut done = 0;
+
     loop {
         let part = hosts.read_part(&fetch.host, (&fetch.path, done, PART), PART_TIMEOUT, watch);
         let (bytes, size) = Box::pin(part).await?;
-        goal.write_all(&bytes).map_err(failed)?;
+        writer.write_all(&bytes).map_err(failed)?;
         done += bytes.len() as u64;
         watch.bytes(done, Some(size));
         if done >= size {
             break;
         }
     }
-    let (goal, sha256) = goal.finish();
-    let (file, blake3) = goal.finish();
+
+    let (writer, sha256) = writer.finish();
+    let (file, blake3) = writer.finish();
     file.sync_all().map_err(failed)?;
     Ok((sha256, blake3))
 }

@@ -44,17 +44,21 @@ impl BackupStore {
         if let Some(own) = backup_list::outside(Path::new(&add.from)).map_err(|reason| refused(&what, reason))? {
             return self.add_own(add, own, &what, watch);
         }
+
         let is_free = backup_list::is_name(&add.name) && backup_list::find(&self.dir, &add.name)?.is_none();
         let mut content = self.content(add, &what, watch)?;
         let all = backup_list::list(&self.dir)?;
         let twin = twin(&all, &content.file).map_err(|error| refused(&what, error.to_string()))?;
-        if let Some(twin) = twin.filter(|_| add.reuse) {
+        if let Some(twin) = twin
+            && add.reuse
+        {
             return Ok(twin.clone());
         }
         if !is_free && !add.reuse {
             read(&content.file, &what)?;
             return Err(refused(&what, self.taken(&add.name, twin)));
         }
+
         let name = free(&self.dir, &add.name);
         let draft = self.begin_draft(&name, &what)?;
         if content.is_theirs {
@@ -64,8 +68,9 @@ impl BackupStore {
         let found = read(&content.file, &what)?;
         let as_written = content.sha256.is_none() || content.sha256 == found.sha256;
         check_written(as_written, &what, Path::new(&add.from))?;
+
         let mut manifest = self.added_manifest(&name, found, content.taken);
-        self.store((&content.file, draft.dir(), &content.keys), &mut manifest, &what, watch)?;
+        self.store(&content.file, draft.dir(), &content.keys, &mut manifest, &what, watch)?;
         publish_backup(draft, manifest, &what)
     }
 
@@ -180,6 +185,7 @@ impl BackupStore {
         let metadata = std::fs::metadata(from).map_err(|error| error.to_string())?;
         let free = free_space(&self.dir).map_err(|error| error.to_string())?;
         let dir = nearest_existing_dir(&self.dir);
+
         if add.wal_dir.is_some() {
             return Err("--wal-dir needs a data directory, not a file".to_owned());
         }
@@ -187,10 +193,12 @@ impl BackupStore {
         if !metadata.is_file() {
             return Err("it is neither a file nor a directory: write it to a file first".to_owned());
         }
+
         let file = directory::open(from).map_err(|error| error.to_string())?;
         at_rest(&file)?;
         let changed = metadata.modified().ok().and_then(|at| Timestamp::try_from(at).ok());
         let unpacked = Unpacker::new(&dir, free, self.private_keys(), watch).unpacked(&file)?;
+
         let packed = unpacked.as_ref().and_then(|unpacked| unpacked.modified);
         let was_encrypted = unpacked.as_ref().is_some_and(|unpacked| unpacked.was_encrypted);
         let keys = self.private_keys().ok().filter(|_| was_encrypted);
@@ -209,7 +217,7 @@ impl BackupStore {
         Manifest {
             taken,
             source: with_identity(&BackupSource::default(), found.identity),
-            ..self.new_manifest(name, How::Added, None, (file, found))
+            ..self.new_manifest(name, How::Added, None, file, found)
         }
     }
 }

@@ -136,13 +136,16 @@ impl BackupStore {
     ) -> Result<BackupStoreResponse, CallError> {
         let found = |backup| BackupStoreResponse::Found(Some(Box::new(backup)));
         let done = |()| BackupStoreResponse::Done;
+
         match op {
             BackupStoreOp::List => {
                 draft::remove_stale_drafts(&self.dir);
                 let mut found = self.list_protected()?;
-                for backup in found.backups.iter_mut().filter(|_| self.keep != Keep::default()) {
-                    if backup.protection.is_none() && in_use::by_others(&self.dir.join(&backup.manifest.name)) {
-                        backup.protection = Some(Protection::InUse);
+                if self.keep != Keep::default() {
+                    for backup in &mut found.backups {
+                        if backup.protection.is_none() && in_use::by_others(&self.dir.join(&backup.manifest.name)) {
+                            backup.protection = Some(Protection::InUse);
+                        }
                     }
                 }
                 Ok(BackupStoreResponse::BackupList(found))
@@ -173,14 +176,12 @@ impl BackupStore {
             BackupStoreOp::OffSiteCopies => Ok(BackupStoreResponse::OffSiteCopies(self.copies(timeout).await)),
             BackupStoreOp::SyncOffSite { only } => self.send(only.as_ref(), watch).await.map(done),
             BackupStoreOp::Download { name } => self.bring(name, watch).await.map(found),
-            BackupStoreOp::Take(take) => self.take((take, How::Live), etcd, timeout, watch).await.map(done),
-            BackupStoreOp::SaveHistory(take) => self.take((take, How::History), etcd, timeout, watch).await.map(done),
+            BackupStoreOp::Take(take) => self.take(take, How::Live, etcd, timeout, watch).await.map(done),
+            BackupStoreOp::SaveHistory(take) => self.take(take, How::History, etcd, timeout, watch).await.map(done),
             BackupStoreOp::Rewind { from, revision, name } => {
-                self.rewind((from, *revision), name, watch).await.map(found)
+                self.rewind(from, *revision, name, watch).await.map(found)
             }
-            BackupStoreOp::Verify { name, boot, run } => {
-                self.verify((name, *boot), run.as_ref(), watch).await.map(done)
-            }
+            BackupStoreOp::Verify { name, boot, run } => self.verify(name, *boot, run.as_ref(), watch).await.map(done),
             BackupStoreOp::Add(add) => block_in_place(|| self.add(add, watch)).map(found),
             BackupStoreOp::Salvage(salvage) => Box::pin(self.salvage(salvage, hosts, watch)).await.map(found),
             BackupStoreOp::Extract { from, name } => Box::pin(self.extract(from, name, watch)).await.map(found),
@@ -215,7 +216,7 @@ impl BackupStore {
     }
 
     /// The manifest of a new backup whose file has just been read.
-    fn new_manifest(&self, name: &str, how: How, run: Option<&RunId>, (file, found): (&str, Inspected)) -> Manifest {
+    fn new_manifest(&self, name: &str, how: How, run: Option<&RunId>, file: &str, found: Inspected) -> Manifest {
         let now = clock::now();
         let compared = if found.sha256.is_some() { Compared::Sha256 } else { Compared::Blake3 };
         Manifest {

@@ -102,6 +102,7 @@ impl BackupStore {
         let now = clock::now();
         let due = due(&backup_list.backups, &listing.backup_list.backups, place.rules(&self.keep), now);
         let mut expired = due.deletions(&listing.abandoned(now));
+
         let send = due.send.iter().filter_map(|name| backup_list.find(name));
         let mut result = self.upload_all(&bucket, send.collect(), &mut listing, watch).await;
         if result.is_ok() && !due.send.is_empty() && !expired.is_empty() {
@@ -109,11 +110,15 @@ impl BackupStore {
             let current = self.list_bucket(&bucket).await?.backup_list;
             expired.retain(|name| current.find(name).is_none_or(|copy| copy.protection.is_none()));
         }
+
         // An earlier attempt of the same run may have deleted some of them.
         let gone = only.unwrap_or_default().iter().filter(|name| !listing.owned.contains_key(*name));
         let mut deleted: Vec<String> = gone.filter(|name| !due.send.contains(name)).cloned().collect();
         for name in expired.iter().filter(|name| only.is_none_or(|only| only.contains(name))) {
-            let Some(copy) = listing.owned.get(name).filter(|_| result.is_ok()) else { continue };
+            if result.is_err() {
+                break;
+            }
+            let Some(copy) = listing.owned.get(name) else { continue };
             watch.line(&format!("deleting {name} from {}", place.to));
             result = bucket.delete_copy(copy).await;
             if result.is_ok() {
@@ -121,6 +126,7 @@ impl BackupStore {
                 deleted.push(name.clone());
             }
         }
+
         *record = SentTo { deleted, ..SentTo::of(&listing.backup_list.backups) };
         result
     }
@@ -148,6 +154,7 @@ impl BackupStore {
                 ));
                 continue;
             }
+
             watch.line(&format!("copies {name} to {}", bucket.url()));
             match self.upload(bucket, backup, watch).await {
                 Ok(manifest) => {
@@ -158,6 +165,7 @@ impl BackupStore {
                 Err(error) => return Err(error),
             }
         }
+
         refused.map_or(Ok(()), Err)
     }
 
@@ -174,20 +182,23 @@ impl BackupStore {
             bucket.put(path, &backup.manifest, watch).await?;
             return Ok(backup.manifest.clone());
         }
+
         let mut manifest = backup.manifest.clone();
         let found = digest(path).await?.map_err(|damage| unreadable(path, damage))?;
         if manifest.blake3.as_ref().is_some_and(|known| *known != found) {
             let reason = format!("its BLAKE3 is {found}, not the known one: it is damaged here, and was not copied");
             return Err(CallError::new(Fault::Refused, what, &backup.path, reason));
         }
+
         let name = format!("{}.copy", manifest.name);
         let draft = DirDraft::begin(&self.dir, &name).map_err(|error| file_error(&what, &error))?;
         let source = directory::open(path).map_err(|error| unreadable(path, error))?;
-        tokio::task::block_in_place(|| self.store((&source, draft.dir(), &[]), &mut manifest, &what, watch))?;
+        tokio::task::block_in_place(|| self.store(&source, draft.dir(), &[], &mut manifest, &what, watch))?;
         if manifest.encrypted.is_none() {
             let reason = "backups are not encrypted, and copies leave this machine: set `backups.encrypt`";
             return Err(CallError::new(Fault::Refused, what, THIS_MACHINE, reason));
         }
+
         bucket.put(&draft.dir().join(&manifest.file), &manifest, watch).await?;
         Ok(manifest)
     }
@@ -200,6 +211,7 @@ impl BackupStore {
         {
             return Ok(backup);
         }
+
         let mut failed = None;
         for place in &self.off_site {
             match self.bring_from(place, name, watch).await {
@@ -214,6 +226,7 @@ impl BackupStore {
                 Err(error) => _ = failed.get_or_insert(error),
             }
         }
+
         let missing =
             || CallError::new(Fault::Missing, what, "the copies", "the backup was not found in any off-site location");
         Err(failed.unwrap_or_else(missing))
@@ -230,17 +243,20 @@ impl BackupStore {
         let Some(copy) = bucket.find(name).await? else {
             return Ok(None);
         };
+
         let draft = self.begin_draft(name, &what)?;
         let path = draft.dir().join(&copy.manifest.file);
         let file = directory::create_new(&path);
         let file = file.map_err(|error| disk_error(&what, &path, &error))?;
         let digest = bucket.get(&copy, file, watch).await?;
+
         let manifest = copy.manifest;
         let known = stored_sha256(&manifest);
         if digest != *known {
             let reason = format!("the SHA-256 of the download is {digest}, not {known}: the copy is damaged");
             return Err(CallError::new(Fault::Refused, what, copy.path, reason));
         }
+
         self.remove_corrupt(name)?;
         publish_backup(draft, manifest, &what).map(Some)
     }

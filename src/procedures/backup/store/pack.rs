@@ -54,12 +54,14 @@ pub(super) fn pack(
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => return Err(error),
     };
+
     let log = wal_dir.map_or_else(|| member.join("wal"), PathBuf::from);
     let mut files = files_in(&log, "member/wal/")?;
     for file in &files {
         check_segment_size(file.from.display(), file.size)?;
     }
     files.extend(files_in_snap(member)?);
+
     let newest = files.iter().map(|file| file.modified).max().unwrap_or_default();
     let mut packer = Packer::begin(Sha256Writer::new(to), "", newest)?;
     let total: u64 = files.iter().map(|file| file.size).sum();
@@ -75,6 +77,7 @@ pub(super) fn pack(
     }
     let (_, digest) = packer.finish()?.finish();
     drop(database);
+
     let taken = i64::try_from(newest).ok().and_then(|at| Timestamp::from_second(at).ok());
     Ok((digest, taken))
 }

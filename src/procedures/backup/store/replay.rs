@@ -43,11 +43,14 @@ impl BackupStore {
         let is_continued = |data_dir: &DamagedReplica| {
             tokio::task::block_in_place(|| data_dir.database.as_ref().is_some_and(|database| continues(&wal, database)))
         };
+
         let intact =
             data_dirs.into_iter().filter_map(|data_dir| Some((applied_index(data_dir.database.as_ref()?)?, data_dir)));
         let mut intact: Vec<(u64, DamagedReplica)> = tokio::task::block_in_place(|| intact.collect());
         intact.sort_by_key(|(index, _)| Reverse(*index));
         let mut base = intact.iter().position(|(_, data_dir)| is_continued(data_dir)).map(|at| intact.remove(at).1);
+
+        // If the WAL continues no database on these hosts, try the backups.
         let mut unreadable = None;
         let cluster = wal.identity.map(|(_, id)| Id(id));
         let reach = wal.begins().unwrap_or(u64::MAX).saturating_sub(1)..=wal.last.1;
@@ -55,30 +58,34 @@ impl BackupStore {
             let manifest = &kept.manifest;
             let may_fit = manifest.source.cluster_id == cluster
                 && manifest.replay_index().is_some_and(|index| reach.contains(&index));
-            if base.is_none()
-                && may_fit
-                && self
-                    .find_checked(&manifest.name)
-                    .await
-                    .is_ok_and(|checked| checked.is_some_and(|kept| kept.manifest.is_good()))
-            {
-                match tokio::task::block_in_place(|| self.open_damaged(&kept)) {
-                    Ok(backup) => base = Some(backup).filter(is_continued),
-                    Err(error) => unreadable = Some(error),
-                }
+            if base.is_some() || !may_fit {
+                continue;
+            }
+            let is_good =
+                matches!(self.find_checked(&manifest.name).await, Ok(Some(checked)) if checked.manifest.is_good());
+            if !is_good {
+                continue;
+            }
+            match tokio::task::block_in_place(|| self.open_damaged(&kept)) {
+                Ok(backup) => base = Some(backup).filter(is_continued),
+                Err(error) => unreadable = Some(error),
             }
         }
+
         match base {
             Some(base) if base.name == source.name => Ok(vec![DamagedReplica { database: base.database, ..source }]),
             Some(base) => Ok(vec![source, DamagedReplica { log: Vec::new(), ..base }]),
             None if wal.has_whole_history() => Ok(vec![source]),
             None => {
                 let host = &source.name;
-                let reason = "no database or backup has the same history";
                 let own = intact.into_iter().find(|(index, data_dir)| *index > 0 && data_dir.name == *host);
+                if let Some((_, own)) = own {
+                    return Ok(vec![own]);
+                }
+
+                let reason = "no database or backup has the same history";
                 let reason = format!("{reason}. To save the readable keys, run: etcdops recover --salvage {host}");
-                let refusal = || unreadable.unwrap_or_else(|| refused(&format!("replay the WAL of {host}"), reason));
-                own.map(|(_, own)| vec![own]).ok_or_else(refusal)
+                Err(unreadable.unwrap_or_else(|| refused(&format!("replay the WAL of {host}"), reason)))
             }
         }
     }

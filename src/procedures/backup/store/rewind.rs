@@ -29,7 +29,8 @@ impl BackupStore {
     /// The source is verified first, because the copy gets digests of its own.
     pub(super) async fn rewind(
         &self,
-        (from, revision): (&str, u64),
+        from: &str,
+        revision: u64,
         name: &str,
         watch: &dyn ProgressSink,
     ) -> Result<StoredBackup, CallError> {
@@ -38,18 +39,22 @@ impl BackupStore {
         if let Some(damage) = &backup.manifest.damage {
             return Err(refused(&what, format!("the backup is corrupt: {damage}")));
         }
+
         tokio::task::block_in_place(|| {
             let draft = self.begin(name, &what)?;
             let (source, _plain) = self.database(&backup, Some(revision))?;
+
             watch.line("copying the database");
             let dir = draft.dir();
             let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
             let file = write_rewound(&source, to).map_err(|damage| refused(&what, damage))?;
+
             let read = file.try_clone().map_err(|error| refused(&what, error))?;
             let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;
             if found.content.store_revision() > revision {
                 return Err(refused(&what, "the copy has later revisions"));
             }
+
             let rewound = Some(Rewound { revision, source_revision: backup.manifest.highest_seen_revision() });
             let before = backup.manifest.extracted.clone().unwrap_or_default();
             // The entries that the source lacks come after the revision.

@@ -17,11 +17,13 @@ impl BackupStore {
         let backup = self.kept(from, &what)?;
         let draft = self.begin(name, &what)?;
         let plain = self.plain(&backup)?;
+
         watch.line("writes its keys into a new database");
         let source = DatabasePart::open(plain.path()).map_err(|damage| unreadable(plain.path(), damage))?;
         let dir = draft.dir();
         let to = unnamed_file::create(dir).map_err(|error| disk_error(&what, dir, &error))?;
         let file = rewrite(&source, to).map_err(|damage| refused(&what, damage))?;
+
         let read = file.try_clone().map_err(|error| refused(&what, error))?;
         let found = inspect(read, WantedDigests::Both).map_err(|damage| unreadable(&dir.join(SNAPSHOT), damage))?;
         let had = backup.manifest.content.keys;
@@ -29,6 +31,7 @@ impl BackupStore {
         if had != has {
             return Err(refused(&what, format!("it has {had} keys, and {has} were written")));
         }
+
         let before = backup.manifest.extracted.clone().unwrap_or_default();
         let made = Derived {
             name,

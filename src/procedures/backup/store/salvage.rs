@@ -40,7 +40,8 @@ impl BackupStore {
     ) -> Result<StoredBackup, CallError> {
         let what = "salvage damaged data";
         let draft = self.begin(&wanted.name, what)?;
-        let mut wrecks = self.collect(wanted, (hosts, draft.dir()), what, watch).await?;
+        let mut wrecks = self.collect(wanted, hosts, draft.dir(), what, watch).await?;
+
         let mut by_etcd = None;
         if wanted.replay {
             wrecks = self.pair_wal_with_database(wrecks).await?;
@@ -78,13 +79,14 @@ impl BackupStore {
                 return Err(refused(what, format!("no v3 key could be read on {}", places.join(", "))));
             }
         }
+
         let mut manifest = Manifest {
             step: wanted.step.clone(),
             source: source(wanted, &made),
             salvaged: (!is_exact || !made.salvaged.is_complete()).then(|| Box::new(made.salvaged)),
-            ..self.new_manifest(&wanted.name, How::Cold, wanted.run.as_ref(), (SNAPSHOT, found))
+            ..self.new_manifest(&wanted.name, How::Cold, wanted.run.as_ref(), SNAPSHOT, found)
         };
-        tokio::task::block_in_place(|| self.store((&made.file, draft.dir(), &[]), &mut manifest, what, watch))?;
+        tokio::task::block_in_place(|| self.store(&made.file, draft.dir(), &[], &mut manifest, what, watch))?;
         publish_backup(draft, manifest, what)
     }
 
@@ -136,7 +138,8 @@ impl BackupStore {
     async fn collect(
         &self,
         wanted: &Salvage,
-        (hosts, dir): (Option<&Hosts>, &Path),
+        hosts: Option<&Hosts>,
+        dir: &Path,
         what: &str,
         watch: &dyn ProgressSink,
     ) -> Result<Vec<DamagedReplica>, CallError> {
@@ -165,10 +168,10 @@ fn source(wanted: &Salvage, made: &SalvagedBackup) -> BackupSource {
 }
 
 /// Opens a data directory or a database without copying it, which a failing disk may not allow. Files that cannot be
-/// opened count as missing. `None`: it is packed, or is another directory.
+/// opened count as missing. Returns `None` for a packed file, and for a directory that is not a data directory.
 fn open_in_place(from: &DamagedData, given: &Path) -> Result<Option<DamagedReplica>, String> {
     let metadata = std::fs::metadata(given).map_err(|error| format!("{}: {error}", from.data))?;
-    let (database, dir) = if metadata.is_dir() {
+    let (database, default_wal_dir) = if metadata.is_dir() {
         // With a separate WAL, nothing may be left of the data directory.
         let Some(member) = find_member_dir(given).or_else(|| from.wal_dir.is_some().then(|| given.join("member")))
         else {
@@ -176,22 +179,25 @@ fn open_in_place(from: &DamagedData, given: &Path) -> Result<Option<DamagedRepli
         };
         (member.join("snap/db"), Some(member.join("wal")))
     } else {
-        // In a data directory the log is next to it.
+        // In a data directory, the WAL is next to the database.
         let member = given.parent().filter(|dir| dir.ends_with("member/snap"));
         (given.to_owned(), member.and_then(Path::parent).map(|member| member.join("wal")))
     };
-    let log = from.wal_dir.as_ref().map(PathBuf::from).or(dir);
-    let names = log.as_ref().and_then(|dir| std::fs::read_dir(dir).ok());
+
+    let wal_dir = from.wal_dir.as_ref().map(PathBuf::from).or(default_wal_dir);
+    let names = wal_dir.as_ref().and_then(|dir| std::fs::read_dir(dir).ok());
     let names = names.into_iter().flatten().flatten();
     let names = segments(names.filter_map(|entry| entry.file_name().into_string().ok()));
+    let paths: Vec<PathBuf> = names.iter().filter_map(|name| Some(wal_dir.as_ref()?.join(name))).collect();
+
     let open = |path: &Path| directory::open(path).and_then(FileSource::new).ok();
-    let paths: Vec<PathBuf> = names.iter().filter_map(|name| Some(log.as_ref()?.join(name))).collect();
     let mut log = Vec::new();
     for path in paths {
         let Some(segment) = open(&path) else { continue };
         check_segment_size(path.display(), segment.size()).map_err(|error| error.to_string())?;
         log.push(segment);
     }
+
     let database = open(&database);
     if metadata.is_file() && database.as_ref().is_some_and(|file| Packing::of(file).is_some()) {
         return Ok(None);
@@ -255,9 +261,10 @@ impl HostCopier<'_> {
         let failed = |error: io::Error| disk_error(COPY, self.dir, &error);
         let mut copy = unnamed_file::create(self.dir).map_err(failed)?;
         copy.set_len(size).map_err(failed)?;
+
         // Offset and length of the parts to read; the next one is the last.
-        let mut open: Vec<(u64, u64)> = (0..size.div_ceil(PART)).rev().map(|part| (part * PART, PART)).collect();
-        while let Some((offset, length)) = open.pop() {
+        let mut pending: Vec<(u64, u64)> = (0..size.div_ceil(PART)).rev().map(|part| (part * PART, PART)).collect();
+        while let Some((offset, length)) = pending.pop() {
             let length = length.min(size - offset);
             match self.part(path, offset, length).await {
                 Ok((bytes, _)) if bytes.len() as u64 == length => {
@@ -269,14 +276,15 @@ impl HostCopier<'_> {
                 _ if length <= LEAST => {}
                 _ => {
                     let part = (length / PARTS).max(LEAST).next_multiple_of(LEAST);
-                    open.extend((0..length.div_ceil(part)).rev().map(|number| {
+                    for number in (0..length.div_ceil(part)).rev() {
                         let begin = number * part;
-                        (offset + begin, part.min(length - begin))
-                    }));
+                        pending.push((offset + begin, part.min(length - begin)));
+                    }
                 }
             }
             self.watch.bytes(offset + length, Some(size));
         }
+
         FileSource::new(copy).map_err(failed)
     }
 

@@ -60,6 +60,7 @@ impl BackupStore {
                 hint: NeedsLinux::HINT.to_owned(),
             })?;
         }
+
         if let Err(error) = Directory::open(&self.dir)
             && error.kind() == std::io::ErrorKind::InvalidInput
         {
@@ -71,12 +72,14 @@ impl BackupStore {
                 ),
             });
         }
+
         let directory = nearest_existing_dir(&self.dir);
         if rustix::fs::access(&directory, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)
             != Err(rustix::io::Errno::ACCESS)
         {
             return Ok(());
         }
+
         let hint = match &self.group {
             _ if !self.dir.parent().is_some_and(|store| directory.starts_with(store)) => {
                 "create the directory of `backups.store` for this account or its group".to_owned()

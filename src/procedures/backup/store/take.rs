@@ -22,7 +22,8 @@ impl BackupStore {
     /// Streams the snapshot, reads it back, and only then gives the backup its name.
     pub(super) async fn take(
         &self,
-        (take, how): (&TakeSnapshot, How),
+        take: &TakeSnapshot,
+        how: How,
         etcd: &Etcd,
         timeout: Duration,
         watch: &dyn ProgressSink,
@@ -30,28 +31,32 @@ impl BackupStore {
         let (status, at_least) = current(take, how, etcd, timeout, watch).await?;
         let draft = self.begin_draft(&take.name, WHAT)?;
         let (path, hidden) = self.new_file(draft.dir(), SNAPSHOT, WHAT)?;
+
         let op = EtcdOp::Snapshot { path: path.display().to_string() };
         let (sha256, blake3) = match etcd.perform(&take.endpoint, &op, timeout, watch).await? {
             EtcdResponse::Snapshot { sha256, blake3, .. } => (sha256, blake3),
             other => return Err(unexpected_response(take, &other)),
         };
+
         watch.line("reads every page of it");
         // Both run in parallel. A file that will be encrypted need not be synced to the disk.
-        let on_disk_by_then = async {
+        let sync_to_disk = async {
             match &hidden {
                 Some(_) => Ok(()),
                 None => sync(&path).await,
             }
         };
-        let (found, kept) = tokio::join!(read(&path, Form::Snapshot, WantedDigests::Blake3), on_disk_by_then);
-        kept?;
+        let (found, synced) = tokio::join!(read(&path, Form::Snapshot, WantedDigests::Blake3), sync_to_disk);
+        synced?;
         let found = found?.map_err(|damage| unreadable(&path, damage))?;
         check_written(found.blake3 == blake3, WHAT, &path)?;
+
         let revision = found.content.store_revision();
         if revision < at_least {
             let reason = format!("its snapshot ends at revision {revision}, but {at_least} was acknowledged before");
             return Err(CallError::new(Fault::Refused, WHAT, &take.endpoint, reason));
         }
+
         let mut manifest = Manifest {
             step: take.step.clone(),
             sha256,
@@ -63,11 +68,11 @@ impl BackupStore {
                 agreement: take.agreement,
                 possibly_behind: take.without_quorum,
             },
-            ..self.new_manifest(&take.name, how, take.run.as_ref(), (SNAPSHOT, found))
+            ..self.new_manifest(&take.name, how, take.run.as_ref(), SNAPSHOT, found)
         };
         manifest.taken_after = backup_list::list_dates_after(&self.dir, manifest.taken);
         if let Some(file) = &hidden {
-            tokio::task::block_in_place(|| self.store((file, draft.dir(), &[]), &mut manifest, WHAT, watch))?;
+            tokio::task::block_in_place(|| self.store(file, draft.dir(), &[], &mut manifest, WHAT, watch))?;
         }
         publish_backup(draft, manifest, WHAT).map(drop)
     }

@@ -87,8 +87,8 @@ impl UndoDraft {
             forced: None,
             unapplied: Unapplied::default(),
         };
-        let mut manifest = self.records.new_manifest(self.run.as_str(), How::Added, Some(&self.run), (SNAPSHOT, found));
-        self.records.store((file, self.draft.dir(), &[]), &mut manifest, SAVE, watch)?;
+        let mut manifest = self.records.new_manifest(self.run.as_str(), How::Added, Some(&self.run), SNAPSHOT, found);
+        self.records.store(file, self.draft.dir(), &[], &mut manifest, SAVE, watch)?;
         publish_backup(self.draft, manifest, SAVE).map(drop)
     }
 }

@@ -93,6 +93,7 @@ impl<'a> Unpacker<'a> {
         let mut packed = file.try_clone().map_err(|error| error.to_string())?;
         packed.seek(SeekFrom::Start(0)).map_err(|error| error.to_string())?;
         let packed = BufReader::with_capacity(CHUNK_SIZE, packed);
+
         match packing {
             Packing::Gzip => {
                 let mut decoder = flate2::bufread::MultiGzDecoder::new(packed);
@@ -141,34 +142,45 @@ impl<'a> Unpacker<'a> {
                 })?;
                 found.ok_or_else(|| "it holds no file".to_owned())
             }
-            BackupInArchive::DataDir(prefix) => {
-                let inner = |(number, (name, _)): (usize, &(String, u64))| {
-                    let name = name.strip_prefix(&prefix)?;
-                    // A zip archive also lists its directories.
-                    let is_data = (name.starts_with("snap/") || name.starts_with("wal/")) && !name.ends_with('/');
-                    is_data.then(|| (number, format!("member/{name}")))
-                };
-                let wanted: Vec<(usize, String)> = (0..).zip(&names).filter_map(inner).collect();
-                let total = wanted.iter().fold(0, |total: u64, (number, _)| total.saturating_add(names[*number].1));
-                if total > self.max_size {
-                    return Err(self.too_large());
-                }
-                let mut packer = Packer::begin(self.fresh()?, "", 0).map_err(|error| error.to_string())?;
-                let mut newest = None;
-                for (number, name) in wanted {
-                    let size = names[number].1;
-                    archive.open(number, &mut |modified, content| {
-                        newest = newest.max(modified);
-                        let seconds = modified.map_or(0, |at| u64::try_from(at.as_second()).unwrap_or_default());
-                        packer
-                            .file(&name, size, seconds, content, &mut |_| {})
-                            .map_err(|error| format!("{name}: {error}"))
-                    })?;
-                }
-                let file = packer.finish().map_err(|error| error.to_string())?;
-                Ok(Unpacked::of(file, newest))
+            BackupInArchive::DataDir(prefix) => self.repack_data_dir(archive, &names, &prefix),
+        }
+    }
+
+    /// Packs the `snap` and `wal` directories below `prefix` in the backup store's format.
+    fn repack_data_dir(
+        &self,
+        archive: &mut dyn Archive,
+        names: &[(String, u64)],
+        prefix: &str,
+    ) -> Result<Unpacked, String> {
+        let mut wanted = Vec::new();
+        let mut total: u64 = 0;
+        for (number, (name, size)) in names.iter().enumerate() {
+            let Some(name) = name.strip_prefix(prefix) else { continue };
+            // A zip archive also lists its directories.
+            let is_data = (name.starts_with("snap/") || name.starts_with("wal/")) && !name.ends_with('/');
+            if is_data {
+                wanted.push((number, format!("member/{name}")));
+                total = total.saturating_add(*size);
             }
         }
+        if total > self.max_size {
+            return Err(self.too_large());
+        }
+
+        let mut packer = Packer::begin(self.fresh()?, "", 0).map_err(|error| error.to_string())?;
+        let mut newest = None;
+        for (number, name) in wanted {
+            let size = names[number].1;
+            archive.open(number, &mut |modified, content| {
+                newest = newest.max(modified);
+                let seconds = modified.map_or(0, |at| u64::try_from(at.as_second()).unwrap_or_default());
+                packer.file(&name, size, seconds, content, &mut |_| {}).map_err(|error| format!("{name}: {error}"))
+            })?;
+        }
+
+        let file = packer.finish().map_err(|error| error.to_string())?;
+        Ok(Unpacked::of(file, newest))
     }
 
     fn too_large(&self) -> String {
@@ -186,11 +198,12 @@ impl<'a> Unpacker<'a> {
 
     /// Writes the content to a new file, up to the limit.
     fn write_out(&self, content: &mut dyn Read, modified: Option<Timestamp>) -> Result<Unpacked, String> {
-        let mut goal = BufWriter::with_capacity(CHUNK_SIZE, self.fresh()?);
+        let mut writer = BufWriter::with_capacity(CHUNK_SIZE, self.fresh()?);
         let mut buffer = vec![0; CHUNK_SIZE];
         let mut done = 0;
         let mut head = Vec::new();
         let mut useful = u64::MAX;
+
         while done <= useful {
             let count = content.read(&mut buffer).map_err(|error| match error.kind() {
                 io::ErrorKind::UnexpectedEof => format!("it is cut off: what it holds breaks off after {done} bytes"),
@@ -199,24 +212,29 @@ impl<'a> Unpacker<'a> {
             if count == 0 {
                 break;
             }
+
             done += count as u64;
             if done > self.max_size {
                 return Err(self.too_large());
             }
-            goal.write_all(&buffer[..count]).map_err(|error| error.to_string())?;
+            writer.write_all(&buffer[..count]).map_err(|error| error.to_string())?;
             self.watch.bytes(done, None);
+
             if head.len() < CHUNK_SIZE {
                 head.extend_from_slice(&buffer[..count]);
-                useful = if head.len() < CHUNK_SIZE { useful } else { useful_size(&head) };
+                if head.len() >= CHUNK_SIZE {
+                    useful = useful_size(&head);
+                }
             }
         }
+
         if done > useful && useful > 0 {
             return Err(format!(
                 "it unpacks to more than {}, far more than the database at its start",
                 format_bytes(useful)
             ));
         }
-        let file = goal.into_inner().map_err(|error| error.to_string())?;
+        let file = writer.into_inner().map_err(|error| error.to_string())?;
         Ok(Unpacked::of(file, modified))
     }
 }
@@ -362,18 +380,13 @@ fn choose(names: &[(String, u64)]) -> Result<BackupInArchive, String> {
             ));
         }
     }
+
     // Files that macOS and editors add are not part of the backup.
     let is_hidden = |name: &str| name.split('/').any(|part| part.starts_with('.') || part == "__MACOSX");
     let files: Vec<usize> =
         (0..names.len()).filter(|number| names[*number].1 > 0 && !is_hidden(&names[*number].0)).collect();
-    let databases: Vec<usize> = files
-        .iter()
-        .copied()
-        .filter(|number| {
-            let path = Path::new(&names[*number].0);
-            path.extension().is_some_and(|ending| ending == "db") || path.ends_with("db") || path.ends_with(ARCHIVE)
-        })
-        .collect();
+    let databases: Vec<usize> = files.iter().copied().filter(|number| has_database_name(&names[*number].0)).collect();
+
     match (files.as_slice(), databases.as_slice()) {
         ([], _) => Err("it holds no file".to_owned()),
         ([only], _) | (_, [only]) => Ok(BackupInArchive::File(*only)),
@@ -383,6 +396,11 @@ fn choose(names: &[(String, u64)]) -> Result<BackupInArchive, String> {
             first_names(several.iter().map(|number| names[*number].0.as_str()))
         )),
     }
+}
+
+fn has_database_name(name: &str) -> bool {
+    let path = Path::new(name);
+    path.extension().is_some_and(|ending| ending == "db") || path.ends_with("db") || path.ends_with(ARCHIVE)
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub(super) struct Hashed {
 
 /// What etcd serves; `None`: it is not ready yet.
 pub(super) async fn served(dir: &Path) -> Option<ServedContent> {
-    let (_, text) = get((dir, CLIENT), "/metrics", "", RESPONSE_TIMEOUT).await?;
+    let (_, text) = get(dir, CLIENT, "/metrics", "", RESPONSE_TIMEOUT).await?;
     parse(&text)
 }
 
@@ -42,7 +42,7 @@ pub(super) async fn v2_keys(dir: &Path) -> Option<u64> {
         let inner = node["nodes"].as_array().into_iter().flatten();
         u64::from(node["dir"].as_bool() != Some(true)) + inner.map(count).sum::<u64>()
     }
-    let (status, text) = get((dir, CLIENT), "/v2/keys?recursive=true", "", HASH_TIMEOUT).await?;
+    let (status, text) = get(dir, CLIENT, "/v2/keys?recursive=true", "", HASH_TIMEOUT).await?;
     let response: Value = serde_json::from_str(&text).ok().filter(|_| status == 200)?;
     response.get("node").map(count)
 }
@@ -78,8 +78,9 @@ async fn hashed_at(dir: &Path, revision: u64) -> Result<Option<Hashed>, String> 
         #[serde(default)]
         compact_revision: i64,
     }
+
     let body = format!("{{\"revision\":{revision}}}");
-    let response = get((dir, PEER), "/members/hashkv", &body, HASH_TIMEOUT).await;
+    let response = get(dir, PEER, "/members/hashkv", &body, HASH_TIMEOUT).await;
     let (status, text) = response.ok_or("no response")?;
     if status == 404 {
         return Ok(None);
@@ -87,6 +88,7 @@ async fn hashed_at(dir: &Path, revision: u64) -> Result<Option<Hashed>, String> 
     if status != 200 {
         return Err(text.trim().to_owned());
     }
+
     let response: GatewayResponse = serde_json::from_str(&text).map_err(|error| format!("no hash: {error}"))?;
     Ok(Some(Hashed {
         revision: response.header.revision,
@@ -96,11 +98,12 @@ async fn hashed_at(dir: &Path, revision: u64) -> Result<Option<Hashed>, String> 
 }
 
 /// Sends a GET request to a socket in this directory, and returns the status and body.
-async fn get((dir, socket): (&Path, &str), path: &str, body: &str, timeout: Duration) -> Option<(u16, String)> {
+async fn get(dir: &Path, socket: &str, path: &str, body: &str, timeout: Duration) -> Option<(u16, String)> {
     // The path may be too long for a socket.
     let links = tempfile::Builder::new().prefix("etcdops-boot").tempdir_in("/tmp").ok()?;
     let short = links.path().join("socket");
     std::os::unix::fs::symlink(std::path::absolute(dir.join(socket)).ok()?, &short).ok()?;
+
     install_provider();
     let client = reqwest::Client::builder().unix_socket(short).tls_backend_preconfigured(no_tls()).timeout(timeout);
     let request = client.build().ok()?.get(format!("http://etcd{path}")).body(body.to_owned());

@@ -35,21 +35,23 @@ pub(super) async fn restore(backup: &StoredBackup, dir: &Path, tools: &Tools) ->
                 .map_err(|error| BootFailure::failed(format!("{} cannot be unpacked: {error}", backup.path)));
         }
     };
-    let goal = data.display().to_string();
-    let mut argv = vec![binary.as_str(), "snapshot", "restore", &backup.path, "--data-dir", &goal];
+
+    let data_dir = data.display().to_string();
+    let mut argv = vec![binary.as_str(), "snapshot", "restore", &backup.path, "--data-dir", &data_dir];
     if backup.manifest.form == Form::Database {
         argv.push("--skip-hash-check");
     }
     // Only etcdctl reads it.
-    let ended = process::run(&argv, &[("ETCDCTL_API", "3")], RESTORE_TIMEOUT)
+    let output = process::run(&argv, &[("ETCDCTL_API", "3")], RESTORE_TIMEOUT)
         .await
         .map_err(|error| BootFailure::failed(format!("{binary} cannot be started: {error}")))?;
+
     // A zero exit status does not guarantee success.
-    if ended.code == Some(0) && data.join("member/snap/db").exists() {
+    if output.code == Some(0) && data.join("member/snap/db").exists() {
         return Ok(());
     }
-    let last = ended.stderr.lines().last().unwrap_or("no output");
-    Err(BootFailure::from_output(&format!("{binary} cannot restore it"), &ended.stderr, last))
+    let last = output.stderr.lines().last().unwrap_or("no output");
+    Err(BootFailure::from_output(&format!("{binary} cannot restore it"), &output.stderr, last))
 }
 
 /// Unpacks the data directory in the directory `of` of the archive.

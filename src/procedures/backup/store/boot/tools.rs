@@ -51,6 +51,7 @@ pub(super) async fn find(backup: &StoredBackup, dir: Option<&Path>) -> Result<To
     if version < OLDEST {
         return Err(format!("etcd {version} here is too old to be shut off from others"));
     }
+
     let is_data_dir = matches!(manifest.form, Form::DataDir | Form::V2Backup);
     let parsed = |text: Option<&str>| text?.parse::<Version>().ok();
     let stored = parsed(manifest.content.storage_version.as_deref());
@@ -60,10 +61,12 @@ pub(super) async fn find(backup: &StoredBackup, dir: Option<&Path>) -> Result<To
     if let Some(newer) = newer {
         return Err(format!("etcd {version} here is older than the backup's data, {newer}"));
     }
+
     if !is_data_dir {
         let restore = RestoreMethod::Binary(restorer(dir).await?);
         return Ok(Tools { etcd, version, restore, of_data: Some(version.series()), v2_data: false });
     }
+
     if manifest.v2_data && version >= NEXT {
         return Err(format!("etcd {version} here reads no v2 data"));
     }

@@ -16,6 +16,7 @@ pub(super) fn explain(error: &(dyn Error + 'static), access: &Access) -> (Fault,
     };
     let from = &access.from;
     let other_region = || (Fault::Refused, "the bucket is in another region: set `region`".to_owned());
+
     match between("Code").unwrap_or_default().as_str() {
         "InvalidAccessKeyId" => (Fault::Auth, format!("it does not know the access key of {from}")),
         "SignatureDoesNotMatch" => {

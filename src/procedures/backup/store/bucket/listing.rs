@@ -68,16 +68,20 @@ impl ObjectBucket {
                 directories.entry(name.to_owned()).or_default().push(object);
             }
         }
+
         let reads = directories.into_iter().map(|(name, objects)| self.read_directory(name, objects));
         let mut reads = futures_util::stream::iter(reads).buffer_unordered(AT_ONCE);
         while let Some(Directory { name, copy, owned }) = reads.try_next().await? {
-            listing.owned.extend(owned.map(|owned| (name.clone(), owned)));
+            if let Some(owned) = owned {
+                listing.owned.insert(name.clone(), owned);
+            }
             match copy {
                 Some(Ok(copy)) => listing.backup_list.backups.push(copy),
                 Some(Err(reason)) => listing.backup_list.broken.push((name, reason)),
                 None => {}
             }
         }
+
         newest_first(&mut listing.backup_list.backups);
         listing.backup_list.broken.sort();
         Ok(listing)
@@ -88,8 +92,7 @@ impl ObjectBucket {
             let found = objects.iter().find(|object| object.location.filename() == Some(file));
             found.map(|object| object.size)
         };
-        let mut copy = None;
-        let mut owned = None;
+
         // Older versions wrote no marker, but every copy has an encrypted file with one of these names.
         let is_own_file = |file: &str| {
             file == MARKER_FILE || [SNAPSHOT, ARCHIVE].iter().any(|own| file.starts_with(own) && file.contains(".age"))
@@ -97,9 +100,14 @@ impl ObjectBucket {
         let may_be_copy = objects.iter().filter_map(|object| object.location.filename()).any(is_own_file);
         let manifest = if size(MANIFEST).is_some() { self.read_small(&name, MANIFEST).await } else { Ok(None) };
         // The manifest of another program may be archived, or closed to these credentials.
-        if let (Err(error), false) = (&manifest, may_be_copy) {
+        if let Err(error) = &manifest
+            && !may_be_copy
+        {
             return Ok(Directory { name, copy: Some(Err(error.message.clone())), owned: None });
         }
+
+        let mut copy = None;
+        let mut owned = None;
         if let Some(content) = manifest? {
             owned = OwnedCopy::claim(Kind::Backup, &content, &name, &objects);
             copy = Some(self.parse_manifest(&name, &content).map(|manifest| {
@@ -107,6 +115,7 @@ impl ObjectBucket {
                 self.kept(manifest, size)
             }));
         }
+
         if owned.is_none()
             && size(MARKER_FILE).is_some()
             && let Some(content) = self.read_small(&name, MARKER_FILE).await?
