@@ -29,6 +29,7 @@ pub(crate) async fn record_abandonment(
     let to_failure = |error| Failure::from_error(Exit::Refused, &error);
     let record = Record::from_event(event).map_err(to_failure)?;
     journal.append(&record).map_err(to_failure)?;
+
     let state = State::from_events(&stored.plan, stored.events.iter().chain([&*record]));
     let run = stored.id.clone();
     let text = format!("{}\n", record.line());
@@ -41,6 +42,7 @@ pub(crate) async fn record_abandonment(
         text,
         summary: summary.into(),
     };
+
     runs::copy_to_hosts(&stored.plan, op, dead, transport).await;
     Ok(())
 }
@@ -76,23 +78,31 @@ pub(crate) async fn clear_old_markers(context: &Context, stored: &StoredRun) -> 
     let plan = &stored.plan;
     let settings = context.settings_for_run(&plan.cluster).await?;
     let transport = context.connect(&settings).await?;
+
     let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());
     let queries = hosts.map(async |host| (host, lock::read_marker(&transport, host).await));
     let found = join_all(queries).await;
-    let ours = found.into_iter().filter_map(|(host, marker)| {
-        let marker = marker.ok()??;
-        (marker.run == plan.run).then(|| (host.to_owned(), None))
-    });
-    let markers: Vec<lock::MarkerRef> = ours.collect();
+
+    let mut markers: Vec<lock::MarkerRef> = Vec::new();
+    for (host, marker) in found {
+        if let Ok(Some(marker)) = marker
+            && marker.run == plan.run
+        {
+            markers.push((host.to_owned(), None));
+        }
+    }
+
     if markers.is_empty() {
         return Ok(false);
     }
+
     let left = lock::clear_markers(&plan.run, &transport, &markers).await;
     if !left.is_empty() {
         return Err(Failure::new(Exit::Failed, format!("failed to remove the lock of run {}", stored.id))
             .cause(format!("Still locked: {}", left.join(", ")))
             .hint("test the connections, then try again: etcdops config check"));
     }
+
     let hosts: Vec<&str> = markers.iter().map(|(host, _)| host.as_str()).collect();
     context.ui.info(&format!(
         "Run {} has already finished. Removed its stale lock from {}.",

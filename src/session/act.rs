@@ -75,13 +75,16 @@ pub(crate) async fn plan_and_run_on(
 ) -> Result<Box<Plan>, Failure> {
     context.ui.status(Some("Checking the cluster and planning"));
     let plan = make_plan(context, options, settings, transport, invocation).await?;
+
     // With `--yes` there is no prompt, so acquiring the lock fails soon enough.
-    let is_asked = options.is_dry_run() || !options.yes && !options.is_confirmed;
-    let lock = if is_asked { runs::check_lock(context, &plan, options.takes_over, transport).await } else { Ok(()) };
+    let will_be_reviewed = options.is_dry_run() || !options.yes && !options.is_confirmed;
+    let lock =
+        if will_be_reviewed { runs::check_lock(context, &plan, options.takes_over, transport).await } else { Ok(()) };
     context.ui.status(None);
     if !options.is_dry_run() {
         lock.clone()?;
     }
+
     show_plan(context, options, &plan, transport).await?;
     if !options.is_dry_run() {
         run_plan(context, options, settings, transport, &plan).await?;
@@ -105,6 +108,7 @@ pub(crate) async fn run_plan(
     } else {
         UpdateMode::from_flags(options.write_inventory, options.yes)
     };
+
     let mut is_confirmed = options.is_confirmed;
     if !find_takeover(context, options, plan, transport).await?.is_empty() {
         check_store(plan)?;
@@ -114,6 +118,7 @@ pub(crate) async fn run_plan(
         runs::check_lock(context, plan, true, transport).await?;
         Box::pin(find_takeover(context, options, plan, transport).await?.complete(context, plan, transport)).await?;
     }
+
     let mode = if is_confirmed && !options.yes {
         ConfirmMode::AlreadyConfirmed
     } else {
@@ -175,11 +180,13 @@ pub(crate) async fn make_plan(
     let selected = if options.is_named { name.clone() } else { catalogue.select_for_command(&name, parameters) };
     let document = load_runbook(context, &catalogue, &selected)?;
     let parameters = &secrets::load_for_runbook(context, &document, parameters).await?;
+
     let loaded = RefCell::new(BTreeSet::from([selected]));
     let includes = |name: &str| {
         loaded.borrow_mut().insert(name.to_owned());
         catalogue.load(name).map(|found| found.runbook.clone()).map_err(|error| error.to_string())
     };
+
     let run = RunId::new(context.now());
     let remembered = last_known(&settings.cluster.name);
     let request = Request {
@@ -193,13 +200,16 @@ pub(crate) async fn make_plan(
         remembered: &remembered,
         accept: &options.accept,
     };
+
     check_names(options, &settings.cluster)?;
     if selects_backup(&document, parameters) {
         super::other_stores::refuse_if_newer(context, settings).await?;
     }
+
     let caught_up = Box::pin(catch_up::refresh_state(context, settings, &options.dead, transport));
     let (mut prepared, caught_up) = tokio::join!(prepare_plan(&request, transport), caught_up);
     caught_up.check_cluster(settings, options)?;
+
     let placement = caught_up.placement.clone();
     let replan = async || {
         let remembered = &LastKnownState { placement: placement.clone(), ..last_known(&settings.cluster.name) };
@@ -213,6 +223,7 @@ pub(crate) async fn make_plan(
     {
         prepared = replan().await;
     }
+
     let warnings: Vec<String> = loaded.take().iter().flat_map(|name| catalogue.list_plan_warnings(name)).collect();
     let refusals = match prepared {
         Ok(mut plan) => {
@@ -221,12 +232,14 @@ pub(crate) async fn make_plan(
             if !warnings.is_empty() && !plan.changes_anything() && !options.is_dry_run() {
                 context.ui.info(&warnings.join("\n"));
             }
+
             let takeover = find_takeover(context, options, &plan, transport).await?.list_warnings(&plan);
             plan.summary.warnings.extend(takeover.into_iter().chain(warnings));
             return Ok(plan);
         }
         Err(refusals) => refusals,
     };
+
     let mut failure = failure_from_refusals(&name, &refusals);
     failure.causes.extend(warnings);
     if refusals.iter().any(|refusal| refusal.detail.lacks_backup) {
@@ -296,6 +309,7 @@ pub(crate) async fn show_plan(
         let apply = format!("Saved the plan to {}. To run it: etcdops apply {file}", path.display());
         ui.info(&ui.with_cluster_flags(&apply));
     }
+
     let flags = ui.cluster_flags();
     let print = |view: &View<'_>| ui.data(&plan_view::render(plan, view));
     let view = || View { flags: Some(&flags), ..View::new(ui.screen.prose_width(), ui.paint()) };
@@ -367,6 +381,7 @@ pub(crate) fn show_before_confirmation(
     if yes && ui.options.quiet {
         return;
     }
+
     if ui.options.verbose > 0 {
         ui.eprint(&render_full_plan(context, plan, done));
     } else {
@@ -379,6 +394,7 @@ pub(crate) fn show_before_confirmation(
         };
         ui.eprint(&plan_view::short::render(plan, &view, !yes));
     }
+
     // A prompt brings its own empty line.
     if yes {
         ui.eprint("");
@@ -407,11 +423,16 @@ pub(crate) async fn confirm_and_execute(
     check_store(plan)?;
     secrets::load_for_plan(context, plan, false).await?;
     let confirmation = obtain_confirmation(context, mode, plan, &State::default()).await?;
+
     let store = context.runs();
     // A saved plan that was refused can be retried with a fresh journal.
     let refused = store.load(&plan.run).ok().filter(|earlier| earlier.state.ended == Some(RunOutcome::Refused));
-    let (known, record) = refused.map_or((0, None), |earlier| (earlier.bytes, Some("")));
+    let (known, record) = match refused {
+        Some(earlier) => (earlier.bytes, Some("")),
+        None => (0, None),
+    };
     let journal = store.open(&plan.run, known, record).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
+
     let interrupt = super::signals::listen(&context.ui);
     super::pins::add(context, plan).await;
     let run_context = RunContext {
@@ -421,6 +442,7 @@ pub(crate) async fn confirm_and_execute(
         interrupt: &interrupt,
         operator: operator::current_operator(),
     };
+
     let ending = begin(&confirmation, run_context).await;
     resume::conclude(context, plan, transport, ending, inventory).await
 }
@@ -460,17 +482,17 @@ pub(crate) async fn obtain_confirmation<'p>(
         }
         prompt = prompt.with_plan(render_full_plan(context, plan, &done));
     }
+
     let prompt: &dyn Prompter = if mode == ConfirmMode::AlreadyConfirmed { &AlwaysYes } else { &prompt };
-    let confirmation =
-        confirmation::confirm_plan(plan, state, prompt, mode == ConfirmMode::AssumeYes).await.map_err(|error| {
-            match error {
-                ConfirmationError::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
-                ConfirmationError::TimedOut(_) => {
-                    Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed")
-                }
-                ConfirmationError::NoTerminal => no_terminal_error("nothing was changed"),
-            }
-        })?;
+    let confirmation = confirmation::confirm_plan(plan, state, prompt, mode == ConfirmMode::AssumeYes).await;
+    let confirmation = confirmation.map_err(|error| match error {
+        ConfirmationError::Declined(_) => Failure::new(Exit::Declined, "declined; nothing was changed"),
+        ConfirmationError::TimedOut(_) => {
+            Failure::new(Exit::Declined, "no answer within ten minutes; nothing was changed")
+        }
+        ConfirmationError::NoTerminal => no_terminal_error("nothing was changed"),
+    })?;
+
     if mode == ConfirmMode::Prompt && !confirmation::list_questions(plan, state).is_empty() {
         context.ui.eprint("");
     }

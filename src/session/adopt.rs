@@ -52,13 +52,14 @@ pub(crate) async fn find_run(
     transport: &dyn Transport,
 ) -> Result<Option<AdoptedRun>, Failure> {
     let store = context.runs();
+    let to_failure = |error| Failure::from_error(Exit::Refused, &error);
     let local = store.read_journal(run).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     if local.is_some()
         && let Ok(stored) = store.load(run)
     {
         refuse_if_running(&stored)?;
     }
-    let to_failure = |error| Failure::from_error(Exit::Refused, &error);
+
     // The named host must respond. It has no journal if it was unreachable when the run began, so fall back to other
     // hosts.
     let named = read_host_journal(host, run, transport).await?;
@@ -66,6 +67,7 @@ pub(crate) async fn find_run(
     if let Some(named) = named {
         found.insert(0, (host.to_owned(), named));
     }
+
     let Some((host, _)) = found.first() else {
         // A run sets its markers before it copies its journal to the hosts.
         return match local {
@@ -73,12 +75,14 @@ pub(crate) async fn find_run(
             None => Ok(None),
         };
     };
+
     let Some((best, others)) = journal_copies::find_longest_copy(host, &found) else {
         return Err(Failure::bug("the copy that was just read is gone"));
     };
     if !others.is_empty() {
         context.ui.warn(&format!("the journal copies on {} differ. Using the copy on {host}.", others.join(", ")));
     }
+
     match local.as_deref().map(|local| journal_copies::compare_journals(local, best)) {
         None | Some(Relation::Behind) => Ok(Some(AdoptedRun {
             stored: restrict_to_inventory(Store::parse_journal(best).map_err(to_failure)?, cluster)?,
@@ -127,6 +131,7 @@ pub(crate) async fn refuse_if_continued_elsewhere(run: &AdoptedRun, transport: &
             .map_err(|error| Failure::from_error(Exit::Refused, &error))?,
     };
     let own = own.unwrap_or_default();
+
     for (host, copy) in read_host_journals(&stored.plan.cluster, &stored.id, None, transport).await {
         match journal_copies::compare_journals(&own, &copy) {
             Relation::Same | Relation::Ahead => {}

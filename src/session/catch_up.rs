@@ -44,9 +44,10 @@ pub(super) async fn refresh_state(
     let current = evidence.current_state(cluster, context.now());
     let is_outdated = last_record(&cluster.name)
         .is_some_and(|before| !observed.is_identified() || !current.unresolved_losses(&before).is_empty());
+    let is_unclear = !observed.quorum_verified || !spare_hosts_serving(cluster, observed).is_empty();
+
     let mut is_changed = false;
     let mut placement = Placement::default();
-    let is_unclear = !observed.quorum_verified || !spare_hosts_serving(cluster, observed).is_empty();
     if (is_outdated || is_unclear) && settings.knows_hosts {
         let runs = runs::load_known_runs(context, (cluster, observed), dead, transport).await;
         is_changed = remembered::apply_known_runs(context, settings, &current, &runs);
@@ -56,9 +57,11 @@ pub(super) async fn refresh_state(
             cluster.hosts.iter().any(|host| placement.joined.contains(&host.name) && !footprint.has_host(host));
         is_changed |= has_new_hosts || !placement.retired.is_empty();
     }
+
     if is_changed && let Some(record) = last_record(&cluster.name) {
         evidence.apply_record(&record, cluster, context.now());
     }
+
     let limits = (cluster.call_timeout, LargeDatabasePolicy::AfterRestart);
     is_changed |= finds_new_difference(&mut evidence, cluster, transport, limits).await;
     is_changed |= waited != WaitResult::Unchanged;

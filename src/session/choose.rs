@@ -55,17 +55,20 @@ pub(crate) async fn select_member(
     if !observed.member_list_known {
         return Err(no_member_list_error());
     }
+
     let rows = member_choices(observed, wanted);
     match rows.as_slice() {
         [] => return Err(Failure::usage("no matching member found").hint("etcdops members")),
         [(only, _)] => return Ok(only.to_string()),
         _ => {}
     }
+
     let choices: Vec<(String, String)> = rows.iter().map(|(_, row)| row.clone()).collect();
     let names: Vec<&str> = choices.iter().map(|(name, _)| name.as_str()).collect();
     let missing = Failure::usage("missing argument: MEMBER")
         .cause(format!("Members: {}", names.join(", ")))
         .hint("etcdops members");
+
     // By ID: another member may have the same name.
     let index = select_one(context, options, question, &choices, missing).await?;
     Ok(rows[index].0.to_string())

@@ -41,24 +41,29 @@ pub(crate) async fn offer_cleanup(
     if hosts.is_empty() {
         return Ok(());
     }
+
     let mut decisions = decide_cleanup(context, settings, transport, hosts, true).await?;
     decisions.retain(|decision| decision.data_dir.run.as_deref() == Some(run.as_str()));
+
     let ui = &context.ui;
     for decision in &decisions {
         let host = &decision.host;
         let data_dir = &decision.data_dir;
         ui.warn(&format!("{host} still has {} ({}): {}", data_dir.path, format_bytes(data_dir.size), decision.reason));
     }
+
     let removable: Vec<&CleanupDecision> = decisions.iter().filter(|decision| decision.is_removable).collect();
     if removable.is_empty() {
         return Ok(());
     }
+
     if yes || !can_prompt() {
         let named: BTreeSet<&str> = removable.iter().map(|decision| decision.host.as_str()).collect();
         let named = join(["etcdops", "clean"].into_iter().chain(named));
         ui.hint(&format!("to delete data that is no longer needed: {named}"));
         return Ok(());
     }
+
     match confirm_and_delete(context, settings, transport, (hosts, &removable), false).await {
         Err(failure) if failure.exit == Exit::Declined => {
             ui.info("Nothing was removed.");
@@ -81,12 +86,14 @@ pub(crate) async fn confirm_and_delete(
         let then = if yes { "--yes keeps it." } else { "Deleting it removes that option." };
         context.ui.warn(&format!("`etcdops recover --put-back` could start etcd from {place}. {then}"));
     }
+
     let removable: Vec<&CleanupDecision> =
         removable.iter().copied().filter(|decision| !(yes && decision.put_back)).collect();
     if removable.is_empty() {
         context.ui.info("Nothing was removed.");
         return Ok(Exit::Done);
     }
+
     let total = removable.iter().map(|decision| decision.data_dir.size).sum();
     let question = Question {
         text: format!(
@@ -99,25 +106,29 @@ pub(crate) async fn confirm_and_delete(
         kind: QuestionKind::Typed(settings.cluster.name.clone()),
     };
     confirm(context, &question, yes, "nothing was removed").await?;
+
     if !yes {
         // A member or a backup may have been lost while the prompt was open.
         let again = decide_cleanup(context, settings, transport, hosts, false).await?;
-        let still = |decision: &&&CleanupDecision| {
-            again.iter().any(|now| {
-                now.is_removable
-                    && (decision.needs_backup || !now.needs_backup)
-                    && (&now.host, &now.data_dir.path) == (&decision.host, &decision.data_dir.path)
-            })
-        };
-        if let Some(changed) = removable.iter().find(|decision| !still(decision)) {
+        if let Some(changed) = removable.iter().find(|decision| !is_still_removable(decision, &again)) {
             let place = format!("{}:{}", changed.host, changed.data_dir.path);
             return Err(Failure::refused(format!("cannot delete {place}: it is no longer safe to delete"))
                 .cause("nothing was removed")
                 .hint("to see why: etcdops clean --plan"));
         }
     }
+
     save_unverified(context, transport, &removable).await?;
     delete_data_dirs(context, transport, &removable).await
+}
+
+/// Whether a second inspection, `again`, still allows the deletion that the operator has confirmed.
+fn is_still_removable(confirmed: &CleanupDecision, again: &[CleanupDecision]) -> bool {
+    again.iter().any(|now| {
+        let is_same_dir = now.host == confirmed.host && now.data_dir.path == confirmed.data_dir.path;
+        let newly_needs_backup = now.needs_backup && !confirmed.needs_backup;
+        is_same_dir && now.is_removable && !newly_needs_backup
+    })
 }
 
 async fn save_unverified(
@@ -160,13 +171,15 @@ pub(crate) async fn decide_cleanup(
         fetch_backup_list(transport, QUERY_TIMEOUT),
         misplaced::inspect_services(settings, &cluster.hosts, transport)
     );
+
     // If two names lead to one host, its only data directory would count as two.
     if let Some(found) = misplaced::filter_misplaced(settings, &cluster.hosts, &observed, &units).first() {
         return Err(misplaced::misplaced_error(&cluster.name, found));
     }
+
     let backup_list = listed.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
-    for (host, error) in found.iter().filter_map(|(host, state)| Some((host, state.as_ref().err()?))) {
-        if warn_unreachable {
+    for (host, state) in &found {
+        if warn_unreachable && let Err(error) = state {
             context.ui.warn(&format!("cannot check {host}: {}", error.message));
         }
     }

@@ -45,26 +45,28 @@ pub(crate) async fn report_outcome(
     if ending.is_auto_abandoned || matches!(ending.outcome, RunOutcome::Done | RunOutcome::Refused) {
         super::pins::remove_ended(context, plan).await;
     }
+
     let is_checked = plan.locks_hosts() && ending.outcome != RunOutcome::Refused;
     let must_stop_now = ending.outcome != RunOutcome::Done && super::signals::listen(ui).is_abort_requested();
     let observed = if is_checked && !must_stop_now {
         ui.status(Some("Checking the cluster"));
-        Some(match ending.outcome {
-            outcome if outcome == RunOutcome::Done || ending.is_auto_abandoned => {
-                observe_after_run(plan, transport).await
-            }
-            _ => observe(&plan.cluster, transport, CLUSTER_CHECK_TIMEOUT, Depth::Brief).await,
-        })
+        if ending.outcome == RunOutcome::Done || ending.is_auto_abandoned {
+            Some(observe_after_run(plan, transport).await)
+        } else {
+            Some(observe(&plan.cluster, transport, CLUSTER_CHECK_TIMEOUT, Depth::Brief).await)
+        }
     } else {
         None
     };
     ui.status(None);
+
     if ending.outcome != RunOutcome::Done {
         return Err(failure_from_ending(
             ending,
             observed.as_ref().map(|observed| (plan.cluster.name.as_str(), observed)),
         ));
     }
+
     super::runs::share_settled_hosts(context, plan, transport).await;
     if let Some(observed) = &observed {
         super::remembered::save_after_run(context, plan, observed, transport).await;
@@ -76,15 +78,17 @@ pub(crate) async fn report_outcome(
         // The last run of the command reports the result.
         return Ok(());
     }
+
     let events = context.runs().load(&plan.run).map(|stored| stored.events).unwrap_or_default();
     let at_risk = match &observed {
         Some(observed) if summary::is_healthy(observed) => {
-            find_hidden_risk((context, inventory.settings), plan, observed, transport).await
+            find_hidden_risk(context, inventory.settings, plan, observed, transport).await
         }
         _ => None,
     };
     let health = at_risk.clone().or_else(|| Some(closing::health(&plan.cluster.name, observed.as_ref()?)));
     let screen = Closing { plan, took: closing::elapsed(&events), health: health.as_deref() };
+
     let is_full = !ui.is_json() && !ui.options.quiet;
     if is_full {
         if let Some(head) = screen.head(ui, &events) {
@@ -95,6 +99,7 @@ pub(crate) async fn report_outcome(
             ui.data(&backup.name);
         }
     }
+
     if let Some(sentence) = &at_risk {
         if !is_full {
             ui.warn(sentence);
@@ -103,12 +108,14 @@ pub(crate) async fn report_outcome(
     } else if let Some(observed) = &observed {
         warn_if_unhealthy(ui, observed, health.as_deref().filter(|_| !is_full));
     }
+
     let updated =
         inventory_change::update_after_run(context, inventory.settings, transport, plan, inventory.update).await;
     let mut amended = plan.clone();
     if let Ok(Some(step)) = &updated {
         amended.summary.next_steps.insert(0, step.clone());
     }
+
     let screen = Closing { plan: &amended, ..screen };
     if is_full {
         if let Some(tail) = screen.tail(ui) {
@@ -136,7 +143,8 @@ pub async fn observe_after_run(plan: &Plan, transport: &dyn Transport) -> Observ
 
 /// The headline of `health`, if the hosts or the last known state show a fault that the running members do not notice.
 async fn find_hidden_risk(
-    (context, settings): (&Context, &Settings),
+    context: &Context,
+    settings: &Settings,
     plan: &Plan,
     observed: &Observed,
     transport: &dyn Transport,
@@ -153,11 +161,14 @@ async fn find_hidden_risk(
         is_explained: &|current, before, lost| intended.covers(current, before, lost),
         ..Request::new(HOST_CHECK_TIMEOUT, Depth::Brief)
     };
+
     let found = examine(&plan.cluster, transport, request).await;
-    (risk::is_at_risk(&found.health) || found.health.alert.is_some()).then(|| {
-        let (state, counts) = summary::headline(&found.health, &found.evidence.observed);
-        format!("{} {state}: {counts}.", plan.cluster.name)
-    })
+    if !risk::is_at_risk(&found.health) && found.health.alert.is_none() {
+        return None;
+    }
+
+    let (state, counts) = summary::headline(&found.health, &found.evidence.observed);
+    Some(format!("{} {state}: {counts}.", plan.cluster.name))
 }
 
 /// The run still counts as successful. `health` is the state of the cluster, if it has not been printed.

@@ -124,6 +124,7 @@ impl<'a> Fleet<'a> {
         let ui = &self.context.ui;
         let command = Arc::new(command);
         self.context.sudo_password(None).await?;
+
         let task = async |name: &str, context: Context| {
             let (ui, output) = ui.capture_cluster(name);
             let result = run_on_thread(Context { ui: Arc::clone(&ui), ..context }, Arc::clone(&command)).await;
@@ -132,6 +133,7 @@ impl<'a> Fleet<'a> {
             }
             Outcome { cluster: name.to_owned(), result, output }
         };
+
         let mut pending = pin!(self.for_each(Parallelism::COMMANDS, &task));
         let mut outcomes = Vec::new();
         let total = count(self.names.len(), "cluster");
@@ -142,11 +144,13 @@ impl<'a> Fleet<'a> {
             outcomes.push(outcome);
         }
         ui.status(None);
+
         outcomes.sort_by(|one, other| one.cluster.cmp(&other.cluster));
         if ui.is_json() {
             let clusters: Vec<Value> = outcomes.iter().map(Outcome::to_json).collect();
             ui.json(&json!({ "schema": "etcdops/fleet-results/v1", "clusters": clusters }));
         }
+
         let failed = outcomes.iter().filter(|outcome| outcome.exit() != Exit::Done);
         let failed: Vec<&str> = failed.map(|outcome| outcome.cluster.as_str()).collect();
         if failed.is_empty() {

@@ -89,6 +89,7 @@ pub(crate) async fn update_after_run(
     let ui = &context.ui;
     let cluster = &plan.cluster;
     let write = matches!(update, UpdateMode::Write | UpdateMode::WriteOnly);
+
     if cluster.statefulset.is_some() {
         // The inventory does not list the pods.
         return Ok(None);
@@ -99,16 +100,16 @@ pub(crate) async fn update_after_run(
         }
         return Ok(None);
     }
+
     let (observed, left) = tokio::join!(
         observe(cluster, transport, cluster.call_timeout, Depth::Brief),
         runs::query_leftovers(cluster, &plan.dead, transport)
     );
     let Some(file) = &settings.file else {
-        return if write {
-            require_manual_edit("the inventory", write, "there is no inventory file")
-        } else {
-            Ok(None)
-        };
+        if write {
+            return require_manual_edit("the inventory", write, "there is no inventory file");
+        }
+        return Ok(None);
     };
     if !observed.member_list_known {
         return require_manual_edit(file, write, "no member returned the member list");
@@ -117,6 +118,7 @@ pub(crate) async fn update_after_run(
         Ok(text) => text,
         Err(error) => return require_manual_edit(file, write, &format!("failed to read it: {error}")),
     };
+
     let after = observed.model();
     let written = edit::read_cluster(&text, &cluster.name).unwrap_or_default();
     let runs = runs::LocalRuns::read(context).for_cluster(cluster).with_leftovers(cluster, &observed, &left);
@@ -130,6 +132,7 @@ pub(crate) async fn update_after_run(
     for member in &change.without_tls {
         ui.warn(&format!("{member} advertises no https:// client URL, so it is not added to the endpoints in {file}"));
     }
+
     let edited = match apply_change(&text, &cluster.name, &change) {
         Ok(edited) => edited,
         Err(reason) => return require_manual_edit(file, write, &reason),
@@ -140,7 +143,8 @@ pub(crate) async fn update_after_run(
         }
         return Ok(None);
     }
-    save(context, plan, file, (&text, &edited), update).await
+
+    save(context, plan, file, &text, &edited, update).await
 }
 
 /// Shows, offers or writes the edited inventory. Only a write that `--write-inventory` has requested can fail the command.
@@ -148,7 +152,8 @@ async fn save(
     context: &Context,
     plan: &Plan,
     file: &str,
-    (text, edited): (&str, &str),
+    text: &str,
+    edited: &str,
     update: UpdateMode,
 ) -> Result<Option<NextStep>, Failure> {
     let ui = &context.ui;
@@ -157,26 +162,33 @@ async fn save(
     if update != UpdateMode::Ask || ui.options.verbose > 0 || !plan.changes_anything() || !is_writable {
         ui.eprint(&format!("\n{}", edit::diff(file, text, edited)));
     }
+
     let (advice, command) = if is_writable {
         ("Update the inventory to match", etcdops("resume").args([plan.run.as_str(), "--write-inventory"]).to_string())
     } else {
         ("The inventory is read-only for you. Apply the diff above", format!("sudoedit {}", quote(file)))
     };
     let next_step = |text: &str| Some(NextStep { text: text.to_owned(), command: Some(command.clone()) });
+
     if update == UpdateMode::Write && !is_writable {
         ui.warn(&format!("{file} is read-only and was not updated"));
         return Ok(next_step(advice));
     }
-    if update == UpdateMode::Suggest
-        || update == UpdateMode::Ask
-            && !(is_writable && confirm_edit(context, &format!("Update {file} to match?")).await)
-    {
+    if update == UpdateMode::Suggest {
         return Ok(next_step(advice));
     }
+    if update == UpdateMode::Ask {
+        let is_confirmed = is_writable && confirm_edit(context, &format!("Update {file} to match?")).await;
+        if !is_confirmed {
+            return Ok(next_step(advice));
+        }
+    }
+
     // The operator may have taken minutes to answer.
     if std::fs::read_to_string(file).ok().as_deref() != Some(text) {
         return Ok(next_step(&format!("{file} changed meanwhile. Update it")));
     }
+
     match (replace(Path::new(file), edited.as_bytes()), update) {
         (Ok(()), UpdateMode::Write | UpdateMode::WriteOnly) => ui.eprint(&format!("Updated {file}.")),
         (Ok(()), _) => {}
@@ -280,15 +292,17 @@ fn compute_change(
     };
     let old_urls = all(before);
     let current_urls = all(after);
+
     // A learner serves no clients, so it is added only after its promotion.
     let voted: Vec<String> = before.voters().flat_map(|member| all_client_urls(cluster, member)).collect();
-    let mut added_urls = Vec::new();
-    let mut without_tls = Vec::new();
     let is_among =
         |member: &ModelMember, known: &[String]| all_client_urls(cluster, member).iter().any(|url| known.contains(url));
     // An earlier run may have added a voter without updating the file. A file that lists only a load balancer lacks no voter.
     let lists_members = before.members.iter().any(|member| is_among(member, listed));
     let is_missing = |member: &ModelMember| lists_members && member.host.is_some() && !is_among(member, listed);
+
+    let mut added_urls = Vec::new();
+    let mut without_tls = Vec::new();
     for member in after.voters().filter(|member| !is_among(member, &voted) || is_missing(member)) {
         let host = member.host.as_deref().and_then(|name| cluster.host(name));
         let written = policy.pick(host.and_then(|host| host.client_url.as_ref()));
@@ -298,6 +312,7 @@ fn compute_change(
             None => without_tls.push(member.name.clone()),
         }
     }
+
     // Members that left in an earlier run are also removed here, if that run did not write the inventory. A member whose host is unknown
     // might run on any host: then none is removed.
     let all_placed = after.members.iter().all(|member| member.host.is_some());
@@ -308,6 +323,7 @@ fn compute_change(
             removed_urls.push(url);
         }
     }
+
     InventoryChange {
         added_urls,
         without_tls,

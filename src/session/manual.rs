@@ -36,18 +36,21 @@ pub(crate) fn manual_commands(
     let Ok(action) = registry::build_action(&call.action) else {
         return Vec::new();
     };
+
     let context = plan.context(step, call);
     let unit = call.host.as_ref().and_then(|host| units.get(host));
     let calls = action.manual_calls(&context);
     if let Some(line) = move_leader_command(plan, call) {
         return vec![line];
     }
+
     if calls.is_empty() && action.risk() > Risk::ReadOnly {
         // The command depends on the result of an earlier step or query.
         return vec![format!("# {}", plan.replace_member_ids(&action.describe(&context)))];
     }
-    let lines = calls.iter();
-    lines
+
+    calls
+        .iter()
         .map(|manual_call| crate::transport::host::manual(manual_call, &plan.cluster, unit))
         .filter(|line| !line.is_empty())
         .collect()

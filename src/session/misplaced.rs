@@ -106,6 +106,7 @@ pub(crate) async fn find_unknown_services(
 ) -> Vec<UnknownService> {
     let units = inspect_services(settings, hosts, transport).await;
     let cluster = &settings.cluster.name;
+
     let mut unknown = Vec::new();
     for found in filter_misplaced(settings, hosts, &Observed::default(), &units) {
         if found.wrong == Wrong::Ssh || found.stop_outside.is_some() {
@@ -115,6 +116,7 @@ pub(crate) async fn find_unknown_services(
             unknown.push(UnknownService::from_misplaced(&found, cluster));
         }
     }
+
     let has_others = !are_named && units.values().any(|service| service.exists);
     let is_missing = |service: &ServiceState| match service.absence() {
         // kubelet keeps the pod's log for a while.

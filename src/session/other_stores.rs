@@ -30,18 +30,20 @@ fn find_stores(surroundings: &ProcessEnv, settings: &Settings) -> (Vec<OtherStor
     {
         return (stores, failures);
     }
+
     for loaded in load_others(settings.file.as_deref(), surroundings) {
         match loaded {
             Ok(loaded) => {
                 failures.extend(loaded.invalid_entries_error(surroundings));
-                let entries = loaded.inventory.clusters.into_iter();
-                stores
-                    .extend(entries.map(|entry| OtherStore { inventory: loaded.file.clone(), cluster: entry.config }));
+                for entry in loaded.inventory.clusters {
+                    stores.push(OtherStore { inventory: loaded.file.clone(), cluster: entry.config });
+                }
             }
             Err(failure) => failures.push(failure),
         }
     }
     stores.push(OtherStore { inventory: None, cluster: ClusterConfig { backups: Backups::default(), ..own.clone() } });
+
     let locate = |cluster: &ClusterConfig| std::path::absolute(cluster.backup_store_dir()?).ok();
     stores.retain_mut(|OtherStore { cluster, .. }| {
         // The credentials of unrelated clusters are not used.
@@ -100,12 +102,15 @@ async fn find_hidden_backup(context: &Context, settings: &Settings) -> Option<(O
     for failure in failures {
         warn(&failure.message);
     }
+
     let mut listed = Vec::new();
     for other in stores {
         let (backup_list, errors) = list_backups(&other.cluster).await;
         let is_related = other.cluster.name == cluster.name || is_same_cluster(cluster, &other.cluster);
-        for reason in errors.iter().filter(|_| is_related && other.inventory.is_some()) {
-            warn(reason);
+        if is_related && other.inventory.is_some() {
+            for reason in &errors {
+                warn(reason);
+            }
         }
         if !backup_list.backups.is_empty() {
             listed.push((other, backup_list));
@@ -114,6 +119,7 @@ async fn find_hidden_backup(context: &Context, settings: &Settings) -> Option<(O
     if listed.is_empty() {
         return None;
     }
+
     let own = list_backups(cluster).await.0;
     let known = last_known(&cluster.name);
     let newer = listed.into_iter().filter_map(|(other, backup_list)| {

@@ -26,6 +26,7 @@ pub(crate) async fn ask_for_missing(
     if options.is_dry_run() || options.yes || !crate::ui::can_prompt() {
         return Ok(());
     }
+
     let mut catalogue = open_catalogue()?;
     // The planner reports an invalid runbook with its location.
     let Ok(document) = catalogue.find(runbook)?.document() else { return Ok(()) };

@@ -101,6 +101,7 @@ impl Context {
         decrypt_error: &dyn Fn() -> Option<String>,
     ) -> Result<(), Failure> {
         let Some(mut reason) = decrypt_error() else { return Ok(()) };
+
         let prompt = Prompt::new(&self.ui);
         let passphrase = {
             let prompt = Prompt::new(&self.ui);
@@ -109,12 +110,14 @@ impl Context {
             }
         };
         let passphrase: Arc<AskPassphrase> = Arc::new(passphrase);
+
         // Try the configured key first. It may only need its passphrase.
         let mut file = settings.cluster.backups.encrypt.identity.clone();
         for _ in 0..MAX_ATTEMPTS {
             if !can_prompt() {
                 break;
             }
+
             let path = match file.take() {
                 Some(path) => path,
                 None => {
@@ -126,6 +129,7 @@ impl Context {
                     }
                 }
             };
+
             match block_in_place(|| PrivateKeys::read(&path, Some(&passphrase))) {
                 Ok(keys) => set_key_override(keys),
                 Err(error) => {
@@ -138,6 +142,7 @@ impl Context {
                 Some(still) => reason = still,
             }
         }
+
         Err(Failure::new(Exit::Refused, format!("{backup} cannot be decrypted here; nothing was changed"))
             .cause(reason)
             .hint("the same command with --identity FILE"))

@@ -36,6 +36,7 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
     let goal = describe_goal(runbook, refusals.first().map_or("", |refusal| &refusal.detail.title));
     let refusals = root_causes(refusals);
     let reasons = deduplicate(refusals.iter().map(|one| describe_refusal(one)));
+
     let mut failure = match reasons.as_slice() {
         [(reason, more)] => Failure { causes: more.clone(), ..Failure::new(exit, format!("cannot {goal}: {reason}")) },
         several => {
@@ -47,13 +48,17 @@ pub fn failure_from_refusals(runbook: &str, refusals: &[Refusal]) -> Failure {
             failure
         }
     };
-    failure.causes.extend(refusals.first().into_iter().flat_map(|refusal| refusal.detail.failed_queries.clone()));
+    if let Some(first) = refusals.first() {
+        failure.causes.extend(first.detail.failed_queries.clone());
+    }
     if exit == Exit::Refused {
         failure = failure.cause("nothing was changed");
     }
+
     failure.unfit_hosts = refusals.iter().flat_map(|refusal| refusal.detail.unfit_hosts.clone()).collect();
     let mut failed_checks = refusals.iter().filter_map(|refusal| refusal.detail.check.as_ref());
     failure.is_dead_host_alive = failed_checks.any(|check| check.name == dead::KIND.name);
+
     let hints = refusals.iter().filter_map(|refusal| refusal.hint.as_deref());
     let mut hints = deduplicate(hints.flat_map(str::lines).map(str::to_owned));
     let flags =

@@ -99,15 +99,18 @@ pub(super) async fn save_after_run(context: &Context, plan: &Plan, observed: &Ob
     if !rewrites && !plan.has_effect(Effects::changes_member_list) {
         return;
     }
+
     let restored = if rewrites { record_restore(context, plan, observed) } else { None };
     let current = CurrentState { cluster, observed, keys: None, now: context.now() };
     let before = last_record(&cluster.name);
     let record =
         LocalRuns::read(context).for_cluster(cluster).updated_record(before.as_ref(), &current, &|_, _, _| false);
     let Some(mut record) = record else { return };
+
     if rewrites && record.findings.is_empty() && observed.read_revision.is_some() {
         accepted::share_accepted_state(context, cluster, &record);
     }
+
     if before.is_none() && restored.is_none() {
         return;
     }
@@ -115,6 +118,7 @@ pub(super) async fn save_after_run(context: &Context, plan: &Plan, observed: &Ob
         record.earlier.add(backup.source.cluster_id, &backup.content.members);
     }
     write_record(context, &record);
+
     // The run may have replaced the member that differed.
     if record.hashes.difference.is_some() || record.hashes.closed_loss.is_some() {
         compare_voters(cluster, transport, cluster.call_timeout).await;

@@ -85,6 +85,7 @@ fn deleted_again_error(restored: &KeysRestored, source: &[String], again: &str) 
 fn retry_command(plan: &Plan, change: Option<u64>, source: &[String]) -> String {
     let text = |name: &str| Some(plan.parameters.get(name)?.as_str().filter(|text| !text.is_empty())?.to_owned());
     let keys = Selection { key: text("key"), prefix: text("prefix"), namespace: text("namespace") };
+
     let change = change.map(|change| change.to_string());
     let mut flags: Vec<&str> = change.iter().flat_map(|change| ["--change", change]).collect();
     flags.extend(source.iter().map(String::as_str));
@@ -94,11 +95,14 @@ fn retry_command(plan: &Plan, change: Option<u64>, source: &[String]) -> String 
         ("overwrite", "--overwrite"),
         ("escaped", "--escaped"),
     ] {
-        flags.extend(plan.parameters.get(name).is_some_and(|value| *value == true).then_some(flag));
+        if plan.parameters.get(name).is_some_and(|value| *value == true) {
+            flags.push(flag);
+        }
     }
     for check in &plan.accepted {
         flags.extend(["--accept", check.as_str()]);
     }
+
     // The backup is the same, so the arguments select the same keys.
     with_arguments(etcdops("restore-keys"), &keys, flags).to_string()
 }

@@ -85,7 +85,7 @@ pub(crate) async fn resume(context: &Context, mut run: AdoptedRun, options: Resu
         return report_remote_completion(context, &settings, &transport, &later, &options).await;
     }
 
-    let now = query_again(context, (&settings, &planned), stored, &transport).await?;
+    let now = query_again(context, &settings, &planned, stored, &transport).await?;
     let state = show_remaining(context, stored, &transport, now.as_ref(), options.confirm).await;
     secrets::load_for_plan(context, &stored.plan, options.from.is_some()).await?;
     context.ensure_keys_for_plan(&settings, &transport, stored).await?;
@@ -171,6 +171,7 @@ async fn show_remaining(
             .ui
             .warn(&format!("repeating a step that was undone: {} ({saw})", left_behind::describe_with_host(call)));
     }
+
     let paths = stored.plan.steps.iter().map(|step| &step.path);
     let mut done: Vec<String> = paths.filter(|path| state.is_done(path)).cloned().collect();
     // A paused run only gets here once its manual step has been acknowledged.

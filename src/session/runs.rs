@@ -83,12 +83,14 @@ pub(crate) async fn query_leftovers(
         (host.name.clone(), query_host(&host.name, query.clone(), transport, LEFTOVERS_TIMEOUT).await)
     });
     let mut pending: FuturesUnordered<_> = asked.collect();
+
     let mut responses: Vec<HostLeftovers> = Vec::new();
     let began = transport.now();
     while responses.iter().all(|(_, left)| left.is_err()) {
         let Some(response) = pending.next().await else { return responses };
         responses.push(response);
     }
+
     let late = transport.pause(MIN_GRACE_PERIOD.max(transport.now().duration_since(began).unsigned_abs()));
     let mut late = std::pin::pin!(late);
     loop {
@@ -101,6 +103,7 @@ pub(crate) async fn query_leftovers(
             () = &mut late => break,
         }
     }
+
     responses.sort_by(|one, other| one.0.cmp(&other.0));
     responses
 }

@@ -22,8 +22,7 @@ pub(super) async fn load_for_runbook(
     parameters: &Parameters,
 ) -> Result<Parameters, Failure> {
     let mut parameters = parameters.clone();
-    let secret = |kind: ParameterType| kind == ParameterType::Secret;
-    let declared = runbook.parameters.iter().filter(|(_, declared)| secret(declared.kind));
+    let declared = runbook.parameters.iter().filter(|(_, declared)| declared.kind == ParameterType::Secret);
     let mut sources = BTreeSet::new();
     for (name, declared) in declared {
         let given = parameters.get(name).or(declared.default.as_ref());
@@ -39,6 +38,7 @@ pub(super) async fn load_for_runbook(
         }
         sources.insert(source);
     }
+
     let needed =
         runbook.requires.iter().any(reads_secrets) || runbook.facts.values().any(|fact| reads_secrets(&fact.action));
     for source in &sources {

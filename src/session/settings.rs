@@ -231,9 +231,11 @@ async fn resolve_for(
     let (environment, ignored) = env_precedence::effective_environment(&inputs, loaded)?;
     let process_env = &ProcessEnv { environment, ..process_env.clone() };
     let inputs = &Inputs { flags: global, variables: &process_env.environment };
+
     let given = overrides::endpoints(inputs)?;
     let (mut entry, mut notes) = choose::select_cluster(global, process_env, loaded, given.as_ref())?;
     notes.extend(ignored);
+
     overrides::apply_tls_files(inputs, &mut entry)?;
     notes.extend(overrides::ignored_variables(inputs, &entry.config.tls));
     if let Some((path, origin)) = overrides::identity(inputs) {
@@ -244,17 +246,21 @@ async fn resolve_for(
         given.apply(&mut entry)?;
     }
     overrides::apply_discovery_name(inputs, &mut entry)?;
+
     let timeout = overrides::timeout(inputs)?;
     if let Some((span, origin)) = &timeout {
         entry.config.call_timeout = *span;
         entry.origins.set("timeout", origin.clone());
     }
     let timeout = timeout.map(|(span, _)| span);
+
     let lookup = Box::pin(discovery::discover_endpoints(&mut entry, process_env, timeout, usage)).await?;
     notes.extend(lookup.note);
     let password = credentials::resolve_password_source(inputs, &mut entry)?;
+
     entry.config.backups.store.get_or_insert_with(|| process_env.backups.clone());
     store::register(&entry.config);
+
     Ok(Settings {
         knows_hosts: !entry.file.is_empty() || !entry.listed.is_empty(),
         file: (!entry.file.is_empty()).then_some(entry.file),
@@ -345,21 +351,24 @@ impl Context {
     pub async fn settings_for_run(&self, cluster: &ClusterConfig) -> Result<Settings, Failure> {
         let process_env = self.process_env();
         let loaded = load(&self.global, &process_env)?;
+
         let mut global = self.global.clone();
         if global.cluster.is_none() && global.endpoints.is_empty() && global.discovery_srv.is_none() {
-            let is_of_this_node = || {
+            let is_this_node = || {
                 let has_name = loaded.file.is_none() && cluster.name == control_plane::NAME;
                 has_name && matches!(process_env.control_plane(), Ok(Some(_)))
             };
-            if loaded.inventory.names().contains(&cluster.name.as_str()) || is_of_this_node() {
+            if loaded.inventory.names().contains(&cluster.name.as_str()) || is_this_node() {
                 global.cluster = Some(cluster.name.clone());
             } else {
                 global.endpoints.clone_from(&cluster.endpoints);
             }
         }
+
         let mut settings = resolve_with_inventory(&global, &process_env, &loaded).await?;
         self.warn_of_failed_lookup(&settings);
         self.ui.select_cluster(&settings.cluster);
+
         let describe = |cluster: &ClusterConfig| cluster.statefulset.as_ref().map(ToString::to_string);
         if describe(cluster) != describe(&settings.cluster) {
             let planned = describe(cluster).map_or_else(|| "hosts".to_owned(), |set| format!("the StatefulSet {set}"));
@@ -367,6 +376,7 @@ impl Context {
                 .cause("nothing was changed")
                 .hint(format!("use an inventory with the same `kubernetes:` for {}", cluster.name)));
         }
+
         Box::pin(statefulset::load_pods_and_secrets(&mut settings)).await?;
         settings.cluster = with_local_access(cluster, &settings.cluster);
         Ok(settings)
@@ -393,12 +403,14 @@ fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterCon
         drop_unaccepted_host_urls(&mut cluster, &policy);
         return cluster;
     }
+
     let policy = UrlPolicy::of(own);
     drop_unaccepted_host_urls(&mut cluster, &policy);
     cluster.endpoints.retain(|url| policy.accepts(url) || own.endpoints.contains(url));
     if cluster.endpoints.is_empty() {
         cluster.endpoints.clone_from(&own.endpoints);
     }
+
     // A missing inventory command is reported later, if it is needed.
     let _gone = cluster.take_commands(own);
     cluster.tls = own.tls.clone();
@@ -406,6 +418,7 @@ fn with_local_access(planned: &ClusterConfig, own: &ClusterConfig) -> ClusterCon
     cluster.route = own.route;
     cluster.backups.store.clone_from(&own.backups.store);
     cluster.backups.group.clone_from(&own.backups.group);
+
     for host in &mut cluster.hosts {
         let Some(same) = own.host(&host.name) else { continue };
         host.tls.clone_from(&same.tls);

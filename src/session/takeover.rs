@@ -169,41 +169,9 @@ impl FailedRecoveries {
     }
 
     pub(crate) fn list_failures(&self) -> Vec<FailedAttempt> {
-        let failed =
-            self.0.iter().filter(|stored| matches!(stored.state.ended, Some(RunOutcome::Failed | RunOutcome::InDoubt)));
-        let describe = |StoredRun { id, plan, state, .. }: &StoredRun| {
-            // A backup depends on more than its own host.
-            let is_local = |call: &PlannedCall| {
-                !matches!(call.effects().backups, Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches))
-            };
-            // Somebody may have started etcd again. Unlike a fence, a plain stop writes nothing to the host.
-            let is_plain_stop = |call: &PlannedCall| call.effects().stops_etcd() && !call.effects().fences_member();
-            let errors =
-                plan.calls().filter(|(_, call)| is_local(call) && !is_plain_stop(call)).filter_map(|(step, call)| {
-                    // A call that a safety check has held back says nothing about its host.
-                    match &state.call(&step.path, call.host.as_deref()).filter(|call| call.attempts > 0)?.end {
-                        Some(CallEnd::Failed { why: reason, external: false, .. }) => {
-                            Some((call.host.clone()?, plan.replace_member_ids(reason)))
-                        }
-                        _ => None,
-                    }
-                });
-            let mut disarms = plan.steps.iter().filter(|step| step.has_effect(Effects::disarms_alarm));
-            let stayed_full = disarms.any(|step| state.steps.get(&step.path) == Some(&Outcome::Failed));
-            FailedAttempt {
-                run: id.clone(),
-                hosts: plan.hosts().into_iter().map(str::to_owned).collect(),
-                restores: plan.has_effect(Effects::stages_data),
-                stayed_full,
-                wrong_data: state
-                    .broken_promises
-                    .iter()
-                    .find(|one| one.promise == Promise::Data)
-                    .map(|one| one.found.clone()),
-                errors: errors.collect(),
-            }
-        };
-        failed.map(describe).collect()
+        let has_failed =
+            |stored: &&StoredRun| matches!(stored.state.ended, Some(RunOutcome::Failed | RunOutcome::InDoubt));
+        self.0.iter().filter(has_failed).map(describe_failed_attempt).collect()
     }
 
     /// The parameters with which `recover-full` ends the holds of these runs.
@@ -223,4 +191,46 @@ impl FailedRecoveries {
             .then_some(("start_clients", json!(true)));
         on_hosts.into_iter().chain(clients).collect()
     }
+}
+
+fn describe_failed_attempt(stored: &StoredRun) -> FailedAttempt {
+    let StoredRun { id, plan, state, .. } = stored;
+    let mut disarms = plan.steps.iter().filter(|step| step.has_effect(Effects::disarms_alarm));
+    let stayed_full = disarms.any(|step| state.steps.get(&step.path) == Some(&Outcome::Failed));
+    let broken_data_promise = state.broken_promises.iter().find(|broken| broken.promise == Promise::Data);
+
+    FailedAttempt {
+        run: id.clone(),
+        hosts: plan.hosts().into_iter().map(str::to_owned).collect(),
+        restores: plan.has_effect(Effects::stages_data),
+        stayed_full,
+        wrong_data: broken_data_promise.map(|broken| broken.found.clone()),
+        errors: collect_host_errors(stored),
+    }
+}
+
+/// The last error of each host, among the failures that indicate a fault of the host itself.
+fn collect_host_errors(stored: &StoredRun) -> BTreeMap<String, String> {
+    let StoredRun { plan, state, .. } = stored;
+    let mut errors = BTreeMap::new();
+    for (step, call) in plan.calls() {
+        let effects = call.effects();
+        // A backup depends on more than its own host.
+        let is_backup = matches!(effects.backups, Some(BackupEffect::CopiesDataDir | BackupEffect::Fetches));
+        // Somebody may have started etcd again. Unlike a fence, a plain stop writes nothing to the host.
+        let is_plain_stop = effects.stops_etcd() && !effects.fences_member();
+        if is_backup || is_plain_stop {
+            continue;
+        }
+
+        let Some(host) = &call.host else { continue };
+        let Some(progress) = state.call(&step.path, Some(host.as_str())) else { continue };
+        // A call that a safety check has held back says nothing about its host.
+        if progress.attempts > 0
+            && let Some(CallEnd::Failed { why: reason, external: false, .. }) = &progress.end
+        {
+            errors.insert(host.clone(), plan.replace_member_ids(reason));
+        }
+    }
+    errors
 }

@@ -88,12 +88,14 @@ pub async fn install(
         // Files that cannot be read now would also fail at night, unnoticed.
         let _ = context.connect(&settings).await?;
     }
+
     let is_user_unit = !rustix::process::geteuid().is_root();
-    let job = build_job(context, &settings, task, (every, args), is_user_unit)?;
+    let job = build_job(context, &settings, task, every, args, is_user_unit)?;
     if task == TimerTask::Backup {
         unattended::check_without_agent(context, &settings, &job.argv).await?;
     }
     let units = job.render_units().map_err(|reason| Failure::usage(reason).cause("nothing was changed"))?;
+
     let name = units::name(task, &settings.cluster.name);
     let timer = format!("{name}.timer");
     let work = TimerChanges {
@@ -107,6 +109,7 @@ pub async fn install(
         name,
         is_user_unit,
     };
+
     let cluster = &settings.cluster.name;
     let question = match task {
         TimerTask::Backup => format!("Back up {cluster} every {every} with this timer?"),
@@ -115,6 +118,7 @@ pub async fn install(
     if !show_and_confirm(context, &work, options, question).await? {
         return Ok(Exit::Done);
     }
+
     work.apply().await?;
     work.print_installed(context, every, &settings.cluster.name).await;
     Ok(Exit::Done)
@@ -126,6 +130,7 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
     let is_user_unit = !rustix::process::geteuid().is_root();
     let name = units::name(task, cluster);
     let files = load_unit_files(&name, is_user_unit, [None, None])?;
+
     let timer = format!("{name}.timer");
     // systemd knows nothing of a timer whose file is gone already.
     let args: &[&str] = if files.iter().all(|file| file.current.is_some()) {
@@ -146,15 +151,18 @@ pub async fn remove(context: &Context, task: TimerTask, options: &ActOptions) ->
         name,
         is_user_unit,
     };
+
     let plural = task.plural();
     if work.files.iter().all(|file| file.current.is_none()) {
         context.ui.info(&format!("There is no timer for {plural} of {cluster}."));
         return Ok(Exit::Done);
     }
+
     let question = format!("Remove the timer for {plural} of {cluster}?");
     if !show_and_confirm(context, &work, options, question).await? {
         return Ok(Exit::Done);
     }
+
     work.apply().await?;
     let by_hand = match task {
         TimerTask::Backup => "taken",
@@ -179,11 +187,13 @@ fn build_job(
     context: &Context,
     settings: &Settings,
     task: TimerTask,
-    (interval, subcommand): (Span, Vec<String>),
+    interval: Span,
+    subcommand: Vec<String>,
     is_user_unit: bool,
 ) -> Result<Job, Failure> {
     let binary = std::env::current_exe()
         .map_err(|error| Failure::refused("cannot find the etcdops binary").cause(error.to_string()))?;
+
     let global = &context.global;
     let path = |given: Option<&Path>| match given {
         Some(path) if ObjectKey::from_path(path).is_none() => absolute_utf8_path(path).map(|path| Some(path.into())),
@@ -200,12 +210,14 @@ fn build_job(
         identity: path(global.identity.as_deref())?,
         ..global.clone()
     };
+
     let mut argv = vec![absolute_utf8_path(&binary)?];
     argv.extend(flags.argv_groups().into_iter().flatten());
     if let Some(timeout) = global.timeout {
         argv.extend(["--timeout".to_owned(), timeout.to_string()]);
     }
     argv.extend(subcommand);
+
     let variables = context.process_env().environment;
     let mut kept = DIR_VARIABLES.to_vec();
     if settings.cluster.statefulset.is_some() {
@@ -230,6 +242,7 @@ fn build_job(
             }
         }
     }
+
     let environment = kept.into_iter().filter_map(|name| Some((name.to_owned(), variables.get(name)?.to_owned())));
     Ok(Job {
         task,
@@ -270,6 +283,7 @@ async fn show_and_confirm(
     if options.plan_out.is_some() || !options.accept.is_empty() || !options.dead.is_empty() {
         return Err(Failure::usage("timers support only --plan and --yes"));
     }
+
     let ui = &context.ui;
     let is_dry_run = options.plan || options.manual;
     if ui.is_json() {
@@ -282,15 +296,13 @@ async fn show_and_confirm(
     if is_dry_run {
         return Ok(false);
     }
+
     if !Path::new(SYSTEMD_RUNTIME_DIR).exists() {
-        return Err(Failure::refused("systemd is not running on this machine; nothing was changed").hint(
-            match work.task {
-                TimerTask::Backup => {
-                    "let cron call `etcdops backup --yes`: its exit code and its output show the result"
-                }
-                TimerTask::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
-            },
-        ));
+        let hint = match work.task {
+            TimerTask::Backup => "let cron call `etcdops backup --yes`: its exit code and its output show the result",
+            TimerTask::Rehearse => "let cron call `etcdops rehearse`: its exit code and its output show the result",
+        };
+        return Err(Failure::refused("systemd is not running on this machine; nothing was changed").hint(hint));
     }
     confirm_yes_no(context, question, Vec::new(), options.yes, "nothing was changed").await?;
     Ok(true)

@@ -23,9 +23,11 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
         return Err(Failure::usage(format!("{} has no backup store", cluster.name))
             .hint("set one in the inventory: backups: {store: DIR}"));
     }
+
     ui.status(Some("Saving a snapshot"));
     let observed = observe(cluster, transport, settings.query_timeout(), Depth::Brief).await;
     let name = format!("{}-history", RunId::new(context.now()));
+
     let mut failure = Failure::refused(format!("cannot save a snapshot: no member of {} responds", cluster.name));
     for member in rank_sources(&observed) {
         let take = TakeSnapshot {
@@ -57,6 +59,7 @@ pub(crate) async fn save(context: &Context, settings: &Settings, transport: &Rea
             Err(error) => failure = Failure::from_error(Exit::Refused, &error),
         }
     }
+
     Err(failure.hint(format!(
         "check the cluster: {}\nor copy a member's data: {}\nthen read that copy: {}",
         etcdops("health"),

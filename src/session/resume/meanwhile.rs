@@ -18,7 +18,8 @@ use crate::transport::Transport;
 /// cluster is serving again. `planned` is the inventory at planning time.
 pub(super) async fn query_again(
     context: &Context,
-    (settings, planned): (&Settings, &ClusterConfig),
+    settings: &Settings,
+    planned: &ClusterConfig,
     stored: &StoredRun,
     transport: &dyn Transport,
 ) -> Result<Option<Model>, Failure> {
@@ -26,8 +27,11 @@ pub(super) async fn query_again(
     if !stored.plan.locks_hosts() {
         return Ok(None);
     }
+
     let now = observe(cluster, transport, cluster.call_timeout, Depth::Brief).await;
-    // The plan was made with the other lines, and the run itself may have changed settings that this check reads.
+
+    // The inventory may have changed since planning. Only hosts with another shell or unit are checked, because the
+    // run itself may have changed settings that this check reads.
     let route = |cluster: &ClusterConfig, host: &str| {
         let host = cluster.host(host)?;
         Some((host.shell.clone(), host.service.unit.clone()))
@@ -40,6 +44,7 @@ pub(super) async fn query_again(
             return Err(misplaced::misplaced_error(&cluster.name, found));
         }
     }
+
     let is_done = |step: &&PlannedStep| stored.state.is_done(&step.path);
     let last = stored.plan.steps.iter().rev().filter(is_done).find_map(|step| step.model_after.as_ref());
     let expected = last.unwrap_or(&stored.plan.baseline.model);
@@ -49,6 +54,7 @@ pub(super) async fn query_again(
     if let Some(change) = change_since(expected, &now) {
         context.ui.warn(&format!("{} has changed since the run stopped: {change}", cluster.name));
     }
+
     if now.quorum_verified && left_behind::expects_cluster_down(&stored.plan, &stored.state) {
         return Err(served_again(&stored.id, &now));
     }

@@ -84,6 +84,7 @@ pub(crate) async fn find_marked_runs(
                 hosts.iter().copied().chain(responses.filter(|host| !hosts.contains(host))).collect();
             OtherRun::find(marker, context.runs().load(&marker.run).ok(), &asked, transport).await
         };
+
         let needed_hosts = known.map(|run| run.summary.needed_hosts.clone()).unwrap_or_default();
         let has_ended = !matches!(other.progress, RunProgress::Running | RunProgress::Elsewhere);
         let is_failed_recovery = has_ended && known.is_some_and(takeover::can_take_over);
@@ -147,7 +148,7 @@ pub(crate) fn prioritize_unfinished_runs(health: &mut Health, evidence: &Evidenc
     let is_over = |marked: &&MarkedRun| marked.other.progress.blocks_nothing();
     // The next run removes stale markers.
     health.add(runs.iter().filter(is_over).map(|marked| marked.problem(Severity::Notice)).collect());
-    let unfinished = |marked: &&MarkedRun| matches!(marked.other.progress, RunProgress::Unfinished(_));
+
     if let Some(first) = runs.iter().find(|marked| !is_over(marked)) {
         for problem in health.problems_mut() {
             if is_blocked(&problem.hint) {
@@ -155,12 +156,14 @@ pub(crate) fn prioritize_unfinished_runs(health: &mut Health, evidence: &Evidenc
             }
         }
     }
+
     // Problems stay in the order of their severity.
     let severity = health.problems().first().map_or(Severity::Warning, |worst| worst.severity.min(Severity::Warning));
     let open = runs.iter().filter(|marked| !is_over(marked)).map(|marked| {
         let mut problem = marked.problem(severity);
         let missing: Vec<&String> = marked.needed_hosts.iter().filter(|host| is_host_down(evidence, host)).collect();
-        if unfinished(&marked) && !missing.is_empty() {
+        let is_unfinished = matches!(marked.other.progress, RunProgress::Unfinished(_));
+        if is_unfinished && !missing.is_empty() {
             problem.hint = Hint::text(format!("Bring {} back first.", and_list(&missing))).line(problem.hint);
         }
         if marked.is_failed_recovery {
@@ -168,6 +171,7 @@ pub(crate) fn prioritize_unfinished_runs(health: &mut Health, evidence: &Evidenc
         }
         CheckResult::failed(marked.hosts.clone(), problem)
     });
+
     health
         .report
         .results

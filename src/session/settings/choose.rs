@@ -185,29 +185,35 @@ pub(super) fn select_cluster(
         if let Some(failure) = loaded.invalid_entry_error(name, process_env) {
             return Err(failure);
         }
-        let is_free = loaded.file.is_none() && given.is_some();
-        let named = || is_free.then(|| ClusterEntry::empty(name));
+
+        let allows_any_name = loaded.file.is_none() && given.is_some();
+        let named = || allows_any_name.then(|| ClusterEntry::empty(name));
         let found = match loaded.inventory.cluster(name).cloned().or_else(named) {
             None if loaded.file.is_none() && name == control_plane::NAME => process_env.control_plane()?,
             found => found,
         };
         return found.map(|entry| (entry, notes)).ok_or_else(|| cluster_not_found_error(name, loaded));
     }
+
     if let Some(entry) = given.and_then(|given| find_cluster_by_endpoints(given, &loaded.inventory)) {
         return Ok((entry.clone(), notes));
     }
+
     // The operator may mean an invalid entry, so no other cluster is selected in its place.
     if let Some(failure) = loaded.invalid_entries_error(process_env) {
         return Err(failure);
     }
     if let Some(given) = given {
-        if let Some(file) = loaded.file.as_ref().filter(|_| !given.is_flag()) {
+        if let Some(file) = &loaded.file
+            && !given.is_flag()
+        {
             let by = given.origin();
             let file = file.display();
             notes.push(format!("Ignoring {file}: none of its clusters matches {by}."));
         }
         return Ok((ClusterEntry::empty(&given.name()), notes));
     }
+
     let clusters = &loaded.inventory.clusters;
     let own: Vec<&ClusterEntry> = clusters.iter().filter(|entry| entry.config.name != PLAYGROUND).collect();
     match (own.as_slice(), clusters.first()) {

@@ -28,20 +28,26 @@ const MAX_MANIFEST_BYTES: u64 = 1 << 20;
 /// Only local files are read, so etcd may be down. `remembered` is the last known member list.
 pub fn find(root: &Path, remembered: &[Member]) -> Result<Option<ClusterEntry>, Failure> {
     let Some((path, text)) = etcd_manifest(root)? else { return Ok(None) };
+
     let path = path.display().to_string();
     let file = |path: &str, kind| ConfigText::new(path, kind, fs::read_to_string(path).ok());
     let version = manifest::version(&text);
     let config = manifest::read(ConfigText::new(&path, ConfigKind::Manifest, Some(text)), version, &file);
+
     let client = client_address(&config).ok_or_else(|| {
         Failure::usage(format!("cannot find the client URL of etcd in {path}"))
             .hint("create an inventory instead: etcdops init https://HOST:2379")
     })?;
+
     let stored = stored_members(&config);
-    let current = match (stored.is_empty(), remembered.is_empty()) {
-        (false, _) => stored,
-        (true, false) => remembered.to_vec(),
-        (true, true) => initial_members(&config),
+    let current = if !stored.is_empty() {
+        stored
+    } else if !remembered.is_empty() {
+        remembered.to_vec()
+    } else {
+        initial_members(&config)
     };
+
     let mut entry = ClusterEntry::empty(NAME);
     entry.template.service.assumed = true;
     let mut hosts = vec![local_host(&config, &client, &entry.template)];
@@ -51,6 +57,7 @@ pub fn find(root: &Path, remembered: &[Member]) -> Result<Option<ClusterEntry>, 
     add_hosts(&mut hosts, remembered, &client, &entry.template);
     entry.listed = hosts.iter().map(|host| host.name.clone()).collect();
     entry.config.hosts = hosts;
+
     if client.is_https {
         entry.config.tls = tls_files(&config)?;
     }
@@ -79,6 +86,7 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
     let live = manifest_directory(root);
     let directories = [live.clone(), PathBuf::from(format!("{}.etcdops", live.display())), live.join(".etcdops")];
     let is_denied = |error: &io::Error| error.kind() == ErrorKind::PermissionDenied;
+
     let mut files = Vec::new();
     let mut denied_path = None;
     for (rank, directory) in directories.iter().enumerate() {
@@ -91,6 +99,7 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
             Err(_) => {}
         }
     }
+
     // A link may lead to a copy with temporary settings.
     files.sort_by_cached_key(|(rank, path)| (path.is_symlink(), *rank, !path.ends_with("etcd.yaml"), path.clone()));
     for (_, path) in files {
@@ -104,6 +113,7 @@ fn etcd_manifest(root: &Path) -> Result<Option<(PathBuf, String)>, Failure> {
             _ => {}
         }
     }
+
     denied_path.map_or(Ok(None), |path| Err(permission_error(&path)))
 }
 
@@ -203,6 +213,7 @@ fn tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
     ];
     let pairs = stems.into_iter().flatten().map(|stem| (stem.with_extension("crt"), stem.with_extension("key")));
     let pairs = pairs.chain(setting("cert-file").zip(setting("key-file")));
+
     let mut usable = Vec::new();
     for (cert, key) in pairs {
         match File::open(&key) {
@@ -211,6 +222,7 @@ fn tls_files(config: &ConfigState) -> Result<TlsFiles, Failure> {
             Err(_) => {}
         }
     }
+
     let is_valid = |(cert, _): &&(PathBuf, PathBuf)| {
         let certificate = fs::read_to_string(cert).ok().and_then(|pem| Certificate::first_from_pem(&pem));
         certificate.is_some_and(|certificate| certificate.validity_error(clock::now()).is_none())

@@ -31,6 +31,7 @@ impl Settings {
         let Some(user) = &self.cluster.auth.user else {
             return Ok(None);
         };
+
         let password = match &self.password {
             PasswordSource::NotNeeded => return Ok(None),
             PasswordSource::Known(password, _) => password.clone(),
@@ -61,17 +62,19 @@ pub(super) fn resolve_password_source(
     if let Some((user, origin)) = user {
         entry.origins.set("auth.user", origin);
         if configured.as_ref() != Some(&user) {
-            // The file's password is that of another user.
+            // The password file belongs to another user.
             entry.config.auth.password_file = None;
         }
         entry.config.auth.user = Some(user);
     }
+
     if entry.config.auth.user.is_none() {
         if inputs.flags.password_file.is_some() {
             return Err(Failure::usage("cannot use --password-file without a user").hint("add `--user NAME`"));
         }
         return Ok(PasswordSource::NotNeeded);
     }
+
     if let Some(given) = given_password(inputs, &inline) {
         entry.config.auth.password_file = match &given {
             PasswordSource::File(path, origin) => {
@@ -82,6 +85,7 @@ pub(super) fn resolve_password_source(
         };
         return Ok(given);
     }
+
     Ok(match &entry.config.auth.password_file {
         Some(path) => PasswordSource::File(path.clone(), entry.origins.of("auth.password_file")),
         None => PasswordSource::Ask,
@@ -120,6 +124,7 @@ fn given_password(inputs: &Inputs<'_>, inline: &InlinePassword) -> Option<Passwo
     if let Some(path) = &inputs.flags.password_file {
         return Some(PasswordSource::File(path.clone(), Origin::Flag("--password-file")));
     }
+
     let known = |variable: &str| {
         let value = inputs.variables.get(variable)?;
         let origin = Origin::Environment(variable.to_owned());
@@ -136,6 +141,7 @@ fn given_password(inputs: &Inputs<'_>, inline: &InlinePassword) -> Option<Passwo
         }
         _ => None,
     };
+
     known("ETCDOPS_PASSWORD")
         .or_else(file)
         .or_else(|| inline_of("ETCDOPS_USER"))

@@ -97,7 +97,7 @@ pub(super) async fn discover_endpoints(
         None => timeout.map_or(DEFAULT_TIMEOUT, |span| span.0),
     };
     let error = match discover::endpoints(&discovery, resolver, limit).await {
-        Ok(found) => return use_found(entry, &discovery, found, (&path, stored.as_ref())),
+        Ok(found) => return use_found(entry, &discovery, found, &path, stored.as_ref()),
         Err(error) => error,
     };
 
@@ -126,7 +126,8 @@ fn use_found(
     entry: &mut ClusterEntry,
     discovery: &Discovery,
     found: Discovered,
-    (path, stored): (&Path, Option<&StoredLookup>),
+    path: &Path,
+    stored: Option<&StoredLookup>,
 ) -> Result<Remarks, Failure> {
     let Discovered { endpoints, records, note } = found;
     if turns_tls_off(entry, &endpoints) {

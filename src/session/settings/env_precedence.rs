@@ -15,6 +15,7 @@ pub(super) fn effective_environment(
 ) -> Result<(Environment, Vec<String>), Failure> {
     let mut effective = inputs.variables.clone();
     let mut notes = Vec::new();
+
     let (name, by, weaker) = match (&inputs.flags.cluster, inputs.variables.get("ETCDOPS_CLUSTER")) {
         (Some(name), _) => (name.as_str(), "--cluster", &["ETCDOPS", "ETCDCTL"][..]),
         (None, Some(name)) => (name, "$ETCDOPS_CLUSTER", &["ETCDCTL"][..]),
@@ -23,19 +24,25 @@ pub(super) fn effective_environment(
     let Some(entry) = loaded.inventory.cluster(name) else {
         return Ok((effective, notes));
     };
+
     let flags = overrides::endpoints_from_flags(inputs)?;
     if let Some(given) = flags.filter(|given| inputs.flags.cluster.is_none() && !matches_cluster(given, entry)) {
         effective.remove("ETCDOPS_CLUSTER");
         notes.push(format!("Ignoring {by}: {} does not match cluster {name}.", given.origin()));
         return Ok((effective, notes));
     }
+
     for prefix in weaker {
         let Some(variable) = find_conflicting_variable(prefix, inputs, entry)? else {
             continue;
         };
         let variables = CLUSTER_VARIABLE_SUFFIXES.map(|what| format!("{prefix}_{what}"));
-        let dropped = variables.iter().filter(|variable| effective.remove(variable));
-        let dropped: Vec<String> = dropped.map(|variable| format!("${variable}")).collect();
+        let mut dropped = Vec::new();
+        for variable in &variables {
+            if effective.remove(variable) {
+                dropped.push(format!("${variable}"));
+            }
+        }
         notes.push(format!(
             "Ignoring {}: {by} selects {name}, but {variable} points to another cluster.",
             dropped.join(", ")

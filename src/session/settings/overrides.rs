@@ -44,6 +44,7 @@ impl GivenEndpoints {
             return Err(Failure::usage(format!("cannot use {} with the StatefulSet {set}", self.origin()))
                 .hint("remove it, or do not select this cluster"));
         }
+
         match self {
             Self::Urls(texts, origin) => {
                 // An inventory can use TLS without TLS files, through the system's CAs.
@@ -89,44 +90,48 @@ pub(super) fn endpoints_from_flags(inputs: &Inputs<'_>) -> Result<Option<GivenEn
     let urls = address::etcdctl_endpoints(inputs.flags.endpoints.iter().map(String::as_str));
     let urls = (!inputs.flags.endpoints.is_empty()).then_some(urls);
     let domain = inputs.flags.discovery_srv.clone();
-    let origins = (Origin::Flag("--endpoints"), Origin::Flag("--discovery-srv"));
-    urls_or_discovery(urls, domain, origins, || discovery_srv_name(inputs))
+    urls_or_discovery(urls, domain, Origin::Flag("--endpoints"), Origin::Flag("--discovery-srv"), || {
+        discovery_srv_name(inputs)
+    })
 }
 
 /// Reads `PREFIX_ENDPOINTS` or `PREFIX_DISCOVERY_SRV`.
 pub(super) fn endpoints_from_variables(prefix: &str, inputs: &Inputs<'_>) -> Result<Option<GivenEndpoints>, Failure> {
-    let of_urls = format!("{prefix}_ENDPOINTS");
-    let of_domain = format!("{prefix}_DISCOVERY_SRV");
+    let urls_variable = format!("{prefix}_ENDPOINTS");
+    let domain_variable = format!("{prefix}_DISCOVERY_SRV");
     let split = |text: &str| address::etcdctl_endpoints(text.split(','));
-    let urls = inputs.variables.get(&of_urls).map(split);
-    let domain = inputs.variables.get(&of_domain).map(str::to_owned);
-    let origins = (Origin::Environment(of_urls), Origin::Environment(of_domain));
-    urls_or_discovery(urls, domain, origins, || discovery_srv_name(inputs))
+    let urls = inputs.variables.get(&urls_variable).map(split);
+    let domain = inputs.variables.get(&domain_variable).map(str::to_owned);
+
+    let urls_origin = Origin::Environment(urls_variable);
+    let domain_origin = Origin::Environment(domain_variable);
+    urls_or_discovery(urls, domain, urls_origin, domain_origin, || discovery_srv_name(inputs))
 }
 
 /// One level of precedence: it may give endpoints or a discovery domain, not both.
 fn urls_or_discovery(
     urls: Option<Vec<String>>,
     domain: Option<String>,
-    (of_urls, of_domain): (Origin, Origin),
+    urls_origin: Origin,
+    domain_origin: Origin,
     name: impl FnOnce() -> Option<(String, Origin)>,
 ) -> Result<Option<GivenEndpoints>, Failure> {
     match (urls, domain) {
         (None, None) => Ok(None),
         (Some(_), Some(_)) => {
-            let message = format!("cannot use both {of_urls} and {of_domain}");
+            let message = format!("cannot use both {urls_origin} and {domain_origin}");
             Err(Failure::usage(message).hint("remove one of them"))
         }
         (Some(urls), None) => {
             // Report a malformed URL before it is used to select a cluster.
             for url in &urls {
-                address::address(url, true).map_err(|error| invalid_address_error(&of_urls, error))?;
+                address::address(url, true).map_err(|error| invalid_address_error(&urls_origin, error))?;
             }
-            Ok(Some(GivenEndpoints::Urls(urls, of_urls)))
+            Ok(Some(GivenEndpoints::Urls(urls, urls_origin)))
         }
         (None, Some(domain)) => {
             let name = name().map(|(name, _)| name);
-            Ok(Some(GivenEndpoints::Discovery(Discovery { domain, name }, of_domain)))
+            Ok(Some(GivenEndpoints::Discovery(Discovery { domain, name }, domain_origin)))
         }
     }
 }
@@ -169,11 +174,13 @@ pub(super) fn apply_tls_files(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> 
     let ca = given(&inputs.flags.cacert, "--cacert", ["ETCDOPS_CACERT", "ETCDCTL_CACERT"]);
     let cert = given(&inputs.flags.cert, "--cert", ["ETCDOPS_CERT", "ETCDCTL_CERT"]);
     let key = given(&inputs.flags.key, "--key", ["ETCDOPS_KEY", "ETCDCTL_KEY"]);
+
     if let Some(name) = &inputs.flags.tls_server_name {
         let origin = Origin::Flag("--tls-server-name");
         address::server_name(name).map_err(|error| invalid_address_error(&origin, error))?;
         entry.origins.set("tls.server_name", origin);
     }
+
     let own = entry.config.hosts.iter_mut().filter_map(|host| host.tls.as_mut());
     for files in own.chain([&mut entry.config.tls]) {
         files.server_name = inputs.flags.tls_server_name.clone().or(files.server_name.take());
@@ -183,6 +190,7 @@ pub(super) fn apply_tls_files(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> 
             }
         }
     }
+
     let names: Vec<String> = entry.config.hosts.iter().map(|host| format!("hosts.{}.", host.name)).collect();
     for (key, given) in [("tls.ca", &ca), ("tls.cert", &cert), ("tls.key", &key)] {
         if let Some((_, origin)) = given {
@@ -192,6 +200,7 @@ pub(super) fn apply_tls_files(inputs: &Inputs<'_>, entry: &mut ClusterEntry) -> 
             }
         }
     }
+
     let files = &entry.config.tls;
     match (&files.cert, &files.key) {
         (Some(cert), None) => Err(incomplete_pair("client certificate", cert, "key", "--key")),

@@ -93,26 +93,30 @@ impl TimerChanges {
         let to_failure = |error: files::FileError| {
             Failure::from_error(Exit::Failed, &error).hint("run the same command again to continue")
         };
+
         for file in &self.files {
-            if let (Some(wanted), true) = (&file.wanted, matches!(file.action(), "write" | "change")) {
+            if let Some(wanted) = &file.wanted
+                && matches!(file.action(), "write" | "change")
+            {
                 files::write_public(&file.path, wanted.as_bytes()).map_err(to_failure)?;
             }
         }
+
         for (nth, command) in self.commands.iter().enumerate() {
             let argv: Vec<&str> = command.iter().map(String::as_str).collect();
+            let hint = if self.is_user_unit {
+                "if you have no systemd user session, run: loginctl enable-linger"
+            } else {
+                "run the same command again to continue"
+            };
             let failed = |reason: String| {
-                Failure::new(Exit::Failed, format!("`{}` failed", join(command))).cause(reason).hint(
-                    if self.is_user_unit {
-                        "if you have no systemd user session, run: loginctl enable-linger"
-                    } else {
-                        "run the same command again to continue"
-                    },
-                )
+                Failure::new(Exit::Failed, format!("`{}` failed", join(command))).cause(reason).hint(hint)
             };
             let output = process::run(&argv, &[], COMMAND_TIMEOUT).await.map_err(|error| failed(error.to_string()))?;
             if output.code != Some(0) {
                 return Err(failed(output.stderr.trim().to_owned()));
             }
+
             if nth == 0 {
                 for file in self.files.iter().filter(|file| file.wanted.is_none() && file.current.is_some()) {
                     let deleted = ownership::delete(&file.path, Kind::TimerUnit);

@@ -69,16 +69,19 @@ pub(super) async fn check_without_agent(
     if !has_agent || routes.all(|route| route == Route::Direct) {
         return Ok(());
     }
+
     let flags = backup.iter().rposition(|word| word == "backup").unwrap_or(backup.len());
     let mut argv = vec!["env", "-u", AGENT_VARIABLE];
     argv.extend(backup[..flags].iter().map(String::as_str));
     argv.push("members");
+
     ui.status(Some("Checking the members without this shell's ssh agent"));
     let output = process::run(&argv, &[], COMMAND_TIMEOUT).await;
     ui.status(None);
     if output.is_ok_and(|output| output.code == Some(0)) {
         return Ok(());
     }
+
     let message = "no member is reachable without this shell's ssh agent, which the timer will not have";
     Err(Failure::refused(message).cause("nothing was changed").hint(format!(
         "give ssh a key without a passphrase (`IdentityFile` in ~/.ssh/config) until this works: env -u {AGENT_VARIABLE} etcdops members"

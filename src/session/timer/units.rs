@@ -40,6 +40,7 @@ impl Job {
             TimerTask::Backup => format!("Backup of the etcd cluster {}", prose(&self.cluster)),
             TimerTask::Rehearse => format!("Rehearsal of a recovery of the etcd cluster {}", prose(&self.cluster)),
         };
+
         let network = if self.is_user_unit { "" } else { "Wants=network-online.target\nAfter=network-online.target\n" };
         let mut service = format!(
             "# Written by `etcdops {command} --install-timer`, which also changes it; `--remove-timer` takes it away.\n[Unit]\nDescription={about}\n{network}\n[Service]\nType=oneshot\nUMask=0077\nNice=10\n"
@@ -51,6 +52,7 @@ impl Job {
             service.push_str(&format!("Environment={escaped}\n"));
         }
         service.push_str(&format!("ExecStart={}\n", self.command()?));
+
         let timer = format!(
             "# Written by `etcdops {command} --install-timer`.\n[Unit]\nDescription={about} every {}\n\n[Timer]\n{}\nRandomizedDelaySec={}s\n\n[Install]\nWantedBy=timers.target\n",
             self.interval,
@@ -82,6 +84,7 @@ impl Job {
                 Span::seconds(MIN_INTERVAL_SECONDS)
             ));
         }
+
         let calendar = match seconds {
             WEEK => Some("Sun *-*-* 00:00:00".to_owned()),
             DAY => Some("*-*-* 00:00:00".to_owned()),
@@ -94,6 +97,7 @@ impl Job {
             }
             _ => None,
         };
+
         Ok(match calendar {
             Some(calendar) => format!("OnCalendar={calendar}\nPersistent=true"),
             // `OnActiveSec` would start again at each daemon-reload.
