@@ -61,11 +61,13 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
     let started = Instant::now();
     let remaining = || Span(timeout.0.saturating_sub(started.elapsed()));
     let cluster = &settings.cluster;
+
     let mut evidence = observe_thoroughly(context, cluster, &transport, remaining()).await;
     let is_healthy = |state: &MemberState| state.standing == MemberHealth::Healthy;
     if !evidence.observed.members.iter().any(is_healthy) {
         return Err(Failure::new(Exit::Unknown, "cannot list alarms: no member is healthy").hint("etcdops health"));
     }
+
     compare_members(
         &mut evidence,
         &mut LastKnown::load(cluster, &transport),
@@ -74,7 +76,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         (remaining(), HashPolicy::InDoubt),
     )
     .await;
-    // Before 3.4 etcd reports them only to a request that writes to its log, and looking writes nothing.
+    // Before 3.4, etcd reports alarms only to a request that writes to its log, and this command writes nothing.
     let known = evidence.observed.members.iter().any(|state| state.alarms.is_some());
     let mut problems = of_alarms(&evidence);
     for problem in &mut problems {

@@ -62,6 +62,7 @@ async fn back_up_fleet(context: &Context, args: &BackupArgs) -> Result<Exit, Fai
     if args.act.is_dry_run() {
         return fleet.run(async move |context| back_up_cluster(context, &args).await).await;
     }
+
     let entries = fleet.names.iter().filter_map(|name| fleet.inventory().cluster(name));
     let pruned: Vec<&str> = entries
         .filter(|entry| entry.config.backups.has_any_retention())
@@ -73,7 +74,9 @@ async fn back_up_fleet(context: &Context, args: &BackupArgs) -> Result<Exit, Fai
             format!("Retention rules may delete old backups of {}. To see which, add --plan.", pruned.join(", "));
         confirm_yes_no(context, question, vec![detail], args.act.yes, "nothing was changed").await?;
     }
-    (args.act.is_confirmed, args.act.is_previewed) = (true, true);
+
+    args.act.is_confirmed = true;
+    args.act.is_previewed = true;
     let interrupt = signals::listen(&context.ui);
     let exit = fleet.run(async move |context| {
         if interrupt.is_stop_requested() {
@@ -82,6 +85,7 @@ async fn back_up_fleet(context: &Context, args: &BackupArgs) -> Result<Exit, Fai
         back_up_cluster(context, &args).await
     });
     let exit = exit.await;
+
     run_retention::prune_inventory(context, fleet.inventory());
     exit
 }
@@ -118,7 +122,8 @@ async fn back_up_cluster(context: &Context, args: &BackupArgs) -> Result<Exit, F
     {
         context.ui.info("Backups lack the CA and keys of Kubernetes. Save /etc/kubernetes/pki separately.");
     }
-    // The losses of a recovery are computed from it.
+
+    // A later recovery computes its losses from this state.
     let evidence = observe_with_evidence(&settings.cluster, &transport, settings.query_timeout(), Depth::Brief).await;
     save_observed(context, &settings, &evidence.observed);
 
@@ -150,6 +155,7 @@ async fn choose_host(
     if names.is_empty() || options.yes || options.is_dry_run() || !can_prompt() {
         return Err(missing);
     }
+
     let observed = choose::observe_members(settings, transport).await;
     let state = |name: &str| match observed.on_host(name) {
         None => (4, "not a member"),
@@ -162,6 +168,7 @@ async fn choose_host(
             MemberHealth::Unreachable => (3, state.status_label_from_port()),
         },
     };
+
     let mut rows: Vec<(String, String)> =
         names.iter().map(|name| ((*name).to_owned(), state(name).1.to_owned())).collect();
     rows.sort_by_key(|(name, _)| state(name).0);

@@ -247,12 +247,15 @@ impl<'a> BackupCommands<'a> {
         other_stores::warn_of_newer(self.context, &self.settings).await;
         let found = self.list_backups().await?;
         let copies = self.copies().await?;
+
         let ui = &self.context.ui;
         let cluster = &self.settings.cluster;
         if ui.is_json() {
             ui.json(&backups_view::list_json(cluster, &found, &copies));
             return Ok(Exit::Done);
-        } else if found.backups.is_empty() {
+        }
+
+        if found.backups.is_empty() {
             ui.info(&format!("No backups found for cluster {}.", cluster.name));
             ui.hint("take a backup: etcdops backup");
         } else if !self.settings.knows_hosts
@@ -264,6 +267,7 @@ impl<'a> BackupCommands<'a> {
         } else {
             ui.data(&backups_view::table(ui, &found.backups, self.context.now()));
         }
+
         for (name, reason) in &found.broken {
             ui.warn(&format!("cannot use backup {name}: {reason}"));
         }

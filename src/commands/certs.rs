@@ -138,6 +138,7 @@ async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
+
     context.ui.status(Some("Reading certificates"));
     let queries = hosts.iter().map(async |host| {
         let query = Query::on_host(&host.name, op::Certificates);
@@ -146,11 +147,13 @@ async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     });
     let mut states = join_all(queries).await;
     context.ui.status(None);
-    let silent = states.iter().all(|(_, state)| state.is_err());
+
+    let is_no_host_read = states.iter().all(|(_, state)| state.is_err());
     states.push((HERE.to_owned(), Ok(client_certificates(&settings.cluster.tls))));
     let overview = Overview::of(&states);
     let now = context.now();
     let within = SignedDuration::try_from(args.within.0).unwrap_or(SignedDuration::MAX);
+
     let ui = &context.ui;
     if ui.is_json() {
         ui.json(&certs_view::json(&settings.cluster.name, &overview, now));
@@ -166,6 +169,7 @@ async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
             ui.info("For the other Kubernetes certificates, run: kubeadm certs check-expiration");
         }
     }
+
     for fault in &overview.faults {
         ui.warn(fault);
     }
@@ -176,7 +180,8 @@ async fn list(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
             ui.hint(&due.hint);
         }
     }
-    if silent {
+
+    if is_no_host_read {
         return Err(
             Failure::new(Exit::Unknown, "cannot read the certificates of any host").hint("etcdops config check")
         );

@@ -27,16 +27,19 @@ pub async fn run(context: &Context, args: &CleanArgs) -> Result<Exit, Failure> {
         return Err(Failure::usage("cannot use --yes without a host name or --all-hosts")
             .hint("for one host: etcdops clean HOST --yes\nfor all hosts: etcdops clean --all-hosts --yes"));
     }
+
     let settings = context.settings().await?;
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
     let decisions = decide_cleanup(context, &settings, &transport, &hosts, true).await?;
+
     let ui = &context.ui;
     if ui.is_json() {
         ui.json(&clean_view::json(&settings.cluster, &decisions));
     } else if !decisions.is_empty() {
         ui.data(&clean_view::table(&decisions).render(ui.paint(), ui.screen.data_columns));
     }
+
     let removable: Vec<&CleanupDecision> = decisions.iter().filter(|decision| decision.is_removable).collect();
     if removable.is_empty() {
         ui.info("Nothing to delete.");

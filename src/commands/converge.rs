@@ -40,6 +40,7 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     if !is_declared && (args.act.is_dry_run() || args.act.yes || !can_prompt()) {
         return Err(undeclared(&settings));
     }
+
     let install = args.install.parameters()?;
     if version.is_none()
         && let Some(flag) = install.keys().next()
@@ -49,11 +50,13 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
             Failure::usage(what).hint("give --to as well, such as --to 3.6, or write `want: {version: \"3.6\"}`")
         );
     }
+
     let transport = context.connect(&settings).await?;
     if !is_declared {
         let now = choose::observe_members(&settings, &transport).await.model().voter_count();
         members = Some(size(context, args, &settings, now).await?);
     }
+
     let take_backup = ("take_backup", json!(!args.no_backup));
     let mut todo = Vec::new();
     // First the version: releases before 3.5.26 may forget changes of members in an upgrade.
@@ -71,7 +74,8 @@ pub async fn run(context: &Context, args: &ConvergeArgs) -> Result<Exit, Failure
     if todo.is_empty() {
         context.ui.info("All members already run this version; nothing to do.");
     }
-    // `--plan` also answers the question whether anything differs.
+
+    // With `--plan`, the exit code also reports whether the cluster differs from the declaration.
     let is_drift_check = args.act.plan && !args.act.manual;
     let mut todo = todo.into_iter().peekable();
     while let Some((runbook, parameters)) = todo.next() {
@@ -126,12 +130,14 @@ fn differences(observed: &Observed, members: Option<u32>, version: Option<Wanted
     if !observed.member_list_known {
         return Vec::new();
     }
+
     let mut found = Vec::new();
     let name = |state: &MemberState| {
         let member = state.member.as_ref()?;
         let own = Some(&member.name).filter(|name| !name.is_empty()).or(state.host.as_ref());
         Some(own.cloned().unwrap_or_else(|| member.id.to_string()))
     };
+
     if let Some(wanted) = version {
         let versions = observed.members.iter().filter_map(|state| Some((name(state)?, state.version?)));
         let others = versions.filter(|(_, version)| !wanted.is(*version));
@@ -140,6 +146,7 @@ fn differences(observed: &Observed, members: Option<u32>, version: Option<Wanted
             found.push(format!("declared: etcd {wanted}; found: {}", others.join(", ")));
         }
     }
+
     if let Some(members) = members {
         let voters = observed.model().voter_count();
         let learners =

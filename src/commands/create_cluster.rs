@@ -59,10 +59,13 @@ pub async fn run(context: &Context, args: &CreateClusterArgs) -> Result<Exit, Fa
         return Err(Failure::usage(format!("{} does not exist", ca.display()))
             .hint("etcdops create-cluster --tls creates a CA and certificates for the hosts"));
     }
+
     let transport = context.connect(&settings).await?;
     plan_and_run_on(context, &args.act, &settings, &transport, ("create-cluster", &parameters)).await?;
 
-    if let Some(key) = args.ca_key.as_ref().filter(|_| settings.cluster.tls.ca_key.is_none()) {
+    if let Some(key) = &args.ca_key
+        && settings.cluster.tls.ca_key.is_none()
+    {
         context.ui.hint(&format!("to issue certificates for later members, set `tls.ca_key: {key}` in the inventory"));
     }
     Ok(Exit::Done)

@@ -44,17 +44,20 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     if let Some(path) = &args.save {
         check_destination(path)?;
     }
+
     let (settings, transport, timeout) = context.load_and_connect_timed().await?;
     let cluster = &settings.cluster;
     ui.status(Some(&format!("Sampling {} for {}", cluster.name, args.window)));
     if settings.knows_hosts {
         transport.preconnect(&cluster.hosts.iter().map(|host| host.name.as_str()).collect::<Vec<_>>());
     }
+
     let mut evidence = observe_with_evidence(cluster, &transport, timeout, Depth::Brief).await;
     if let Some(proxy) = evidence.observed.hidden_by_proxy() {
         return Err(Failure::new(Exit::Unknown, proxy).hint(USE_MEMBERS));
     }
     evidence.apply_last_known_members(cluster, &last_known(&cluster.name).members);
+
     let request = Request { window: args.window, logs: args.since, timeout, inventory: settings.knows_hosts };
     let samples =
         Box::pin(collect(&settings.cluster, &transport, &evidence.with_last_known_members(cluster), request)).await;
@@ -63,6 +66,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
         let what = format!("cannot diagnose {}: no member or endpoint is known", cluster.name);
         return Err(Failure::new(Exit::Unknown, what).hint("etcdops health"));
     }
+
     let mut report = Report::of(&cluster.name, &samples);
     report.next_steps = ui.cluster_flags().adapt(&report.next_steps);
     if ui.is_json() {
@@ -70,6 +74,7 @@ pub async fn run(context: &Context, args: &DiagnoseArgs) -> Result<Exit, Failure
     } else {
         ui.data(&diagnosis_view::screen(ui, &report));
     }
+
     if let Some(path) = &args.save {
         save(path, &samples, &Report::of(&cluster.name, &samples))?;
         ui.info(&format!("\nSaved the diagnosis and its samples to {}.", path.display()));

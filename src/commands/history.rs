@@ -36,6 +36,7 @@ pub struct HistoryArgs {
 pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure> {
     let ui = &context.ui;
     args.key.iter().try_for_each(|key| check_namespace(key, args.keys.namespace.as_deref()))?;
+
     let (reader, name) = match &args.backup {
         Some(name) => (BackupReader::new(context, &[Some(name)]).await?, name.clone()),
         None => {
@@ -46,16 +47,19 @@ pub async fn run(context: &Context, args: &HistoryArgs) -> Result<Exit, Failure>
     };
     let backup = reader.find(Some(&name))?;
     let manifest = &backup.manifest;
+
     ui.status(Some("Reading the history"));
     let source = reader.open(&backup, None)?;
     let damaged = |damage| unreadable_backup_error(&manifest.name, &damage);
     let (selection, similar) = select(ui, args, &source, &manifest.name)?;
     let query = HistoryQuery::for_backup(manifest, &source, &selection).map_err(damaged)?;
+
     let is_one_key = selection.key.is_some();
     let listing = Listing { limit: usize::from(args.rows), all: args.all || is_one_key, by_revision: is_one_key };
     let taken = (matches!(manifest.how, How::Live | How::History) && !manifest.is_altered()).then_some(manifest.taken);
     let history = search(&source, &query, listing, taken).map_err(damaged)?;
     ui.status(None);
+
     let older = older_backup(&reader.backup_list, &backup, *query.revisions.start());
     let similar = similar.as_deref();
     HistoryView { backup: &manifest.name, query: &query, history: &history, similar, older, now: context.now() }

@@ -17,6 +17,7 @@ use crate::cluster::observed::{Observed, Symptom};
 use crate::cluster::statefulset::StatefulSet;
 use crate::cluster::url_policy::UrlPolicy;
 use crate::connect::RealTransport;
+use crate::host::service::ServiceState;
 use crate::op::ALLOW_FORWARDING_HINT;
 use crate::procedures::discovery::borrow::Borrowed;
 use crate::procedures::discovery::draft::{ClusterDraft, HostLine, common_name};
@@ -94,6 +95,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
         Box::pin(statefulset::add_credentials(context, args, &mut draft)).await?;
         return confirm_and_write(context, args, &place, &draft, &Borrowed::default()).await;
     }
+
     let questions = Questions::new(context, args);
     let mut borrowed = Borrowed::default();
     let mut seed = None;
@@ -110,6 +112,7 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
         let observed = Box::pin(reach.members(&mut draft)).await?;
         (draft, secrets, observed)
     };
+
     let policy = UrlPolicy::of(&draft.cluster().map_err(refused)?);
     draft.take_advertised_endpoints(&observed, &policy);
     set_name(context, &mut draft, &observed, &place);
@@ -119,12 +122,14 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
     {
         draft.name = name;
     }
+
     context.ui.status(Some("Checking hosts"));
     let mut found = hosts::locate(&mut draft, &secrets, (&observed, seed.as_ref()), &args.spare).await?;
     if let Some(user) = ask_for_user(&questions, args, &found).await? {
         draft.ssh_user = Some(user);
         found = hosts::find(&mut draft, &secrets, &observed, &args.spare).await?;
     }
+
     // A control-plane node's files and DNS records name the endpoints themselves.
     let routes = if draft.local.is_none() && draft.discovery.is_none() {
         let survey = Survey { connector: &secrets, observed: &observed, found: &found };
@@ -133,11 +138,13 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
         Routes::default()
     };
     context.ui.status(None);
+
     if args.spare.is_empty()
         && let Some(spares) = ask_for_spares(&questions).await?
     {
         found.extend(hosts::find(&mut draft, &secrets, &Observed::default(), &spares).await?);
     }
+
     draft.hosts = hosts::lines(&found, &draft.units, &policy);
     routes.apply(&mut draft, &found, &policy);
     place.refuse_known(&draft)?;
@@ -145,11 +152,13 @@ pub async fn run(context: &Context, args: &InitArgs) -> Result<Context, Failure>
     if let Some(name) = local.clone().filter(|name| draft.hosts.iter().all(|host| host.name != *name)) {
         draft.hosts.insert(0, HostLine { name, ..HostLine::default() });
     }
+
     draft.comments.extend(problems::of_ssh(&found).iter().map(problems::SharedFailure::text));
     draft.freezes = agents::suggest_freezes(&found);
     draft.remove_wrong_defaults(&found);
     Box::pin(defaults::remove_unused_login(context, &mut draft)).await?;
     borrowed.settle(&mut draft, &dirs::config().join("pki"));
+
     show(context, &found, &draft.cluster().map_err(refused)?, local.as_deref());
     warn_of_obstacles(context, &draft, &routes);
     confirm_and_write(context, args, &place, &draft, &borrowed).await
@@ -238,9 +247,8 @@ async fn ask_for_spares(questions: &Questions<'_>) -> Result<Option<Vec<String>>
     questions.valid("Spare hosts for future members (Enter: none)", None, read).await
 }
 
-/// What was found, and what was not.
+/// Prints the hosts that were found, and the SSH and sudo problems.
 fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: Option<&str>) {
-    let container = |name: &str| cluster.host(name)?.service.container();
     let mut table = Table::new([
         Column::Name("HOST"),
         Column::Name("MEMBER"),
@@ -252,21 +260,7 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
     ]);
     for one in found {
         let service = one.service.as_deref();
-        let runs = service.filter(|service| service.exists).map(|service| match service.kind {
-            ServiceKind::StaticPod => "static pod".to_owned(),
-            ServiceKind::StandaloneContainer => {
-                container(&one.name).map_or_else(|| "container".to_owned(), |name| format!("container {name}"))
-            }
-            // The file of an instance is its template.
-            _ if service.identity.aliases.iter().any(|name| name.contains('@')) => service.identity.aliases.join(" "),
-            _ => service.unit_file.as_deref().map_or_else(
-                || "yes".to_owned(),
-                |file| {
-                    let name = file.rsplit('/').next().unwrap_or(file);
-                    name.trim_end_matches(".service").to_owned()
-                },
-            ),
-        });
+        let unit = service.filter(|service| service.exists).map(|service| describe_unit(cluster, &one.name, service));
         let member = one.member.as_ref().map_or("(spare)", |member| member.name.as_str());
         let version = service.and_then(|service| service.version);
         table.row([
@@ -277,12 +271,13 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
                 Ok(_) => Cell::toned("yes", Tone::Good),
                 Err(_) => Cell::toned("no", Tone::Bad),
             },
-            runs.map_or_else(|| Cell::toned("?", Tone::Warning), Cell::new),
+            unit.map_or_else(|| Cell::toned("?", Tone::Warning), Cell::new),
             Cell::new(service.and_then(|service| service.data_dir.clone()).unwrap_or_default()),
             Cell::new(version.map_or_else(String::new, |version| version.to_string())),
             Cell::new(one.certificate.map_or_else(String::new, |until| until.strftime("%Y-%m-%d").to_string())),
         ]);
     }
+
     let ui = &context.ui;
     ui.info(&format!("\n{}", table.render(ui.paint_stderr(), ui.screen.talk_columns)));
     for failure in problems::of_sudo(found).into_iter().chain(problems::of_ssh(found)) {
@@ -291,10 +286,29 @@ fn show(context: &Context, found: &[FoundHost], cluster: &ClusterConfig, local: 
             ui.hint(&hint);
         }
     }
+
     let unnamed = found.iter().filter(|one| one.member.is_some() && one.lacks_ssh_name());
     let lines: String = unnamed.map(|one| format!("\n  {}: {{ssh: NAME, ...}}", one.name)).collect();
     if !lines.is_empty() {
         ui.hint(&format!("add the name that SSH has for each host under `hosts` in the inventory:{lines}"));
+    }
+}
+
+/// What runs etcd on a host, for the `UNIT` column.
+fn describe_unit(cluster: &ClusterConfig, host: &str, service: &ServiceState) -> String {
+    match service.kind {
+        ServiceKind::StaticPod => "static pod".to_owned(),
+        ServiceKind::StandaloneContainer => match cluster.host(host).and_then(|host| host.service.container()) {
+            Some(name) => format!("container {name}"),
+            None => "container".to_owned(),
+        },
+        // The file of an instance is its template.
+        _ if service.identity.aliases.iter().any(|name| name.contains('@')) => service.identity.aliases.join(" "),
+        _ => {
+            let Some(file) = service.unit_file.as_deref() else { return "yes".to_owned() };
+            let name = file.rsplit('/').next().unwrap_or(file);
+            name.trim_end_matches(".service").to_owned()
+        }
     }
 }
 

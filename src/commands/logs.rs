@@ -59,20 +59,23 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
     let hosts = select_hosts(&settings, &args.hosts)?;
     let transport = context.connect(&settings).await?;
     let timeout = settings.query_timeout();
+
     let mut stream = LogStream::since(context.now(), args.since);
     let reads = async {
         let checked =
             misplaced::find_unknown_services(context, &settings, &transport, (&hosts, !args.hosts.is_empty()));
         let first = async { tokio::join!(query(context, &transport, &hosts, args, timeout, &stream), checked) };
         let (responses, unknown) = tokio::select! {
-            found = first => found,
-            // A silent host is given up sooner if its etcd does not respond either.
-            never = observe_endlessly(&settings.cluster, &transport, timeout) => match never {},
-        };
+                    found = first => found,
+        // An unresponsive host times out sooner if its etcd does not respond either.
+                    never = observe_endlessly(&settings.cluster, &transport, timeout) => match never {},
+                };
+
         // What another service has logged is not the member's log.
         let known = responses.into_iter().filter(|response| unknown.iter().all(|one| one.host != response.host.name));
         show_responses(context, known, &mut stream);
         misplaced::require_known("read the log", &unknown)?;
+
         while args.follow && !context.ui.data_closed() {
             tokio::time::sleep(INTERVAL).await;
             let responses = query(context, &transport, &hosts, args, timeout, &stream).await;
@@ -80,6 +83,7 @@ pub async fn run(context: &Context, args: &LogsArgs) -> Result<Exit, Failure> {
         }
         Ok::<(), Failure>(())
     };
+
     if args.follow {
         tokio::select! {
             ended = reads => ended?,
@@ -199,6 +203,7 @@ impl LogStream {
         let again = self.read.insert(host.to_owned(), now).is_some();
         self.reported.remove(host);
         let shown = self.shown.entry(host.to_owned()).or_default();
+
         let mut counts = BTreeMap::new();
         let mut records = Vec::new();
         let mut last = None;
@@ -209,6 +214,7 @@ impl LogStream {
             if last.map_or(again, |at| at < self.oldest) {
                 continue;
             }
+
             let place = (last, text.to_owned());
             let times = counts.entry(place.clone()).or_insert(0);
             *times += 1;
@@ -219,6 +225,7 @@ impl LogStream {
             *known += 1;
             records.push(LogLine { at: last, host: host.to_owned(), text: text.to_owned() });
         }
+
         while shown.len() > MAX_SEARCHED_LINES as usize {
             shown.pop_first();
         }

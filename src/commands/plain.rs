@@ -71,6 +71,7 @@ fn argument(argument: &'static CommandArgument, declared: &std::collections::BTr
     if let Some(value) = &argument.value {
         arg = arg.value_name(value.as_str());
     }
+
     if parameter.kind == ParameterType::Bool {
         return arg.action(ArgAction::SetTrue);
     }
@@ -80,6 +81,7 @@ fn argument(argument: &'static CommandArgument, declared: &std::collections::BTr
     if parameter.many {
         return arg.action(ArgAction::Append).num_args(1..).value_delimiter(',');
     }
+
     match parameter.default_value(declared) {
         Some(DefaultValue::Value(Value::String(text))) => arg.default_value(text),
         Some(DefaultValue::Value(other)) => arg.default_value(other.to_string()),

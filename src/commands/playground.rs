@@ -76,6 +76,7 @@ fn refuse_other_cluster(context: &Context) -> Result<(), Failure> {
 async fn down(context: &Context, root: &Path) -> Result<Exit, Failure> {
     let ui = &context.ui;
     let done = playground::down(root).await.map_err(|error| failure(&error))?;
+
     if ui.is_json() {
         let stopped = done.as_ref().map(|done| done.stopped.clone()).unwrap_or_default();
         ui.json(&json!({
@@ -85,10 +86,12 @@ async fn down(context: &Context, root: &Path) -> Result<Exit, Failure> {
         }));
         return Ok(Exit::Done);
     }
+
     let Some(done) = done else {
         ui.data("No playground to delete.");
         return Ok(Exit::Done);
     };
+
     let stopped = match done.stopped.as_slice() {
         [] => "No member was running.".to_owned(),
         hosts => format!("Stopped {}.", hosts.join(", ")),

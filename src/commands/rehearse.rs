@@ -127,6 +127,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
     let ui = &context.ui;
     let width = ui.screen.talk_width();
     ui.info(&format!("{}\n", wrap("", &headline(context, settings, chosen), width)));
+
     let at = context.now();
     let place = Workspace::make(&chosen.parent).await?;
     let ended = tokio::select! {
@@ -138,6 +139,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
         cleared?;
         return Err(Failure::new(Exit::Declined, "interrupted; the temporary cluster was deleted"));
     };
+
     let manifest = &chosen.kept.manifest;
     let rehearsal = Rehearsal {
         schema: SCHEMA.to_owned(),
@@ -152,6 +154,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
         failure: ended.failure,
         differs: differences::all(&settings.cluster, manifest, chosen.binaries.version),
     };
+
     // A file may belong to any cluster, so its rehearsal says nothing about the backups of this one.
     if !chosen.is_file()
         && let Err(error) = rehearsal.write(&dirs::rehearsals())
@@ -160,6 +163,7 @@ async fn rehearse(context: &Context, settings: &Settings, chosen: &Rehearsed) ->
     }
     tell(context, &rehearsal, chosen);
     cleared?;
+
     match rehearsal.failure {
         None => Ok(Exit::Done),
         Some(reason) => {

@@ -77,12 +77,14 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
         return Err(Failure::usage(format!("{} has no backup store", settings.cluster.name))
             .hint("set one in the inventory: backups: {store: DIR}"));
     };
+
     let restorer = KeyRestorer(&backup_store);
     let take_backup = ("take_backup", json!(args.no_backup.then_some(false)));
     if args.undo.is_none() {
         check_selection(&settings.cluster, args)?;
     }
     let record = args.undo.as_deref().map(|run| undo_record(&backup_store, run)).transpose()?;
+
     let transport = context.connect(&settings).await?;
     let (source, runbook, parameters) = match record {
         Some(record) => {
@@ -98,36 +100,42 @@ pub async fn run(context: &Context, args: &RestoreKeysArgs) -> Result<Exit, Fail
             let (name, source) =
                 backup(transport.backup_store().unwrap_or(&backup_store), &settings.cluster, &name, args)?;
             // The plan warns about a backup of the store.
-            if let Some(warning) = source.as_ref().filter(|_| is_path(&name)).and_then(|file| file.manifest.suspicion())
+            if let Some(file) = &source
+                && is_path(&name)
+                && let Some(warning) = file.manifest.suspicion()
             {
                 ui.warn(&warning);
             }
             (source, "restore-keys", parameters(&name, args, take_backup))
         }
     };
+
     context.ensure_key(&settings, &transport, source.as_ref()).await?;
     ui.status(Some("Comparing the cluster with the backup"));
-    let what = (runbook, &parameters);
-    let plan = make_plan(context, &args.act, &settings, &transport, what).await?;
+    let plan = make_plan(context, &args.act, &settings, &transport, (runbook, &parameters)).await?;
     ui.status(None);
     show_plan(context, &args.act, &plan, &transport).await?;
+
     let only_shown = args.act.is_dry_run();
     if !ui.is_json() {
-        differences(context, restorer, &plan, only_shown)
+        print_differences(context, restorer, &plan, only_shown)
             .map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     }
+
     if only_shown {
-        // A plan in a file is carried out later.
+        // A saved plan still needs its key list when it is applied.
         if args.act.plan_out.is_none() {
             restorer.delete_list(&plan.run);
         }
         return Ok(Exit::Done);
     }
+
     let inventory = InventoryUpdate { settings: &settings, update: UpdateMode::Suggest };
     let ended =
         confirm_and_execute(context, ConfirmMode::from_yes_flag(args.act.yes), &plan, &transport, begin_run, inventory)
             .await;
     run_retention::prune(context, &settings);
+
     let is_over = |failure: &Failure| matches!(failure.exit, Exit::Declined | Exit::Refused);
     if ended.as_ref().is_err_and(is_over) {
         restorer.delete_list(&plan.run);
@@ -209,14 +217,20 @@ fn parameters(backup: &str, args: &RestoreKeysArgs, take_backup: (&str, Value)) 
     ])
 }
 
-/// The keys, with `+` for new ones, `~` for another value, `-` for those that are deleted.
-fn differences(context: &Context, restorer: KeyRestorer<'_>, plan: &Plan, is_result: bool) -> Result<(), CallError> {
+/// Prints the keys that the plan changes: `+` for a new key, `~` for a changed value, `-` for a deleted key.
+fn print_differences(
+    context: &Context,
+    restorer: KeyRestorer<'_>,
+    plan: &Plan,
+    is_result: bool,
+) -> Result<(), CallError> {
     let ui = &context.ui;
     let list = find_restore_action(plan).map(|action| action.list);
     let listed = list.map(|list| restorer.open_list(&plan.run, &list)).transpose()?;
     let Some(mut listed) = listed.flatten() else {
         return Ok(());
     };
+
     let most = if ui.options.verbose > 0 { usize::MAX } else { FEW };
     let mut lines = LineBuffer::new(|lines| if is_result { ui.data(lines) } else { ui.eprint(lines) });
     let mut count = 0;
@@ -232,6 +246,7 @@ fn differences(context: &Context, restorer: KeyRestorer<'_>, plan: &Plan, is_res
             lines.push(format!("  {} {}", difference.sign(), escape_key(&difference.key)));
         }
     }
+
     if count > most {
         lines.push(format!("  … and {}; -v shows all", text::count(count - most, "more key")));
     }

@@ -77,16 +77,19 @@ fn parameters(given: &[String]) -> Result<Parameters, Failure> {
 /// The size limit of a saved plan, in bytes.
 const LONGEST_PLAN: u64 = 32 << 20;
 
-/// Carries out exactly that plan, or refuses because the cluster has changed.
+/// Runs exactly the saved plan, or refuses because the cluster has changed.
 pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure> {
-    let wrong = |reason: String| Failure::usage(format!("{} is not a plan", args.file.display())).cause(reason);
+    let not_a_plan = |reason: String| Failure::usage(format!("{} is not a plan", args.file.display())).cause(reason);
     let text = read_limited(&args.file, LONGEST_PLAN)
         .map_err(|error| Failure::usage(format!("cannot read {}", args.file.display())).cause(error.to_string()))?;
-    let document: Value = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
-    let word = |name: &str| document.get(name).and_then(Value::as_str);
-    format::parse_format_version(Some(word("schema").unwrap_or_default()), FORMAT, word("made_by")).map_err(&wrong)?;
-    let plan: Plan = serde_json::from_value(document).map_err(|error| wrong(error.to_string()))?;
-    let mut plan = plan.regenerate_descriptions().map_err(&wrong)?;
+
+    let document: Value = serde_json::from_slice(&text).map_err(|error| not_a_plan(error.to_string()))?;
+    let field = |name: &str| document.get(name).and_then(Value::as_str);
+    format::parse_format_version(Some(field("schema").unwrap_or_default()), FORMAT, field("made_by"))
+        .map_err(&not_a_plan)?;
+    let plan: Plan = serde_json::from_value(document).map_err(|error| not_a_plan(error.to_string()))?;
+    let mut plan = plan.regenerate_descriptions().map_err(&not_a_plan)?;
+
     let refused = |run: EarlierRun| Err(Failure::refused(run.text).cause("nothing was changed").hint(run.hint));
     if let Some(run) = context.runs().load(&plan.run).ok().and_then(|stored| EarlierRun::from_stored(&stored, None)) {
         return refused(run);
@@ -95,14 +98,17 @@ pub async fn apply(context: &Context, args: &ApplyArgs) -> Result<Exit, Failure>
         return Err(Failure::usage(format!("the plan is for cluster {}", plan.cluster.name))
             .hint(format!("omit --cluster: etcdops apply {}", quote(&args.file.to_string_lossy()))));
     }
+
     let settings = context.settings_for_run(&plan.cluster).await?;
     act::fill_inventory_commands(&mut plan, &settings)?;
     let transport = context.connect(&settings).await?;
+
     let hosts = plan.cluster.hosts.iter().map(|host| host.name.as_str());
     let hosts: Vec<&str> = hosts.filter(|host| !plan.dead.iter().any(|dead| dead == host)).collect();
     if let Some(run) = EarlierRun::find_on_hosts(&plan.run, &hosts, &transport).await {
         return refused(run);
     }
+
     if !context.ui.is_json() {
         act::show_before_confirmation(context, &plan, (&[], None), args.yes);
     }

@@ -110,6 +110,7 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
     if names.is_empty() {
         names = catalogue.names().map(str::to_owned).collect();
     }
+
     let mut checked = Vec::new();
     for name in &names {
         let entry = catalogue.entry(name)?;
@@ -122,6 +123,7 @@ fn check_all(context: &Context, requested: &[String]) -> Result<Exit, Failure> {
         }
         checked.push((entry, found));
     }
+
     renew_schema(&dirs::runbooks());
     report(context, &checked);
     let is_clean = checked.iter().all(|(_, found)| found.is_empty());
@@ -155,6 +157,7 @@ fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {
         ui.json(&json!({"schema": "etcdops/runbooks-check/v1", "runbooks": runbooks}));
         return;
     }
+
     for (entry, found) in checked.iter().filter(|(_, found)| !found.is_empty()) {
         let shown = render(found, &entry.source, ui.screen.color_data, ui.screen.data_columns);
         ui.data(&format!("{shown}\n"));
@@ -163,6 +166,7 @@ fn report(context: &Context, checked: &[(&CatalogueEntry, Vec<Diagnostic>)]) {
         ui.warn(&Diagnostic { hint: None, ..warning }.to_string());
         warning.hint.inspect(|hint| ui.hint(hint));
     }
+
     let error_count: usize = checked.iter().map(|(_, found)| found.len()).sum();
     let runbooks = text::count(checked.len(), "runbook");
     ui.data(&match error_count {
@@ -197,6 +201,7 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
         return Err(Failure::usage(format!("invalid runbook name `{name}`"))
             .hint("use lower-case letters, digits and `-`, and start with a letter"));
     }
+
     let dir = dirs::runbooks();
     let path = dir.join(format!("{name}.yaml"));
     if path.exists() {
@@ -204,16 +209,19 @@ fn new(context: &Context, name: &str, from: Option<&str>) -> Result<Exit, Failur
             Failure::usage(format!("{} already exists", path.display())).hint("edit it, or choose another name")
         );
     }
+
     let mut catalogue = open_catalogue()?;
     let body = match from {
         Some(name_or_path) => strip_header(&catalogue.find(name_or_path)?.source.text),
         None => TEMPLATE.to_owned(),
     };
     let text = format!("# yaml-language-server: $schema=./{SCHEMA}\n{}", without_schema(&body));
+
     create_private_dir(&dir)
         .and_then(|()| write_private(&dir.join(SCHEMA), schema_text().as_bytes()))
         .and_then(|()| write_private(&path, text.as_bytes()))
         .map_err(|error| Failure::from_error(Exit::Usage, &error))?;
+
     ui.data(&path.display().to_string());
     if crate::engine::runbook::embedded::EMBEDDED.iter().any(|(known, _)| *known == name) {
         ui.warn(&format!("this file overrides the built-in runbook `{name}`"));
@@ -248,6 +256,7 @@ fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> 
         context.ui.reference(&topics, &pages, true);
         return Ok(Exit::Done);
     }
+
     let known: Vec<&str> = topics.iter().map(|topic| topic.name).chain(pages.iter().map(|page| page.name)).collect();
     let mut chosen_topics = Vec::new();
     let mut chosen_pages = Vec::new();
@@ -267,6 +276,7 @@ fn show_reference(context: &Context, names: &[String]) -> Result<Exit, Failure> 
         chosen_topics.extend(topics.iter().filter(|topic| topic.name == name).cloned());
         chosen_pages.extend(pages.iter().filter(|page| page.name == name).cloned());
     }
+
     context.ui.reference(&chosen_topics, &chosen_pages, false);
     Ok(Exit::Done)
 }

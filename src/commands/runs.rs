@@ -88,6 +88,7 @@ pub async fn run(context: &Context, what: &RunsCommand) -> Result<Exit, Failure>
 async fn list(context: &Context) -> Result<Exit, Failure> {
     let store = context.runs();
     let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
+
     // Hosts may know more about these runs.
     let load = |row: &RunRow| store.load(&row.id.parse().ok()?).ok();
     let open: Vec<Option<StoredRun>> =
@@ -98,6 +99,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         None => row,
     });
     let (mut rows, known): (Vec<RunRow>, _) = tokio::join!(join_all(rows), runs::load_selected_cluster_runs(context));
+
     for run in known.all().iter().filter(|run| run.source_host.is_some()) {
         let row = RunRow { from: run.source_host.clone(), ..runs_view::summarized(&run.summary) };
         if rows.iter().all(|own| own.id != row.id) {
@@ -105,6 +107,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
             rows.insert(place.unwrap_or(rows.len()), row);
         }
     }
+
     let ui = &context.ui;
     if ui.is_json() {
         ui.json(&json!({"schema": SCHEMA, "runs": rows}));
@@ -114,6 +117,7 @@ async fn list(context: &Context) -> Result<Exit, Failure> {
         ui.info("No runs found.");
         return Ok(Exit::Done);
     }
+
     ui.data(&runs_view::table(&rows).render(ui.paint(), ui.screen.data_columns));
     for row in rows.iter().filter(|row| row.state != RunStanding::Running) {
         for left in &row.left {

@@ -91,6 +91,7 @@ async fn show(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     let (settings, transport, timeout) = context.load_and_connect_timed().await?;
     let hosts = select_hosts(&settings, &[])?;
     let ui = &context.ui;
+
     ui.status(Some("Reading settings"));
     let inspections = hosts
         .iter()
@@ -98,22 +99,25 @@ async fn show(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
     let (observed, services) =
         tokio::join!(observe(&settings.cluster, &transport, timeout, Depth::Brief), join_all(inspections));
     ui.status(None);
-    let (members, not_checked) = sort_out(&observed, &services);
+    let (members, not_checked) = collect_inspected(&observed, &services);
     if members.is_empty() {
         let causes = not_checked.iter().map(|(host, reason)| format!("{host}: {reason}")).collect();
         let failure = Failure::new(Exit::Unknown, "cannot read the settings of any member");
         return Err(Failure { causes, ..failure }.hint("etcdops config check"));
     }
+
     let shown = select(effective::of(&members), &args.names, args.all || ui.is_json())?;
     if ui.is_json() {
         ui.json(&settings_view::json(&settings.cluster.name, &shown, &not_checked));
         return Ok(Exit::Done);
     }
+
     ui.data(&settings_view::table(&shown).render(ui.paint(), ui.screen.data_columns));
     let gaps: Vec<String> = not_checked.iter().map(|(host, reason)| format!("settings of {host} ({reason})")).collect();
     if let Some(lines) = not_checked_lines(ui, &gaps) {
         ui.data(&format!("\n{lines}"));
     }
+
     if args.names.is_empty() && !args.all {
         ui.info("\nFor names, URLs, paths and all defaults, add --all.");
     }
@@ -127,7 +131,7 @@ async fn show(context: &Context, args: &ListArgs) -> Result<Exit, Failure> {
 }
 
 /// The members whose settings were read, and the reasons for everything that is missing. Spare hosts are left out.
-fn sort_out<'a>(
+fn collect_inspected<'a>(
     observed: &Observed,
     services: &'a [(&'a str, Result<ServiceState, CallError>)],
 ) -> (Vec<Inspected<'a>>, Vec<(String, String)>) {
@@ -138,6 +142,7 @@ fn sort_out<'a>(
         if row.is_none() && observed.member_list_known {
             continue;
         }
+
         let gap = match service {
             Err(error) => Some(error.message.clone()),
             Ok(service) if !service.exists => service.missing_unit_error(),
@@ -149,8 +154,11 @@ fn sort_out<'a>(
                     .or_else(|| service.config.doubt_about_start().map(ToString::to_string))
             }
         };
-        not_checked.extend(gap.map(|reason| ((*host).to_owned(), reason)));
+        if let Some(reason) = gap {
+            not_checked.push(((*host).to_owned(), reason));
+        }
     }
+
     let unknown_members =
         observed.members.iter().filter(|row| row.host.is_none()).filter_map(|row| row.member.as_ref());
     not_checked.extend(unknown_members.map(|member| (member.name.clone(), "not in the inventory".to_owned())));

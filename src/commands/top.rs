@@ -51,11 +51,13 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         let own = args.keys.prefix.as_deref().unwrap_or_default().trim_matches('/');
         own.split('/').filter(|part| !part.is_empty()).count().max(1) + 1
     });
+
     let open = |name: &str| -> Result<(String, DatabasePart), Failure> {
         let backup = reader.find(Some(name))?;
         Ok((backup.manifest.name.clone(), reader.open(&backup, None)?))
     };
     let earlier = args.since.as_deref().map(open).transpose()?;
+
     let weighed = |name: &str, source: &DatabasePart, selection: &Selection| {
         context.ui.status(Some(&format!("Reading {name}")));
         let weights = weigh(source, selection, depth);
@@ -67,6 +69,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
         let selection = args.keys.resolve(&context.ui, &sources, Among::History)?;
         weighed(name, source, &selection).map(|usage| (selection, usage))
     };
+
     let (selection, usage) = match args.backup.as_deref().map(open).transpose()? {
         Some((name, source)) => {
             select_and_weigh(&name, &source).map_err(|damage| unreadable_backup_error(&name, &damage))?
@@ -82,6 +85,7 @@ pub async fn run(context: &Context, args: &TopArgs) -> Result<Exit, Failure> {
             })?
         }
     };
+
     let before = earlier
         .map(|(name, source)| {
             weighed(&name, &source, &selection).map_err(|damage| unreadable_backup_error(&name, &damage))
@@ -126,6 +130,7 @@ fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&W
         let earlier = before?.get(prefix).copied().unwrap_or_default();
         Some(i128::from(weight.total()) - i128::from(earlier.total()))
     };
+
     if ui.is_json() {
         let rows: Vec<Value> = rows
             .iter()
@@ -143,6 +148,7 @@ fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&W
         ui.json(&json!({ "schema": SCHEMA, "prefixes": rows, "largest_keys": largest_json(usage) }));
         return;
     }
+
     let mut columns = vec![
         Column::Name("PREFIX"),
         Column::Number("KEYS"),
@@ -163,14 +169,18 @@ fn show(context: &Context, args: &TopArgs, usage: &SpaceUsage, before: Option<&W
             weight.old.to_string(),
             text::format_bytes(weight.old_bytes),
         ];
-        cells.extend(growth(prefix, *weight).map(signed));
+        if let Some(growth) = growth(prefix, *weight) {
+            cells.push(signed(growth));
+        }
         table.row(cells);
     }
+
     ui.data(&table.render(ui.paint(), ui.screen.data_columns));
     let largest = largest_table(args, usage);
     if !largest.is_empty() {
         ui.data(&format!("\n{}", largest.render(ui.paint(), ui.screen.data_columns)));
     }
+
     let mut all = Weight::default();
     for (_, weight) in rows {
         all += weight;

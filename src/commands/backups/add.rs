@@ -20,6 +20,7 @@ impl BackupCommands<'_> {
             let hint = import_hint(&args.file, &error, "etcdops backups add");
             Failure::from_error(Exit::Refused, &error).hint(hint.unwrap_or_else(|| NOTHING_ADDED.to_owned()))
         })?;
+
         if let BackupStoreResponse::Found(Some(backup)) = added {
             let ui = &self.context.ui;
             ui.info(&backups_view::render_verified(&backup));

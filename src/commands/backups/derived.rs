@@ -43,7 +43,7 @@ impl BackupCommands<'_> {
         self.derive(BackupStoreOp::Salvage(salvage), &data, unpack.as_deref().unwrap_or(NOTHING_ADDED)).await
     }
 
-    /// Makes the new backup, and shows what it lacks.
+    /// Creates the new backup, and reports what it lacks.
     async fn derive(&self, op: BackupStoreOp, from: &str, error_hint: &str) -> Result<Exit, Failure> {
         let ui = &self.context.ui;
         ui.status(Some(&format!("Reading {from}")));
@@ -53,10 +53,12 @@ impl BackupCommands<'_> {
         let BackupStoreResponse::Found(Some(made)) = made else {
             return Err(Failure::bug("the backup store did not return the new backup"));
         };
+
         if ui.is_json() {
             ui.json(&made);
             return Ok(Exit::Done);
         }
+
         ui.info(&backups_view::render_verified(&made));
         if let Some(reason) = made.manifest.replay_error() {
             ui.warn(&format!("no etcd could apply the WAL: {reason}"));
@@ -65,6 +67,7 @@ impl BackupCommands<'_> {
             Some(lacks) => ui.warn(&lacks),
             None => ui.info("The backup contains every write in the WAL."),
         }
+
         // Without a cluster, no other command finds the backup by its name.
         let source = if self.settings.is_standalone() { &made.path } else { &made.manifest.name };
         ui.hint(&format!("etcdops recover --from-backup {}", quote(source)));

@@ -79,6 +79,7 @@ fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) 
     let damaged = |damage: Damage| unreadable_backup_error(backup, &damage);
     let place = describe_backup(backup, args.revision);
     let wanted = resolve_key(ui, &args.key, args.escaped, source, Among::Present).map_err(damaged)?;
+
     let similar = match find(source, &wanted, args.namespace.as_deref(), Among::Present).map_err(damaged)? {
         Found::Key(key) => {
             let value = read_value(source, &key).map_err(damaged)?.unwrap_or_default();
@@ -87,6 +88,7 @@ fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) 
         Found::Ambiguous(keys) => return Err(ambiguous_name_error(&args.key, &place, &keys)),
         Found::Missing(similar) => similar,
     };
+
     let revision = args.revision.into_iter().flat_map(|revision| ["--revision".to_owned(), revision.to_string()]);
     let list = etcdops("backups keys").arg(backup).args(revision);
     let (what, list) = match &args.namespace {
@@ -96,6 +98,7 @@ fn look_up<'b>(ui: &Ui, source: &DatabasePart, backup: &'b str, args: &GetArgs) 
         ),
         None => (format!("key {wanted} not found in {place}"), list),
     };
+
     let mut hints = suggest_keys(&similar);
     hints.push(list.to_string());
     Err(Failure::refused(what).hint(hints.join("\n")))
@@ -156,11 +159,13 @@ impl Entry<'_> {
                 return Err(refusal("the value is not a Kubernetes object").hint(hint));
             }
         };
+
         let Some(manifest) = object.manifest() else {
             return Err(refusal(&format!("unsupported kind {}", escape_line(&object.kind)))
                 .cause("-o yaml supports Secrets, ConfigMaps and custom resources.")
                 .hint(self.decode_hint()));
         };
+
         ui.data(&to_yaml(&manifest));
         warn_about_owners(ui, &object);
         if manifest.to_string().len() > MAX_ANNOTATIONS {

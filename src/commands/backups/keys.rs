@@ -59,17 +59,20 @@ pub(super) async fn list(
     let name = backup.manifest.name.as_str();
     let ui = &context.ui;
     let source = reader.open(&backup, revision)?;
+
     ui.status(Some(&format!("Reading {name}")));
     let damaged = |damage: Damage| unreadable_backup_error(name, &damage);
     let selection = selection.resolve(ui, &[&source], Among::Present).map_err(damaged)?;
     let mut keys = Keys::read(&source, &selection).map_err(damaged)?;
     ui.status(None);
+
     if ui.is_json() {
         let keys = std::iter::from_fn(|| keys.next_present().map(|key| key.map(|(key, _)| key)).transpose());
         let head = [("schema", KEYS), ("backup", name)];
         json_lists(ui, &head, [("keys", Box::new(keys) as ListedKeys<'_>)]).map_err(damaged)?;
         return Ok(Exit::Done);
     }
+
     let mut lines = LineBuffer::new(|lines| ui.data(lines));
     let mut count = 0;
     while let Some((key, _)) = keys.next_present().map_err(damaged)? {
@@ -90,16 +93,19 @@ pub(super) async fn diff(
     let reader = BackupReader::new(context, &names.map(Some)).await?;
     let old = &reader.find_at(Some(names[0]), revision, "backup")?;
     let new = &reader.find(Some(names[1]))?;
+
     let ui = &context.ui;
     ui.status(Some("Comparing backups"));
     let one = reader.open(old, revision)?;
     let other = reader.open(new, None)?;
+
     let both = [&old.manifest.name, &new.manifest.name];
     let damaged = |damage: Damage| {
         Failure::refused(format!("cannot read backup {} or {}: {damage}", both[0], both[1]))
             .hint(etcdops("backups verify").args(both).to_string())
     };
     let selection = selection.resolve(ui, &[&one, &other], Among::Present).map_err(damaged)?;
+
     let mut counts = [0; KINDS.len()];
     let mut by_kind = Sorter::default();
     let mut lines = LineBuffer::new(|lines| ui.data(lines));
@@ -121,12 +127,14 @@ pub(super) async fn diff(
     ui.status(None);
     drop(lines);
     compared.map_err(damaged)?;
+
     if ui.is_json() {
         let sorted = by_kind.sorted().map_err(|error| damaged(sort_error(&error)))?;
         let names = [("from", old), ("to", new)].map(|(name, backup)| (name, backup.manifest.name.as_str()));
         differences(ui, &names, sorted).map_err(damaged)?;
         return Ok(Exit::Done);
     }
+
     let [added, changed, removed] = counts;
     resources.show(ui);
     ui.info(&format!("{added} added, {changed} changed, {removed} removed."));

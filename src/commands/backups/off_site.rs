@@ -42,6 +42,7 @@ impl BackupCommands<'_> {
                     continue;
                 }
             };
+
             let is_here = |backup: &&StoredBackup| backup_list.find(&backup.manifest.name).is_some();
             let (here, only): (Vec<&StoredBackup>, Vec<&StoredBackup>) = there.backups.iter().partition(is_here);
             if !backup_list.backups.is_empty() {
@@ -65,17 +66,20 @@ impl BackupCommands<'_> {
         if backups.copies.is_empty() {
             return Err(self.no_places());
         }
+
         let backup_list = self.list_backups().await?;
         let copies = self.copies().await?;
         let ui = &self.context.ui;
-        let mut work = 0;
+
+        let mut pending = 0;
         let mut leaving = Vec::new();
         let mut only = Deletions::new();
         for (place, found) in backups.copies.iter().zip(&copies) {
             let Ok(there) = &found.found else { continue };
             let due = due(&backup_list.backups, &there.backups, place.rules(&backups.keep), self.context.now());
             let deletions = due.deletions(&found.abandoned);
-            work += due.send.len() + deletions.len();
+            pending += due.send.len() + deletions.len();
+
             for name in &due.send {
                 ui.info(&format!("upload {name} to {}", place.to));
             }
@@ -83,20 +87,23 @@ impl BackupCommands<'_> {
                 let reason = if due.remove.contains(name) { "no rule keeps it" } else { "its upload was interrupted" };
                 ui.info(&format!("delete {name} from {}: {reason}", place.to));
             }
+
             leaving.extend(deletions.iter().map(|name| format!("{}/{name}", place.to)));
             only.insert(place.to.clone(), deletions);
         }
+
         let unknown = copies.iter().find_map(|place| Some((&place.to, place.found.as_ref().err()?)));
         if plan {
             if let Some((to, reason)) = unknown {
                 return Err(Failure::refused(format!("cannot list the off-site copies in {to}: {reason}"))
                     .hint("etcdops config check"));
             }
-            if work == 0 {
+            if pending == 0 {
                 ui.info("All off-site copies are up to date.");
             }
             return Ok(Exit::Done);
         }
+
         if !leaving.is_empty() {
             let question = format!(
                 "Permanently delete {}?",
@@ -104,6 +111,7 @@ impl BackupCommands<'_> {
             );
             confirm_yes_no(self.context, question, leaving, yes, "nothing was copied or removed").await?;
         }
+
         self.watched(BackupStoreOp::SyncOffSite { only: Some(only) }, LONGEST).await.map_err(|error| {
             Failure::from_error(Exit::Failed, &error)
                 .cause("Completed uploads are kept. The next backup or sync uploads the rest.")
@@ -113,7 +121,7 @@ impl BackupCommands<'_> {
         Ok(Exit::Done)
     }
 
-    /// The backup with this name; the newest of all copies if none is named.
+    /// Downloads the backup with this name, or else the newest off-site copy.
     pub(super) async fn fetch(&self, name: Option<&str>) -> Result<Exit, Failure> {
         if self.settings.cluster.backups.copies.is_empty() {
             return Err(self.no_places());
@@ -121,6 +129,7 @@ impl BackupCommands<'_> {
         if name.is_none() {
             other_stores::warn_of_newer(self.context, &self.settings).await;
         }
+
         let copies = self.copies().await?;
         let mut all = BackupList::default();
         for place in &copies {
@@ -131,11 +140,13 @@ impl BackupCommands<'_> {
                 }
             }
         }
+
         crate::etcd_files::off_site::newest_first(&mut all.backups);
         all.backups.dedup_by(|one, other| one.manifest.name == other.manifest.name);
         if all.backups.is_empty() {
             return Err(Failure::refused("no off-site copies found").hint("etcdops config check"));
         }
+
         let name = self.find(&all, name)?.manifest.name.clone();
         let response = self.watched(BackupStoreOp::Download { name }, LONGEST).await;
         let response = response.map_err(|error| {

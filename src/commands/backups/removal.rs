@@ -93,24 +93,25 @@ fn questions(cluster: &str, backup_list: &BackupList, leaving: &[String], now: T
         }
         None => format!("{name}: unreadable manifest"),
     };
-    let all = Question {
+    let mut questions = vec![Question {
         text: format!("Permanently delete {} of {cluster}?", text::count(leaving.len(), "backup")),
         detail: leaving.iter().map(described).collect(),
         kind: QuestionKind::Typed(cluster.to_owned()),
-    };
-    let newest =
-        leaving.iter().filter_map(|name| backup_list.find(name)).filter(|kept| is_newest(backup_list, kept, now));
-    let own = newest.map(|StoredBackup { manifest, .. }| Question {
-        text: match manifest.source.cluster_id {
-            Some(id) => {
-                format!("{} is the newest verified backup of cluster {id}. Delete it anyway?", manifest.name)
-            }
+    }];
+
+    for backup in leaving.iter().filter_map(|name| backup_list.find(name)) {
+        if !is_newest(backup_list, backup, now) {
+            continue;
+        }
+
+        let manifest = &backup.manifest;
+        let text = match manifest.source.cluster_id {
+            Some(id) => format!("{} is the newest verified backup of cluster {id}. Delete it anyway?", manifest.name),
             None => format!("{} is the newest verified backup without a cluster ID. Delete it anyway?", manifest.name),
-        },
-        detail: Vec::new(),
-        kind: QuestionKind::Typed(manifest.name.clone()),
-    });
-    std::iter::once(all).chain(own).collect()
+        };
+        questions.push(Question { text, detail: Vec::new(), kind: QuestionKind::Typed(manifest.name.clone()) });
+    }
+    questions
 }
 
 /// The newest of its cluster's verified ones, or of those that a recovery chooses automatically: not one that is dated after `now`.

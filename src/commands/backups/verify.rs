@@ -19,8 +19,11 @@ type Verified = (String, Result<StoredBackup, CallError>);
 
 pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bool) -> Result<Exit, Failure> {
     let mut wanted: Vec<Option<&str>> = names.iter().map(|name| Some(name.as_str())).collect();
-    wanted.extend(names.is_empty().then_some(None));
+    if names.is_empty() {
+        wanted.push(None);
+    }
     let reader = BackupReader::new(context, &wanted).await?;
+
     let backup_list = &reader.backup_list;
     let full_name = |name: Option<&str>| match name.and_then(|name| resolve_file_path(backup_list, name)) {
         Some(path) => Ok(path),
@@ -31,13 +34,18 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
     } else {
         wanted.into_iter().map(full_name).collect::<Result<_, _>>()?
     };
+
     let unreadable = |(name, reason): &(String, String)| {
         (name.clone(), Err(CallError::new(Fault::InvalidResponse, "read the manifest", THIS_MACHINE, reason)))
     };
-    let mut results: Vec<Verified> = backup_list.broken.iter().filter(|_| all).map(unreadable).collect();
+    let mut results: Vec<Verified> = Vec::new();
+    if all {
+        results.extend(backup_list.broken.iter().map(unreadable));
+    }
     if chosen.is_empty() && results.is_empty() {
         return Err(no_backups_error(reader.cluster_name()));
     }
+
     for name in chosen {
         context.ui.status(Some(&format!("Verifying {name}")));
         let backup_store = reader.backup_store(&name);
@@ -55,6 +63,7 @@ pub(super) async fn run(context: &Context, names: &[String], all: bool, boot: bo
             Some(ended) => results.push((name, ended)),
         }
     }
+
     report(&reader, &results)
 }
 
@@ -62,6 +71,7 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
     let ui = &reader.context.ui;
     let settings = reader.settings.as_ref().filter(|_| results.iter().any(|(name, _)| !is_path(name)));
     let after = settings.map(|settings| backup_list_of(&settings.cluster)).transpose()?.unwrap_or_default();
+
     if ui.is_json() {
         let checked = results.iter().filter_map(|(name, ended)| ended.as_ref().ok().or_else(|| after.find(name)));
         ui.json(&json!({
@@ -70,11 +80,11 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
             "backups": checked.collect::<Vec<_>>(),
         }));
     } else {
-        results
-            .iter()
-            .filter_map(|(_, ended)| ended.as_ref().ok())
-            .for_each(|backup| ui.info(&backups_view::render_verified(backup)));
+        for backup in results.iter().filter_map(|(_, ended)| ended.as_ref().ok()) {
+            ui.info(&backups_view::render_verified(backup));
+        }
     }
+
     let failed = results.iter().filter_map(|(name, ended)| Some((name, ended.as_ref().err()?)));
     // The result need not be stored: the disk of the backup store may be full.
     let is_damaged = |(name, error): &(&String, &CallError)| {
@@ -83,6 +93,7 @@ fn report(reader: &BackupReader<'_>, results: &[Verified]) -> Result<Exit, Failu
     };
     let (damaged, unchecked): (Vec<_>, Vec<_>) = failed.partition(is_damaged);
     let Some((name, error)) = damaged.first().or(unchecked.first()).copied() else { return Ok(Exit::Done) };
+
     let what = match damaged.len() {
         0 => format!("cannot verify {}", text::count(unchecked.len(), "backup")),
         count => format!("{} failed verification", text::count(count, "backup")),

@@ -22,17 +22,20 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
     let Some(path) = settings.cluster.tls.cert.clone() else {
         return Err(Failure::usage("this machine uses no client certificate").hint("etcdops config show"));
     };
+
     let name = path.display().to_string();
     let old = read_text_file(&path)?;
     if old.contains("PRIVATE KEY") {
         return Err(Failure::refused(format!("cannot renew {name}: the file also contains the private key"))
             .hint("move the key to a separate file"));
     }
+
     let transport = context.connect(&settings).await?;
     let issued = issue(&settings, &transport, args, &old).await?;
     let Some(new) = Certificate::first_from_pem(&issued.pem) else {
         return Err(Failure::bug("the new certificate cannot be read"));
     };
+
     let expiry = Expiry {
         old: Certificate::first_from_pem(&old).map_or(new.not_after, |old| old.not_after),
         new: new.not_after,
@@ -45,8 +48,10 @@ pub(super) async fn renew(context: &Context, args: &RenewArgs) -> Result<Exit, F
         context.ui.data(&text);
         return Ok(Exit::Done);
     }
+
     let question = format!("Replace {name}?");
     confirm_yes_no(context, question, vec![text], args.act.yes, "nothing was changed").await?;
+
     let kept = path.with_extension(format!("before-{}", context.now().strftime("%Y%m%d-%H%M%S")));
     write_public(&kept, old.as_bytes()).map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     replace(&path, issued.pem.as_bytes()).map_err(|error| Failure::from_error(Exit::Refused, &error))?;

@@ -17,15 +17,18 @@ pub(super) fn encryption(encrypt: &Encrypt) -> Option<Finding> {
         let (_, Err(error)) = keys? else { return None };
         return found(CheckVerdict::Wrong, error.to_string());
     }
+
     let recipients = match Recipients::read(&encrypt.to) {
         Ok(recipients) => recipients,
         Err(reason) => return found(CheckVerdict::Wrong, format!("backups cannot be encrypted: {reason}")),
     };
+
     let to = format!("encrypted to {}", text::count(recipients.names().len(), "key"));
     let Some((path, keys)) = keys else {
         let reason = "no private key is configured. Test the key that a recovery will need: etcdops backups verify --identity FILE";
         return found(CheckVerdict::Warning, format!("{to}; {reason}"));
     };
+
     match keys.map(|keys| check_round_trip(&recipients, &keys)) {
         Ok(Ok(())) => found(CheckVerdict::Ok, format!("{to}; {path} decrypts them")),
         Ok(Err(reason)) => found(

@@ -57,30 +57,14 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
     if let Some(file) = &settings.file {
         found.push(finding("here", "inventory", CheckVerdict::Ok, file));
     }
+
     let mut sets = vec![&cluster.tls];
     sets.extend(cluster.hosts.iter().filter_map(|host| host.tls.as_ref()));
     for files in sets {
         match tls::read(files) {
             Ok(material) if material.cas.is_empty() && material.identity.is_none() => {}
             Ok(material) => {
-                let identity = if material.identity.is_some() { ", client certificate and key" } else { "" };
-                let cas = material.cas.len() as u64;
-                let trusted = format_count(cas, "trusted CA", "trusted CAs");
-                let own = material.own_certificate();
-                // One that is not valid yet needs the right time, not a renewal.
-                let has_expired = own.as_ref().is_some_and(|own| own.not_after < now);
-                let remedy = if has_expired { "; renew it: etcdops certs renew --client" } else { "" };
-                let expired_ca = material.own_limiting_ca().filter(|ca| ca.not_after < now);
-                let expired_ca = expired_ca.map(|ca| format!("has an expired CA, `{}`", ca.subject.escape_debug()));
-                found.push(match own.and_then(|own| own.validity_error(now)).or(expired_ca) {
-                    Some(reason) => finding(
-                        "here",
-                        "certificates",
-                        CheckVerdict::Wrong,
-                        format!("the client certificate {reason}{remedy}"),
-                    ),
-                    None => finding("here", "certificates", CheckVerdict::Ok, format!("{trusted}{identity}")),
-                });
+                found.push(check_client_certificate(&material, now));
                 for warning in material.warnings {
                     found.push(finding("here", "certificates", CheckVerdict::Warning, warning));
                 }
@@ -88,6 +72,7 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
             Err(error) => found.push(finding("here", "certificates", CheckVerdict::Wrong, error.to_string())),
         }
     }
+
     if let PasswordSource::File(path, _) = &settings.password {
         found.push(match read_private_secret(path) {
             Ok(_) => finding("here", "password", CheckVerdict::Ok, path.display().to_string()),
@@ -95,6 +80,7 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
         });
     }
     found.extend(backups::encryption(&cluster.backups.encrypt));
+
     let configs: BTreeSet<&Path> = cluster.hosts.iter().filter_map(ssh_config).collect();
     for path in configs {
         if let Err(error) = fs::File::open(path) {
@@ -103,6 +89,27 @@ fn check_local_files(settings: &Settings, now: Timestamp) -> Vec<Finding> {
         }
     }
     found
+}
+
+fn check_client_certificate(material: &tls::TlsMaterial, now: Timestamp) -> Finding {
+    let own = material.own_certificate();
+    // A certificate that is not valid yet needs the correct time, not a renewal.
+    let has_expired = own.as_ref().is_some_and(|own| own.not_after < now);
+    let remedy = if has_expired { "; renew it: etcdops certs renew --client" } else { "" };
+    let expired_ca = material.own_limiting_ca().filter(|ca| ca.not_after < now);
+    let expired_ca = expired_ca.map(|ca| format!("has an expired CA, `{}`", ca.subject.escape_debug()));
+    if let Some(reason) = own.and_then(|own| own.validity_error(now)).or(expired_ca) {
+        return finding(
+            "here",
+            "certificates",
+            CheckVerdict::Wrong,
+            format!("the client certificate {reason}{remedy}"),
+        );
+    }
+
+    let trusted = format_count(material.cas.len() as u64, "trusted CA", "trusted CAs");
+    let identity = if material.identity.is_some() { ", client certificate and key" } else { "" };
+    finding("here", "certificates", CheckVerdict::Ok, format!("{trusted}{identity}"))
 }
 
 fn ssh_config(host: &Host) -> Option<&Path> {
@@ -126,6 +133,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
     }));
     let (hosts, examined) = tokio::join!(hosts, examine(cluster, transport, Request::new(timeout, Depth::Brief)));
     let observed = examined.evidence.observed.clone();
+
     let mut found = Vec::new();
     let mut services = Vec::new();
     for (host, service_state) in cluster.hosts.iter().zip(hosts) {
@@ -140,20 +148,23 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
         }
         services.push(service_state.ok());
     }
+
     for (host, service) in cluster.hosts.iter().zip(&services) {
         let around = known_cluster(Some(&observed), &host.name);
-        let faults = service.as_ref().map(|service| service.next_start(&around).faults);
-        found.extend(faults.into_iter().flatten().map(|fault| {
+        let Some(service) = service else { continue };
+        for fault in service.next_start(&around).faults {
             let text = format!("{fault}; {}", fault.remedy);
-            finding(&host.name, "next start", CheckVerdict::Warning, text)
-        }));
+            found.push(finding(&host.name, "next start", CheckVerdict::Warning, text));
+        }
     }
+
     let wrong = misplaced(cluster, &observed, &services);
     // What was seen of another service says nothing about the member.
     let is_other = |host: &str| wrong.iter().any(|one| one.place == host && one.what == "unit" && one.line.is_some());
     found.retain(|one| one.what == "shell" || !is_other(&one.place));
     found.extend(wrong);
     found.extend(peers::missing_lines(cluster, &observed, &services));
+
     for state in &observed.members {
         let place = state.host.as_ref().unwrap_or(&state.endpoint);
         found.push(match (state.standing, &state.cause) {
@@ -166,6 +177,7 @@ async fn check_hosts(cluster: &ClusterConfig, transport: &dyn Transport, timeout
             (MemberHealth::Unreachable, None) => finding(place, "etcd", CheckVerdict::Wrong, "unreachable"),
         });
     }
+
     found.extend(hidden::findings(&examined));
     found.sort_by_key(|one| {
         let host = cluster.hosts.iter().position(|host| host.name == one.place);
@@ -215,14 +227,15 @@ fn no_shell(host: &Host, error: &CallError) -> Finding {
 /// `is_new`: etcd has never had a member there, and must not run before `add-member` starts it.
 fn check_service(host: &Host, service: &ServiceState, is_new: bool) -> Vec<Finding> {
     let name = &host.name;
-    let mut found = vec![finding(name, "shell", CheckVerdict::Ok, "SSH and sudo work")];
-    if host.shell == Shell::Local {
-        found.clear();
+    let mut found = Vec::new();
+    if host.shell != Shell::Local {
+        found.push(finding(name, "shell", CheckVerdict::Ok, "SSH and sudo work"));
     }
     found.extend(service.unmet_requirements.iter().map(|unmet| {
         let verdict = if unmet.requirement.is_essential() { CheckVerdict::Wrong } else { CheckVerdict::Warning };
         finding(name, "tools", verdict, format!("{}; install {}", unmet.error, unmet.requirement.name))
     }));
+
     if let Some(reason) = service.masked_unit_error() {
         found.push(finding(name, "unit", CheckVerdict::Wrong, reason));
         return found;
@@ -231,13 +244,16 @@ fn check_service(host: &Host, service: &ServiceState, is_new: bool) -> Vec<Findi
         found.push(finding(name, "unit", CheckVerdict::Wrong, missing_etcd(host, service, is_new)));
         return found;
     }
+
     let state = format!("{} is {}", host.service.unit, service.active);
     let verdict = if service.is_active() || is_new { CheckVerdict::Ok } else { CheckVerdict::Warning };
     found.push(finding(name, "unit", verdict, state));
     if let Some(text) = &service.unreadable {
         found.push(finding(name, "unit", CheckVerdict::Warning, text));
     }
-    found.extend((!is_new).then(|| check_data_dir(host, service)));
+    if !is_new {
+        found.push(check_data_dir(host, service));
+    }
     found
 }
 

@@ -47,6 +47,7 @@ pub(super) fn print(ui: &Ui, settings: &Settings, found: &[Finding]) {
         }));
         return;
     }
+
     let mut table =
         Table::new([Column::Name("HOST"), Column::Name("CHECK"), Column::Name("STATUS"), Column::Prose("DETAIL")]);
     for one in found {
@@ -59,6 +60,7 @@ pub(super) fn print(ui: &Ui, settings: &Settings, found: &[Finding]) {
         table.row([Cell::new(host), Cell::new(one.what), Cell::toned(word, tone), Cell::new(&one.text)]);
     }
     ui.data(&table.render(ui.paint(), ui.screen.data_columns));
+
     for (replaces, what) in [(false, "Add"), (true, "Replace")] {
         let lines = found.iter().filter(|one| one.replaces == replaces).filter_map(|one| one.line.as_ref());
         let lines: Vec<String> = lines.map(|line| format!("      {line}")).collect();

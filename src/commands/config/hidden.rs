@@ -11,6 +11,7 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
     let report = &examined.health.report;
     // A host that does not respond has an error of its own.
     let responded = |name: &&String| examined.hosts.iter().any(|(host, response)| host == *name && response.is_ok());
+
     let mut found = Vec::new();
     let is_shown = |result: &&CheckResult| {
         let codes = [Code::ServiceNotEnabled, Code::CertificateChainInvalid];
@@ -26,6 +27,7 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
         let hosts = result.hosts.iter().filter(responded);
         found.extend(hosts.map(|host| finding(host, result.check.subject(), CheckVerdict::Warning, &text)));
     }
+
     let disabled = report.problems().filter(|problem| problem.code == Code::AuthenticationDisabled);
     found.extend(disabled.map(|problem| finding("here", "login", CheckVerdict::Warning, &problem.text)));
     for problem in report.problems().filter(|problem| problem.code == Code::GrpcProxy) {
@@ -34,6 +36,7 @@ pub(super) fn findings(examined: &Examined) -> Vec<Finding> {
         let remedy = problem.hint.to_string().replace('\n', " ");
         found.push(finding("here", "endpoints", verdict, format!("{} {remedy}", problem.text)));
     }
+
     // Up to etcd 3.4 a member reports its status without a login, so it looks healthy.
     let looks_healthy = evidence.observed.members.iter().any(|state| state.standing == MemberHealth::Healthy);
     match &evidence.login_failure {

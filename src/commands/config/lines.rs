@@ -25,6 +25,7 @@ impl WrittenHosts {
     pub(super) fn completed(&self, line: &str) -> Option<String> {
         let corrected: Map<String, Value> = serde_yaml::from_str(line).ok()?;
         let (host, Value::Object(keys)) = corrected.into_iter().next()? else { return None };
+
         let mut merged = self.0.get(&host)?.as_object().cloned().unwrap_or_default();
         for (key, value) in keys {
             match (merged.get(&key).cloned(), value) {

@@ -17,10 +17,12 @@ pub(super) fn missing_lines(
     if !observed.member_list_known {
         return Vec::new();
     }
+
     let rows = observed.members.iter();
     let members: Vec<(&Member, Option<&str>)> =
         rows.filter_map(|state| Some((state.member.as_ref()?, state.host.as_deref()))).collect();
     let is_https = members.iter().any(|(member, _)| member.peer_urls.iter().any(|url| url.starts_with("https:")));
+
     let of_hosts = cluster.hosts.iter().zip(services).filter_map(|(host, service)| {
         let member = members.iter().find(|(_, on)| *on == Some(host.name.as_str()));
         match member {
@@ -29,6 +31,7 @@ pub(super) fn missing_lines(
             None => of_spare(host, service.as_deref(), is_https),
         }
     });
+
     let policy = UrlPolicy::of(cluster);
     let nowhere =
         members.iter().filter(|(_, host)| host.is_none()).map(|(member, _)| of_unlisted_member(member, &policy));

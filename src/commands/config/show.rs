@@ -86,6 +86,7 @@ impl List<'_> {
             }
         }
         self.add(key("ssh.become"), host.elevate);
+
         self.add(key("service.kind"), host.service.kind);
         match host.service.container() {
             Some(name) => self.add(key("service.container"), name),
@@ -94,11 +95,13 @@ impl List<'_> {
         self.add(key("service.engine"), host.service.engine);
         self.add(key("service.env_file"), &host.service.env_file);
         self.add(key("service.process_dir"), &host.service.process_dir);
+
         self.add(key("data_dir"), &host.data_dir);
         self.add(key("wal_dir"), &host.wal_dir);
         self.add(key("peer_url"), &host.peer_url);
         self.add(key("client_url"), &host.client_url);
         self.add(key("api"), host.route);
+
         if let Some(files) = &host.tls {
             self.tls(&path, files);
         }
@@ -125,6 +128,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
         list.add("endpoints", &cluster.endpoints);
         list.add("api", cluster.route);
     }
+
     list.tls("", &cluster.tls);
     list.add("auth.user", &cluster.auth.user);
     match &settings.password {
@@ -133,6 +137,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
         PasswordSource::Known(_, from) => list.add_from("auth.password", REDACTED, from.clone()),
         PasswordSource::Ask => list.add_from("auth.password", "(asked when it is needed)", Origin::Default),
     }
+
     list.add("timeout", cluster.call_timeout);
     if let Some(clients) = &cluster.clients {
         let from = settings.origins.of("clients");
@@ -140,6 +145,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
         list.add_from("clients.start", &clients.start, from.clone());
         list.add_from("clients.check", &clients.check, from);
     }
+
     list.add("backups.store", &cluster.backups.store);
     list.add("backups.group", &cluster.backups.group);
     let keep = &cluster.backups.keep;
@@ -152,6 +158,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
     ] {
         list.add_from(format!("backups.keep.{name}"), count, settings.origins.of("backups.keep"));
     }
+
     let encrypt = &cluster.backups.encrypt;
     if !encrypt.to.is_empty() {
         list.add("backups.encrypt.to", encrypt.to.join(", "));
@@ -160,6 +167,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
     for place in &cluster.backups.copies {
         list.add("backups.copies", &place.to);
     }
+
     if let Some(install) = &cluster.install {
         let (key, value) = match install {
             Install::Binaries(dir) => ("install.binaries", dir),
@@ -168,6 +176,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
         };
         list.add_from(key, value, settings.origins.of("install"));
     }
+
     if !settings.ignored.is_empty() {
         list.add("health.ignore", settings.ignored.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "));
     }
@@ -175,6 +184,7 @@ fn values(settings: &Settings) -> Vec<ShownValue> {
     list.add("want.members", settings.want_members);
     list.add("want.version", settings.want_version);
     list.add("tools", &cluster.tools);
+
     for host in &cluster.hosts {
         list.host(host);
     }

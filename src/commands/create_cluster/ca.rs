@@ -21,7 +21,7 @@ pub(super) struct ClusterCa {
     pub(super) written: bool,
 }
 
-/// Makes what is missing, after a question.
+/// Creates the CA and the client certificate if neither exists, after confirmation.
 pub(super) async fn prepare(
     context: &Context,
     settings: &Settings,
@@ -32,26 +32,28 @@ pub(super) async fn prepare(
         return Err(Failure::usage("the inventory does not say where this machine keeps the certificates")
             .hint("write `tls: {ca: pki/ca.crt, cert: pki/client.crt, key: pki/client.key}` under the cluster"));
     };
+
     let mut hosts =
         settings.cluster.hosts.iter().filter(|host| args.hosts.is_empty() || args.hosts.contains(&host.name));
-    if let Some(plain) = hosts.find(|host| {
-        let urls = [&host.peer_url, &host.client_url];
-        !urls.iter().all(|url| url.as_ref().is_some_and(|url| url.starts_with("https:")))
-    }) {
+    let is_https = |url: &Option<String>| url.as_ref().is_some_and(|url| url.starts_with("https:"));
+    if let Some(plain) = hosts.find(|host| !is_https(&host.peer_url) || !is_https(&host.client_url)) {
         let what = format!("{} needs a `peer_url` and a `client_url` that begin with https:", plain.name);
         return Err(Failure::usage(what).hint("etcdops config show"));
     }
+
     let own =
         tls.ca_key.as_ref().filter(|key| !is_on_host(key)).map_or_else(|| ca.with_extension("key"), PathBuf::from);
     let ca_key = args.ca_key.as_ref().or(tls.ca_key.as_ref()).cloned().unwrap_or_else(|| own.display().to_string());
     if ca.exists() && cert.exists() {
         return Ok(ClusterCa { certificate: read_text_file(ca)?, key: resolve_key_location(&ca_key)?, written: true });
     }
+
     if ca.exists() || args.ca_key.is_some() {
         let missing = if ca.exists() { cert } else { ca };
         return Err(Failure::usage(format!("{} does not exist", missing.display()))
             .hint("a new CA is created only if neither `tls.ca` nor `tls.cert` of the inventory exists"));
     }
+
     if args.act.is_dry_run() && args.act.plan_out.is_none() {
         context.ui.info(&format!("A new CA will be created in {}.", ca.display()));
         let made = generate(context, settings, args)?;
@@ -80,6 +82,7 @@ async fn write(
     if let Some(there) = places.iter().find(|path| path.exists()) {
         return Err(Failure::refused(format!("{} exists already", there.display())).cause("nothing was changed"));
     }
+
     let list: Vec<String> = places.iter().map(|path| path.display().to_string()).collect();
     let question = "Create a new CA on this machine?".to_owned();
     let detail = vec![
@@ -87,16 +90,19 @@ async fn write(
         "Anyone with its key can sign certificates that the cluster accepts.".to_owned(),
     ];
     confirm_yes_no(context, question, detail, args.act.yes, "nothing was changed").await?;
+
     let contents = generate(context, settings, args)?;
-    // The CA comes last: once it is there, the rest is too.
+    // The CA is written last, so its presence implies that the other files exist.
     for (path, (secret, content)) in places.iter().zip(&contents).rev() {
         if let Some(dir) = path.parent() {
             let made = std::fs::create_dir_all(dir);
             made.map_err(|error| Failure::new(Exit::Refused, format!("{}: {error}", dir.display())))?;
         }
-        let written = if *secret { write_private } else { write_public }(path, content.as_bytes());
+        let write_file = if *secret { write_private } else { write_public };
+        let written = write_file(path, content.as_bytes());
         written.map_err(|error| Failure::from_error(Exit::Refused, &error))?;
     }
+
     context.ui.info(&format!("Created the CA {}.", places[0].display()));
     Ok(ClusterCa {
         certificate: contents[0].1.clone(),

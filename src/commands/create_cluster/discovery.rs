@@ -53,7 +53,7 @@ pub(super) async fn load_and_check(
     Ok((settings, Some(discovery)))
 }
 
-/// Shows the records, and asks for them from this machine. The plan asks from the hosts.
+/// Prints the required DNS records, and looks them up from this machine. The plan looks them up from the hosts.
 async fn check_records(
     context: &Context,
     settings: &Settings,
@@ -66,6 +66,7 @@ async fn check_records(
     if let Some(reason) = impossible_record(discovery, &peer_urls) {
         return Err(Failure::usage(reason).hint("use DNS names instead of addresses in the hosts' `peer_url`"));
     }
+
     let lines = needed(discovery, &peer_urls);
     context.ui.info(&format!("Required DNS records:\n  {}", lines.join("\n  ")));
     let clients: Vec<String> =
@@ -73,6 +74,7 @@ async fn check_records(
     if !clients.is_empty() {
         context.ui.info(&format!("Clients that use --discovery-srv also need:\n  {}", clients.join("\n  ")));
     }
+
     let records = discovery.record_name("server", peer_urls.iter().any(|url| url.starts_with("https:")));
     let resolver = context.process_env().resolver()?;
     let found = tokio::time::timeout(LONGEST, service_records(&records, resolver, LONGEST)).await;
@@ -81,6 +83,7 @@ async fn check_records(
         Ok(Err(error)) => Some(error),
         Err(_) => Some(format!("the DNS lookup of {records} timed out after {}", Span(LONGEST))),
     };
+
     match reason {
         None => Ok(()),
         Some(reason) => Err(Failure::refused(reason)

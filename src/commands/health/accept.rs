@@ -26,6 +26,7 @@ pub(super) fn finish(
 
     ui.info(&format!("Accepted the current state of {name}."));
     accepted::share_accepted_state(context, cluster, record);
+
     let Some(store) = BackupStore::for_cluster(cluster) else { return };
     let evidence = evidence.clone();
     let clear = move |store: &BackupStore| store.clear_suspect_marks(|manifest| has_accepted_data(manifest, &evidence));

@@ -53,6 +53,7 @@ impl BackupStoreReading {
             self.found = Some(BackupList::default());
             return Vec::new();
         };
+
         let timeout = if self.late { Duration::ZERO } else { remaining };
         let response = tokio::time::timeout(timeout, reading).await;
         self.late = response.is_err();
@@ -64,6 +65,7 @@ impl BackupStoreReading {
                 store::CHECK_FILE_SERVER,
             )];
         };
+
         self.reading = None;
         let by_default = settings.origins.of("backups.store") == Origin::Default;
         self.found = None;

@@ -41,11 +41,13 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
         }
     };
     let (mut rows, identities): (Vec<ClusterRow>, Vec<_>) = fleet.for_each(Parallelism::QUERIES, &check).unzip().await;
+
     for (row, identity) in rows.iter_mut().zip(&identities) {
         let duplicate = identity.as_ref().and_then(|own| own.find_duplicates(identities.iter().flatten()));
         row.health.add(duplicate.into_iter().collect());
     }
     fleet_view::sort(&mut rows);
+
     let ui = &context.ui;
     let format = ui.options.format;
     match format {
@@ -59,6 +61,7 @@ pub(super) async fn run(context: &Context, args: &HealthArgs) -> Result<Exit, Fa
         }
         Format::Prometheus => ui.data(&fleet_view::prometheus(&rows, context.now())),
     }
+
     let exits = rows.iter().map(|row| exit(format, &row.health));
     Ok(exits.fold(Exit::Done, Exit::most_severe))
 }

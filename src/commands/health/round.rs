@@ -80,6 +80,7 @@ pub(super) async fn examine(
     let started = Instant::now();
     let cluster = &settings.cluster;
     rounds.backup_store.query(settings);
+
     let before = last_record(&cluster.name);
     let no_record = why_no_record(&cluster.name);
     let own = rounds.own_runs.clone().unwrap_or_else(|| Arc::new(LocalRuns::read(context)));
@@ -87,6 +88,7 @@ pub(super) async fn examine(
     let in_lease =
         if cluster.statefulset.is_some() { runs::query_leftovers(cluster, &[], transport).await } else { Vec::new() };
     let own_runs = own.for_cluster(cluster).with_leftovers(cluster, &Observed::default(), &in_lease);
+
     let intended = IntendedLosses::new(settings);
     let preview = Preview::new(context, settings, matches!(mode, Mode::Once | Mode::Deep));
     let recent = rounds.inspected.take().filter(|(at, _)| at.elapsed() < INSPECT_EVERY);
@@ -106,12 +108,14 @@ pub(super) async fn examine(
         progress: Some(&|evidence, health, awaited| preview.show(evidence, health, awaited)),
         ..Request::new(timeout, Depth::Thorough)
     };
+
     // With `-v`, further queries look for old data and for freezes by other tools.
     let is_searched = context.ui.options.verbose > 0
         && mode != Mode::InFleet
         && settings.knows_hosts
         && cluster.statefulset.is_none();
     let searched: Vec<&Host> = cluster.hosts.iter().filter(|_| is_searched && transport.can_reach_hosts()).collect();
+
     let (Examined { mut evidence, mut health, mut hosts, record, runs }, left, old_data_dirs) = tokio::join!(
         Box::pin(examine_with_slow_members(context, settings, transport, request, &preview, mode)),
         leftovers::ask(&searched, transport, timeout),
@@ -119,40 +123,51 @@ pub(super) async fn examine(
     );
     rounds.v2.get_or_insert_with(|| (started, evidence.v2.clone()));
     let left = if left.is_empty() { [leftovers::from_responses(&hosts), in_lease].concat() } else { left };
+
     if let Some(record) = &record
         && (mode == Mode::Accepting || !runs.placement().has_replaced(&evidence.observed))
     {
         remembered::save_if_changed(context, before.as_ref(), record);
     }
+
     if mode == Mode::Accepting {
         let obstacle = acceptance::find_obstacle(cluster, &evidence.observed, before.as_ref(), &own_runs);
         super::accept::finish(context, settings, &evidence, record.as_ref(), obstacle);
         rounds.backup_store = BackupStoreReading::default();
         rounds.backup_store.query(settings);
     }
+
     rounds.is_first_check = before.is_none() && mode != Mode::Accepting;
     rounds.notes =
-        super::trends::add(context, (&cluster.name, before.is_some()), (&hosts, &runs), &mut evidence, &mut health);
+        super::trends::add(context, &cluster.name, before.is_some(), &hosts, &runs, &mut evidence, &mut health);
+
     let unread = unread_runs(&hosts, &left);
     if health.verdict == ClusterVerdict::Healthy && mode == Mode::Again {
         hosts.retain(|(host, response)| response.is_ok() && !has_findings(&health, host) && is_idle(&left, host));
         rounds.inspected = Some((recent.map_or(started, |(at, _)| at), hosts));
     }
+
     health.add(old_data_dirs::problems(&old_data_dirs));
     if rounds.is_first_check {
         health.report.add([CheckResult::of_cluster(Check::DataLoss, Outcome::NotChecked(no_record))]);
     }
+
     let remaining = Span(timeout.0.saturating_sub(started.elapsed()));
     add_backups(context, settings, &evidence, &mut health, &mut rounds.backup_store, remaining).await;
-    add_runs(context, settings, transport, (&evidence, &mut health), left, &runs).await;
+    add_runs(context, settings, transport, &evidence, &mut health, left, &runs).await;
+
     let errors = old_data_dirs.iter().filter_map(|(host, found)| Some((host, found.as_ref().err()?)));
     let errors = errors.filter(|(host, _)| health.report.of(Check::Runs).all(|known| !known.hosts.contains(host)));
     let errors: Vec<_> = errors.map(|(host, error)| search_gap(&evidence, host, host_gap(error))).collect();
     health
         .report
         .add(errors.into_iter().chain(unread.into_iter().map(|(host, gap)| search_gap(&evidence, &host, gap))));
-    let own_gap = own.gap.clone().filter(|_| mode != Mode::InFleet);
-    health.report.add(own_gap.map(|gap| CheckResult::of_cluster(Check::Runs, Outcome::NotChecked(gap))));
+    if mode != Mode::InFleet
+        && let Some(gap) = own.gap.clone()
+    {
+        health.report.add([CheckResult::of_cluster(Check::Runs, Outcome::NotChecked(gap))]);
+    }
+
     apply_settings(&mut health, settings, &rounds.ignored);
     rounds.runs = runs;
     preview.end();
@@ -264,17 +279,20 @@ async fn add_backups(
         health.add_backup_hints(evidence, found);
         health.newest_backup = backup_store.newest;
     }
+
     health.rehearsed = Rehearsal::read(&dirs::rehearsals(), &settings.cluster.name);
     if let Some(rehearsed) = &health.rehearsed {
         let problems = rehearsed.problems(context.now());
         health.add(problems);
     }
+
+    let is_empty = backup_store.found.as_ref().is_some_and(|found| found.regular().next().is_none());
     let gap = if health.rehearsed.is_none() && Rehearsal::is_stored(&dirs::rehearsals(), &settings.cluster.name) {
         Some(Gap::Failed("the record of the last rehearsal is unreadable".to_owned()))
+    } else if is_empty && !health.has(Code::BackupMissing) {
+        Some(Gap::NotRequested("no backup store is in use".to_owned()))
     } else {
-        let is_empty = backup_store.found.as_ref().is_some_and(|found| found.regular().next().is_none());
-        (is_empty && !health.has(Code::BackupMissing))
-            .then(|| Gap::NotRequested("no backup store is in use".to_owned()))
+        None
     };
     health.report.add(gap.map(|gap| CheckResult::of_cluster(Check::Backups, Outcome::NotChecked(gap))));
     health.defer_backups();
@@ -284,7 +302,8 @@ async fn add_runs(
     context: &Context,
     settings: &Settings,
     transport: &dyn Transport,
-    (evidence, health): (&Evidence, &mut Health),
+    evidence: &Evidence,
+    health: &mut Health,
     mut left: Vec<HostLeftovers>,
     runs: &KnownRuns,
 ) {
@@ -296,12 +315,14 @@ async fn add_runs(
     } else if health.verdict != ClusterVerdict::Healthy {
         health.add(leftovers::report_unreachable_hosts(&left, &evidence.observed));
     }
+
     for (host, left) in &mut left {
         if let Ok(left) = left {
             // Not every kind of service can be disabled.
             left.departed |= runs.has_departed(host);
         }
     }
+
     let marked = runs::find_marked_runs(context, &left, runs, transport).await;
     health.add(leftovers::problems(&left, &|run| runs::hint_for_run(&marked, run)));
     unfenced::add(health, runs, (&settings.cluster, &evidence.observed), &left);

@@ -12,8 +12,10 @@ use crate::session::{Context, dirs};
 /// Adds problems to `health` and fsync times to `evidence`, and returns the notes. `is_known`: the cluster was seen before.
 pub(super) fn add(
     context: &Context,
-    (cluster, is_known): (&str, bool),
-    (hosts, runs): (&[HostResponse], &KnownRuns),
+    cluster: &str,
+    is_known: bool,
+    hosts: &[HostResponse],
+    runs: &KnownRuns,
     evidence: &mut Evidence,
     health: &mut Health,
 ) -> Vec<Note> {
@@ -21,6 +23,7 @@ pub(super) fn add(
     let path = dir.join(format!("{}.json", sanitize_file_name(cluster)));
     let stored = std::fs::read(&path).ok().filter(|_| is_known);
     let before: Option<Checkpoint> = stored.and_then(|text| serde_json::from_slice(&text).ok());
+
     let reading = Reading {
         evidence,
         hosts,
@@ -30,12 +33,14 @@ pub(super) fn add(
         was_planned: &|since| runs.summaries().any(|run| run.locks_hosts && run.last >= since),
     };
     let trends = compare(&reading, before.as_ref());
+
     if trends.next.cluster_id.is_some()
         && let Ok(text) = serde_json::to_vec(&trends.next)
         && let Err(error) = create_private_dir(&dir).and_then(|()| write_cache(&path, &text))
     {
         context.ui.detail(&format!("failed to save the counters of this check: {error}"));
     }
+
     for state in &mut evidence.observed.members {
         state.fsync_ms = state.member.as_ref().and_then(|member| trends.fsync_ms.get(&member.id)).copied();
     }

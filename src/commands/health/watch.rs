@@ -32,6 +32,7 @@ pub(super) async fn run(
     let is_live = context.ui.options.format == Format::Table && context.ui.can_refresh();
     let mut screen = Screen { context, settings, transport, check: None, events: Events::default() };
     let mut observed = Exit::Unknown;
+
     let watch = async {
         while !context.ui.data_closed() {
             let begun = Instant::now();
@@ -45,6 +46,7 @@ pub(super) async fn run(
             }
         }
     };
+
     // In this order, the signal handlers exist before the terminal's modes change, and these before the first frame.
     tokio::select! {
         biased;

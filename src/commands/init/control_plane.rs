@@ -25,9 +25,11 @@ pub(super) async fn begin(
 ) -> Result<Option<(ClusterDraft, Secrets, Observed)>, Failure> {
     let surroundings = context.process_env();
     let Some(entry) = meant(context, args)? else { return Ok(None) };
+
     let hosts = entry.config.hosts.clone();
     let local = hosts.first().map(|host| LocalHost { name: host.name.clone(), elevate: host.elevate });
     let endpoints = entry.config.endpoints.clone();
+
     // Flags and variables may still name other credentials.
     let loaded = LoadedInventory { inventory: Inventory::of_cluster(entry), ..LoadedInventory::default() };
     let global = GlobalOptions {
@@ -37,9 +39,11 @@ pub(super) async fn begin(
     };
     let settings = resolve_with_inventory(&global, &surroundings, &loaded).await?;
     let secrets = context.secrets(&settings).await?;
+
     let name = context.global.cluster.clone().unwrap_or_else(|| control_plane::NAME.to_owned());
     let cluster = settings.cluster;
     let draft = ClusterDraft { name, endpoints, local, ..start::draft_of(cluster.clone(), args, defaults) };
+
     context.ui.status(Some("Listing members"));
     let live = observe(&cluster, &*secrets.connect(&cluster)?, TIMEOUT, Depth::Brief).await;
     let is_current = |host: &&Host| host.client_url.as_ref().is_some_and(|url| draft.endpoints.contains(url));

@@ -50,10 +50,12 @@ impl Reach<'_> {
         if observed.hidden_by_proxy().is_some() {
             return Err(self.failure(draft, &observed, &tried));
         }
+
         let is_seed_down = self.seed.as_ref().is_some_and(|seed| is_down(&seed.service, causes(&observed).next()));
         if is_seed_down && !observed.member_list_known {
             return Box::pin(self.members_during_outage(draft)).await;
         }
+
         self.use_tls(draft, &mut observed, &mut tried).await?;
         // A route may seem to work until the CA is known and reveals a certificate for another name.
         let given = draft.clone();
@@ -76,14 +78,17 @@ impl Reach<'_> {
             }
             self.use_tls(draft, &mut observed, &mut tried).await?;
         }
+
         self.borrow_certificate(draft, &mut observed, &mut tried).await?;
         let questions = Questions::new(self.context, self.args);
         while ask_for_files(&questions, draft, &observed).await? {
             observed = query_cluster(self.context, draft, self.secrets).await?;
         }
+
         if !observed.member_list_known {
             return Err(self.failure(draft, &observed, &tried));
         }
+
         let policy = UrlPolicy::of(&draft.cluster().map_err(refused)?);
         if !observed.members.iter().all(|state| works_as_advertised(draft, &observed, state, &policy)) {
             self.find_seed(draft, &mut tried).await?;
@@ -162,12 +167,14 @@ impl Reach<'_> {
         if advertised.is_empty() {
             advertised.push(Address { host: "localhost".to_owned(), ..first });
         }
+
         let ssh = Some(seed.host.as_str());
         let peers = urls_in(&seed.service, "initial-advertise-peer-urls");
         let known =
             Addresses { name: &seed.host, ssh, advertised, peers, service: Some(&seed.service), has_others: false };
         let mut direct = known.direct();
         direct.retain(|access| !draft.endpoints.contains(&access.url));
+
         self.context.ui.status(Some(&format!("Trying other routes to {}", seed.host)));
         let prober = Prober { draft, connector: self.secrets, ssh, member: None };
         let access = match prober.first_direct(direct).await {
@@ -177,6 +184,7 @@ impl Reach<'_> {
                 Err(error) => return Ok(Err(error.map(|error| error.cause()))),
             },
         };
+
         let other = with_only(draft, ssh, &access);
         let again = query_cluster(self.context, &other, self.secrets).await?;
         Ok(Ok((other, again)))
@@ -215,6 +223,7 @@ impl Reach<'_> {
         if !search.requires_certificate() && !shows(observed, Symptom::ClientCertificateRejected) {
             return Ok(());
         }
+
         let (pairs, trusted) = search.candidates().await;
         for pair in &pairs {
             let Some((certificate, path)) = search.usable(pair, trusted.as_ref(), clock::now()).await else { continue };
@@ -229,6 +238,7 @@ impl Reach<'_> {
             self.context.ui.status(None);
             self.context.ui.eprint("That certificate does not work.");
         }
+
         tried.files = Some(format!("No certificate that etcd accepts from a client was found on {}.", seed.host));
         Ok(files.finish()?)
     }
@@ -246,9 +256,11 @@ impl Reach<'_> {
             Owner::Server => "\nThis is the member's server key. Anyone who has it can impersonate the member.",
             Owner::Peer => "\nThis is the member's peer key. Anyone who has it can impersonate the member.",
         };
+
         context.ui.status(None);
         let found = format!("{host}:{}\n  {host}:{key}", certificate.path);
         context.ui.eprint(&format!("etcd requires a client certificate. Found:\n  {found}{risk}"));
+
         let question = "Copy this certificate and its private key to this machine?".to_owned();
         confirm_yes_no(context, question, Vec::new(), args.yes, "nothing was written").await.map_err(|failure| {
             let again = repeat(context, args, args.from.as_deref(), &[]);
@@ -266,10 +278,13 @@ impl Reach<'_> {
         if let Some(proxy) = observed.hidden_by_proxy() {
             return Failure::refused(proxy).hint("use a URL from the --endpoints flag of the proxy: etcdops init URL");
         }
+
         let cause = causes(observed).find(|cause| needs_files(cause)).or_else(|| causes(observed).next());
         let mut failure = Failure::refused(format!("failed to connect to {}", draft.endpoints.join(", ")))
             .cause(cause.map_or("no response", |cause| cause.message.as_str()));
-        if let Some(files) = tried.files.as_ref().filter(|_| cause.is_some_and(needs_files)) {
+        if let Some(files) = &tried.files
+            && cause.is_some_and(needs_files)
+        {
             failure = failure.cause(files.as_str());
         }
         if let Some(tunnel) = &tried.tunnel {
@@ -278,6 +293,7 @@ impl Reach<'_> {
                 return failure.hint(ALLOW_FORWARDING_HINT);
             }
         }
+
         let is_host_given =
             self.args.from.as_ref().is_some_and(|from| self.seed.as_ref().is_some_and(|seed| seed.host == *from));
         let target = if is_host_given {
@@ -286,14 +302,13 @@ impl Reach<'_> {
             draft.endpoints.first().filter(|_| draft.discovery.is_none())
         };
         let with = |flags: &[&str]| {
-            let start = repeat(self.context, self.args, target.map(String::as_str), flags);
-            flags
-                .iter()
-                .fold(start, |command, flag| {
-                    command.arg(flag).placeholder(if *flag == "--user" { "NAME" } else { "FILE" })
-                })
-                .to_string()
+            let mut command = repeat(self.context, self.args, target.map(String::as_str), flags);
+            for flag in flags {
+                command = command.arg(flag).placeholder(if *flag == "--user" { "NAME" } else { "FILE" });
+            }
+            command.to_string()
         };
+
         failure.hint(match cause.map(|cause| (cause.kind, cause.symptom)) {
             Some((_, Some(Symptom::UnknownCa))) if draft.tls.cert.is_some() => with(&["--cacert"]),
             Some((_, Some(Symptom::UnknownCa))) => with(&["--cacert", "--cert", "--key"]),
@@ -363,6 +378,7 @@ async fn ask_for_files(
         draft.tls.ca = Some(ca);
         return Ok(true);
     }
+
     if shows(observed, Symptom::ClientCertificateRejected) {
         questions.explain(match draft.tls.cert {
             Some(_) => "The server rejected that client certificate.",

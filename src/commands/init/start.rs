@@ -37,6 +37,7 @@ pub(super) async fn begin(
         None => Some(ask_for_address(context, args).await?),
     };
     let host = from.as_deref().and_then(as_host).map(str::to_owned);
+
     let resolve = async |endpoints: Vec<String>| {
         let global = GlobalOptions { endpoints, ..global.clone() };
         resolve_with_inventory(&global, &surroundings, &LoadedInventory::default()).await
@@ -47,6 +48,7 @@ pub(super) async fn begin(
         (None, None) => resolve(global.endpoints.clone()).await?,
     };
     let secrets = context.secrets(&settings).await?;
+
     let mut seed = None;
     if let Some(host) = host {
         let named = inspect_named_host(context, of_args(args, defaults), &host, &secrets).await?;
@@ -54,6 +56,7 @@ pub(super) async fn begin(
         settings = resolve(endpoints_from_setting(&host, advertised, &settings.cluster)?).await?;
         seed = Some(named);
     }
+
     context.show_remarks(&settings);
     Ok((draft_of(settings.cluster, args, defaults), secrets, seed))
 }
@@ -88,11 +91,18 @@ pub(super) fn repeat(context: &Context, args: &InitArgs, target: Option<&str>, w
         ("--user", global.user.clone()),
         ("--password-file", path(global.password_file.as_ref())),
     ];
+
     // `--user` may include a password.
     let is_safe = |flag: &str, value: &str| flag != "--user" || !value.contains(':');
-    let given = flags.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
-    let kept = given.filter(|(flag, value)| !without.contains(flag) && is_safe(flag, value));
-    let command = kept.fold(etcdops("init").args(target), |command, (flag, value)| command.arg(flag).arg(value));
+    let mut command = etcdops("init").args(target);
+    for (flag, value) in flags {
+        if let Some(value) = value
+            && !without.contains(&flag)
+            && is_safe(flag, &value)
+        {
+            command = command.arg(flag).arg(value);
+        }
+    }
     command.args(global.ask_sudo_password.then_some("-K"))
 }
 

@@ -32,6 +32,7 @@ impl InventoryFile {
             Some(file) => file,
             None => load(&context.global, &surroundings)?.file.unwrap_or_else(|| dirs::config().join("etcdops.yaml")),
         };
+
         let name = file.display().to_string();
         let text = match std::fs::read_to_string(&file) {
             Ok(text) => text,
@@ -40,11 +41,13 @@ impl InventoryFile {
             }
             Err(error) => return Err(Failure::usage(format!("cannot read {name}")).cause(error.to_string())),
         };
+
         if yes {
             return Err(Failure::refused(format!("cannot write {name}: the file already exists"))
                 .cause("--yes never changes an existing file. Omit it to add the cluster to this file.")
                 .hint("to write another file: etcdops --config FILE init --yes"));
         }
+
         let source = SourceFile::new(name.clone(), text);
         let inventory = Inventory::load(&source)
             .map_err(|_| Failure::usage(format!("invalid inventory {name}")).hint("etcdops config show"))?;

@@ -20,6 +20,7 @@ pub(super) async fn print_replacement(
         Some(member) => etcdops("replace-member").arg(member),
         None => etcdops("replace-member").placeholder("POD"),
     };
+
     refuse_unless_manual(set, &options.act, command.clone())?;
     if args.host.is_some() {
         return Err(Failure::usage("cannot use --host with a StatefulSet").hint(command.arg("--manual")));

@@ -30,16 +30,19 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
     if named.is_empty() && hosts.iter().any(|host| has_member(&host.name)) {
         hosts.retain(|host| has_member(&host.name));
     }
+
     let asked: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
     let (mut found, unknown) = tokio::join!(
         log_levels::ask(&asked, &transport, settings.timeout.unwrap_or(HOST_QUERY_TIMEOUT)),
         misplaced::find_unknown_services(context, &settings, &transport, (&hosts, !named.is_empty()))
     );
     found.retain(|(host, _)| unknown.iter().all(|one| one.host != *host));
+
     let ui = &context.ui;
     if !found.is_empty() {
         ui.data(&health_view::log_levels::text(ui, &found, context.now()));
     }
+
     let mut exit = Exit::Done;
     for (host, logging) in &found {
         match logging {
@@ -55,6 +58,7 @@ pub(super) async fn run(context: &Context, named: &[String]) -> Result<Exit, Fai
             }
         }
     }
+
     misplaced::require_known(GOAL, &unknown)?;
     Ok(exit)
 }

@@ -55,6 +55,7 @@ fn status_table(status: &Status, responses: &[(String, MemberResponse)]) -> Tabl
         Column::Name("VERSION"),
         Column::Prose("MEMBER"),
     ]);
+
     for (host, (_, response)) in status.hosts.iter().zip(responses) {
         let (member, version, tone) = match response {
             MemberResponse::Healthy { role, version } => (format!("healthy, {role}"), version.as_str(), Tone::Good),

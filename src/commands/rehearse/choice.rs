@@ -48,6 +48,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
     if args.backup.is_none() {
         other_stores::warn_of_newer(context, settings).await;
     }
+
     let path = args.backup.as_ref().and_then(|name| resolve_file_path(&backup_list, name));
     let file = path.map(|path| BackupReader::for_cluster(context, settings.clone())?.find(Some(&path))).transpose()?;
     let backup = match &args.backup {
@@ -59,6 +60,7 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
             .ok_or_else(|| nothing(format!("{} has no verified backup", cluster.name)).hint("etcdops backup"))?,
     };
     check_readable(context, settings, backup)?;
+
     let manifest = &backup.manifest;
     let voters = manifest.content.members.iter().filter(|member| !member.learner);
     let members = match voters.count() {
@@ -66,12 +68,14 @@ pub(super) async fn chosen(context: &Context, settings: &Settings, args: &Rehear
         voters => voters,
     };
     let members = members.clamp(1, 9);
+
     let default_parent = if file.is_some() { scratch_dir() } else { workspace(&backup_store) };
     let copied = if default_parent == backup_store { 0 } else { manifest.stored_size() };
-    // Each member has the file that was sent and what is restored from it, all on one disk.
+    // Each member stores the uploaded file and its restored data, all on one disk.
     let needed = (2 * manifest.size + LOGS) * members as u64 + copied;
     let parent = args.dir.clone().unwrap_or(default_parent);
     check_free_space(&parent, needed, manifest.size)?;
+
     let binaries = binaries::find(settings, args, manifest).await?;
     Ok(Rehearsed { kept: backup.clone(), members, parent, needed, binaries })
 }

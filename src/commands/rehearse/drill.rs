@@ -33,6 +33,7 @@ pub(super) async fn run(context: &Context, settings: &Settings, chosen: &Rehears
         without_service_ms: None,
         failure: Some(reason),
     };
+
     if let Err(error) = lost_cluster(context, chosen, &place.root()).await {
         return failed(format!("failed to create the temporary cluster: {error}"));
     }
@@ -41,9 +42,11 @@ pub(super) async fn run(context: &Context, settings: &Settings, chosen: &Rehears
     {
         return failed(format!("failed to link the backup into the temporary cluster: {error}"));
     }
+
     let recovery = Instant::now();
     let ended = recover(context, settings, chosen, place).await;
     let took_ms = milliseconds(recovery.elapsed());
+
     let stored = record(place);
     let without_service = stored.as_ref().and_then(downtime);
     match ended {

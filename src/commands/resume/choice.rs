@@ -23,14 +23,18 @@ pub(super) async fn find(
             Ok(stored) => return Ok((AdoptedRun::from_local(stored), None)),
             Err(missing) => missing,
         };
+
         let runs = runs::load_selected_cluster_runs(context).await;
         let is_resumable =
             |run: &&KnownRun| run.source_host.is_some() && run.summary.progress.ended != Some(RunOutcome::Refused);
-        let found =
-            name.map_or_else(|| runs.unfinished().find(is_resumable), |name| runs::find_remote_run(&runs, name));
+        let found = match name {
+            Some(name) => runs::find_remote_run(&runs, name),
+            None => runs.unfinished().find(is_resumable),
+        };
         let (name, from) = runs::check_takeover(found.ok_or(missing)?)?;
         (Some(name), from)
     };
+
     let host = from.as_deref().unwrap_or_default();
     let (settings, transport) = context.load_and_connect().await?;
     let run = match &name {
@@ -55,28 +59,29 @@ async fn find_own(context: &Context, prefix: Option<&str>) -> Result<StoredRun, 
     if let Some(prefix) = prefix {
         return load(prefix);
     }
+
     let rows = runs_view::rows(&store).map_err(|error| wrong(&error))?;
     for row in rows.iter().filter(|row| row.state == RunStanding::Unreadable) {
         let reason = row.problem.as_deref().unwrap_or_default();
         context.ui.warn(&format!("skipping run {}: {reason}", row.id));
     }
+
     let mut open: Vec<&RunRow> = rows.iter().filter(|row| row.resumable || row.state == RunStanding::Running).collect();
     let has_replaced = |row: &RunRow| {
         load(&row.id)
             .is_ok_and(|run| run.plan.is_recovery() && left_behind::may_have_changed_cluster_id(&run.plan, &run.state))
     };
     open.retain(|row| {
-        let recovery = recovery_since(&rows, row, has_replaced);
-        if let Some(recovery) = recovery {
-            let run = &row.id;
-            let recovery = &recovery.id;
-            let text = format!(
-                "skipping run {run}, which predates the recovery {recovery}. To abandon it: etcdops runs abandon {run}"
-            );
-            context.ui.warn(&context.ui.with_cluster_flags(&text));
-        }
-        recovery.is_none()
+        let Some(recovery) = recovery_since(&rows, row, has_replaced) else { return true };
+        let run = &row.id;
+        let recovery = &recovery.id;
+        let text = format!(
+            "skipping run {run}, which predates the recovery {recovery}. To abandon it: etcdops runs abandon {run}"
+        );
+        context.ui.warn(&context.ui.with_cluster_flags(&text));
+        false
     });
+
     // Without an inventory no cluster is chosen.
     let chosen = context.local_settings().await.ok().map(|settings| settings.cluster.name);
     load(&newest(&open, chosen.as_deref())?.id)

@@ -37,6 +37,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
     };
     let run = name.as_str();
     let from = from.as_deref();
+
     let run = match from {
         None => match find(&context.runs(), Some(run)) {
             Ok(stored) => AdoptedRun::from_local(stored),
@@ -49,11 +50,12 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
             let (settings, transport) = context.load_and_connect().await?;
             let run = adopt::parse_full_run_id(run)?;
             let Some(adopted) = adopt::find_run(context, (&run, host), &settings.cluster, &transport).await? else {
-                return super::unrecorded::give_up(context, (&run, host), &settings.cluster, &transport, yes).await;
+                return super::unrecorded::abandon(context, &run, host, &settings.cluster, &transport, yes).await;
             };
             adopted
         }
     };
+
     let stored = &run.stored;
     let state = runs_view::standing(&stored.state);
     if matches!(state, RunStanding::Done | RunStanding::Refused) {
@@ -63,6 +65,7 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
         }
         return Ok(Exit::Done);
     }
+
     adopt::refuse_if_running(stored)?;
     let settings = context.settings_for_run(&stored.plan.cluster).await?;
     let transport = context.connect(&settings).await?;
@@ -73,14 +76,16 @@ pub(super) async fn abandon(context: &Context, run: &str, from: Option<&str>, ye
         context.ui.info(&adopt::describe_remote_completion(&later));
         return Ok(Exit::Done);
     }
+
     let restarts = Restarts::find(stored, &transport).await;
     confirm_abandon(context, stored, &restarts, yes).await?;
     if from.is_none() {
         // Checked again: the operator may have taken minutes to answer.
         adopt::refuse_if_continued_elsewhere(&run, &transport).await?;
     }
+
     let journal = run.open_journal()?;
-    give_up(context, (&settings, &transport), stored, &restarts, yes, journal).await
+    complete_abandonment(context, &settings, &transport, stored, &restarts, yes, journal).await
 }
 
 /// Asks for a typed confirmation: the run can never be resumed, and what it holds stays.
@@ -109,9 +114,10 @@ async fn confirm_abandon(context: &Context, stored: &StoredRun, restarts: &Resta
     confirm(context, &question, yes, "nothing was changed").await
 }
 
-async fn give_up(
+async fn complete_abandonment(
     context: &Context,
-    (settings, transport): (&Settings, &RealTransport),
+    settings: &Settings,
+    transport: &RealTransport,
     stored: &StoredRun,
     restarts: &Restarts,
     yes: bool,
@@ -122,9 +128,11 @@ async fn give_up(
     // Commands that the inventory no longer has are missing from the suggestions below.
     let _gone = stored.plan.cluster.take_commands(&settings.cluster);
     let stored = &stored;
+
     if !stored.state.abandoned {
         record_abandonment(context, stored, &mut journal, &stored.plan.dead, transport).await?;
     }
+
     let cluster = &mut stored.plan.cluster.clone();
     // The run has never locked the hosts that it declared dead.
     cluster.hosts.retain(|host| !stored.plan.dead.contains(&host.name));
@@ -132,11 +140,13 @@ async fn give_up(
     let (cleared, left) =
         tokio::join!(clear_markers(cluster, &stored.id, transport, ""), leftovers::ask(&all, transport, CALL_TIMEOUT));
     ui.info(&format!("Abandoned run {}.", stored.id));
+
     control_plane::start(context, stored, transport).await;
     report_manual_steps(context, stored);
     report_fenced_hosts(context, stored, &left);
     changed_settings::report(context, stored, transport).await;
     report_unfinished_members(context, stored, transport).await;
+
     // A host that does not respond keeps its marker, and must not keep etcd stopped on the others.
     let started = restarts.run(context, settings, transport).await;
     pins::release(context, &stored.plan).await;
@@ -145,6 +155,7 @@ async fn give_up(
     }
     started?;
     cleared?;
+
     if let Err(failure) = offer_cleanup(context, settings, transport, &stored.id, yes).await {
         for (host, path) in left_behind::find_leftover_files(&stored.plan, &stored.state) {
             ui.warn(&format!("{host} may still have {path}"));

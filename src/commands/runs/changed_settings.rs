@@ -13,7 +13,7 @@ use crate::procedures::health::next_start;
 use crate::session::Context;
 use crate::transport::{Transport, query_host};
 
-/// Names each file that the run has changed and that is not as before again, and where the old one is kept.
+/// Lists each file that the run has changed and not reverted, and where its previous version is kept.
 pub(super) async fn report(context: &Context, stored: &StoredRun, transport: &dyn Transport) {
     let ui = &context.ui;
     for ((name, path), change) in left_behind::changed_settings(&stored.plan, &stored.state) {
@@ -29,14 +29,19 @@ pub(super) async fn report(context: &Context, stored: &StoredRun, transport: &dy
             ui.warn(&format!("{name}: the run changed {path}. No previous version was saved."));
             continue;
         }
+
         let unit = unit.first().map(|(_, unit)| unit);
         let before = before.and_then(|before| before.content);
         let manifest = unit.and_then(|unit| manifest(&unit.config, before.as_deref()?));
-        let now = manifest.map_or_else(|| now?.content, |(_, text)| Some(text.to_owned()));
+        let now = match manifest {
+            Some((_, text)) => Some(text.to_owned()),
+            None => now.and_then(|now| now.content),
+        };
         let since = now.zip(before).map(|(now, before)| diff::diff_lines(&before, &now).join("\n"));
         if since.as_deref() == Some("") {
             continue;
         }
+
         ui.warn(&format!("{name}: the run changed {path}. The previous version is {kept}"));
         // Another run or an operator may have changed it again.
         if since.is_some_and(|since| change.is_some_and(|change| change.contains(&since))) {

@@ -24,11 +24,13 @@ pub(super) async fn until_its_end(context: &Context, mut stored: StoredRun, plan
     if plan && !ui.is_json() {
         show_plan(ui, &stored);
     }
+
     let store = context.runs();
     let mut renderer = if ui.is_json() { live::renderer(ui, &[]) } else { live::by_step(ui, Lines::new(ui)) };
     let mut shown = 0;
     let mut now: Vec<Event> = Vec::new();
     let mut stop = std::pin::pin!(signals::wait_for_shutdown());
+
     loop {
         for event in stored.events.iter().skip(shown) {
             renderer.show(event);
@@ -37,6 +39,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: StoredRun, plan
         if runs_view::standing(&stored.state) != RunStanding::Running || ui.data_closed() {
             break;
         }
+
         for event in live_progress::read(&store.run_dir(&stored.id)) {
             if !now.contains(&event) {
                 renderer.show(&event);
@@ -44,6 +47,7 @@ pub(super) async fn until_its_end(context: &Context, mut stored: StoredRun, plan
             }
         }
         now = now.split_off(now.len().saturating_sub(MOST));
+
         tokio::select! {
             () = tokio::time::sleep(EVERY) => {}
             () = &mut stop => {
@@ -52,11 +56,13 @@ pub(super) async fn until_its_end(context: &Context, mut stored: StoredRun, plan
                 return Ok(Exit::Done);
             }
         }
+
         let length = std::fs::metadata(store.journal_path(&stored.id)).map_or(0, |record| record.len());
         if length != stored.bytes || runs_view::standing(&stored.state) != RunStanding::Running {
             stored = store.load(&stored.id).map_err(|error| wrong(&error))?;
         }
     }
+
     drop(renderer);
     show_leftovers(context, &stored);
     Ok(Exit::Done)

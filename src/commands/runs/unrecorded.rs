@@ -13,43 +13,47 @@ use crate::session::{Context, Exit, Failure, pins};
 use crate::transport::Transport;
 
 /// Clears the run's markers. If it is still running after all, it stops before its first change, because they are gone.
-pub(super) async fn give_up(
+pub(super) async fn abandon(
     context: &Context,
-    (run, from): (&RunId, &str),
+    run: &RunId,
+    from: &str,
     cluster: &ClusterConfig,
     transport: &dyn Transport,
     yes: bool,
 ) -> Result<Exit, Failure> {
     let hosts = cluster.hosts.iter().map(|host| host.name.as_str());
     let queries = hosts.map(async |host| (host, lock::read_marker(transport, host).await));
-    let mut standing: Vec<(&str, Marker)> = Vec::new();
-    let mut silent: Vec<String> = Vec::new();
+    let mut locked: Vec<(&str, Marker)> = Vec::new();
+    let mut unreachable: Vec<String> = Vec::new();
     for (host, marker) in join_all(queries).await {
         match marker {
-            Ok(Some(marker)) if marker.run == *run => standing.push((host, marker)),
+            Ok(Some(marker)) if marker.run == *run => locked.push((host, marker)),
             Ok(_) => {}
-            Err(error) => silent.push(format!("{host} is unreachable: {}", error.message)),
+            Err(error) => unreachable.push(format!("{host} is unreachable: {}", error.message)),
         }
     }
-    let Some((_, marker)) = standing.first() else {
+
+    let Some((_, marker)) = locked.first() else {
         let failure = Failure::usage(format!("run {run} not found on any reachable host"));
-        let failure = silent.into_iter().fold(failure, Failure::cause);
+        let failure = unreachable.into_iter().fold(failure, Failure::cause);
         return Err(failure
             .cause("nothing was changed")
             .hint("to list the runs that have locked hosts: etcdops health"));
     };
-    let hosts: Vec<&str> = standing.iter().map(|(host, _)| *host).collect();
+
+    let hosts: Vec<&str> = locked.iter().map(|(host, _)| *host).collect();
     let mut detail = vec![
         format!("It has locked {} since {}.", hosts.join(", "), marker.since),
         "No reachable host has its journal, so it was killed before its first change.".to_owned(),
     ];
-    detail.extend(silent);
+    detail.extend(unreachable);
     let question = Question {
         text: format!("Abandon run {run} of {} ({}) on cluster {}?", marker.who, marker.doing, cluster.name),
         detail,
         kind: QuestionKind::Typed(cluster.name.clone()),
     };
     confirm(context, &question, yes, "nothing was changed").await?;
+
     let cleared = clear_markers(cluster, run, transport, &format!(" --from {from}")).await;
     if let Some((store, pin)) = pins::find(cluster, run).await {
         pins::remove(context, &store, &pin).await;

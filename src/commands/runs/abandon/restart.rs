@@ -90,16 +90,19 @@ impl Restarts {
                 ui.hint(&next_command(&quote(host)));
             }
         }
+
         let hosts = self.hosts();
         if hosts.is_empty() {
             return Ok(());
         }
+
         let options = ActOptions { yes: true, ..ActOptions::default() };
         let parameters = non_empty_parameters([("hosts", json!(hosts))]);
         let Err(failure) = act::plan_and_run_on(context, &options, settings, transport, ("start", &parameters)).await
         else {
             return Ok(());
         };
+
         let hosts = join(hosts);
         if self.0.iter().any(|(_, restart)| *restart == Restart::First) {
             return Err(failure.cause(format!("The run was abandoned, and etcd is still stopped on {hosts}.")));
