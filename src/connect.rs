@@ -83,10 +83,12 @@ impl RealTransport {
         // Requests without the cluster's certificates may go to any machine, and ssh leads only to the cluster's hosts.
         let route = if cluster.route == Route::Ssh { Route::Auto } else { cluster.route };
         let world = Arc::new(Dialer::new(Tls::load(&TlsFiles::default())?, route, hosts.clone()));
+
         if let Some(credentials) = &credentials {
             register(None, &credentials.password);
         }
         let credentials = credentials.map(|credentials| Guarded::new(credentials, UrlPolicy::of(cluster)));
+
         Ok(Self {
             etcd: Etcd::new(dialer.clone(), credentials.clone()),
             http: Http::new(dialer.clone(), world, credentials),
@@ -154,7 +156,8 @@ impl RealTransport {
     /// reports why there is none.
     async fn query_through_forward(
         &self,
-        (forwards, target): (&Forwards, Address),
+        forwards: &Forwards,
+        target: Address,
         call: &Call,
         watch: &dyn ProgressSink,
     ) -> Result<Reply, CallError> {
@@ -165,6 +168,7 @@ impl RealTransport {
             let exit = forwards.watch_for_exit(&target);
             let response = self.carry_out(&call, watch).await;
             attempts += 1;
+
             let is_cut_off = response.as_ref().is_err_and(|error| {
                 error.is_connection_fault() || error.fault == Fault::Tls && error.symptom.is_none()
             });
@@ -230,6 +234,7 @@ impl RealTransport {
         let Some(hosts) = &self.hosts else {
             return Err(failed(Fault::Unsupported, "hosts cannot be reached from here"));
         };
+
         let sendable = self.sendable(op)?;
         let op = sendable.as_ref().map_or(op, |(op, _)| op);
         let access = HostAccess { hosts, dialer: &self.dialer, host, tls: &self.cluster.tls, timeout, watch };
@@ -239,6 +244,7 @@ impl RealTransport {
                 None => hosts.perform(host, op, tag, timeout, watch).await,
             }
         });
+
         // `Hosts` ends the call in time itself, and knows whether anything was sent.
         let ended = tokio::time::timeout(timeout + BACKSTOP, call).await;
         ended.unwrap_or_else(|_| Err(failed(Fault::Timeout, "timed out")))
@@ -269,7 +275,7 @@ impl Transport for RealTransport {
             let _traced = TracedRequest::for_call(&call.to);
             let watch = scrub::Watched(watch);
             let mut response = match self.find_forwarded_target(&call.to).filter(|_| !call.to.is_change()) {
-                Some(forwarded) => Box::pin(self.query_through_forward(forwarded, call, &watch)).await,
+                Some((forwards, target)) => Box::pin(self.query_through_forward(forwards, target, call, &watch)).await,
                 None => self.carry_out(call, &watch).await,
             }
             .map_err(rejection::classify);

@@ -137,11 +137,13 @@ impl CompletionSource {
             ValueKind::Topics => topics(),
             ValueKind::Parameters => self.parameters(current),
         };
+
         found.retain(|(name, _)| name.starts_with(current));
         let names = found.into_iter().map(|(name, help)| {
             let help = (!help.is_empty()).then(|| help.into());
             CompletionCandidate::new(name).help(help)
         });
+
         let is_runbook = |path: &Path| path.extension().is_some_and(|ending| ending == "yaml" || ending == "yml");
         let files = match wanted {
             ValueKind::Runbooks => PathCompleter::any().filter(is_runbook).complete(OsStr::new(current)),

@@ -163,7 +163,9 @@ impl Style {
         let commands = command.get_subcommands().filter(|inner| !inner.is_hide_set()).map(command_row).collect();
         blocks.extend(self.sections(&[("Commands", commands)]));
         blocks.extend(self.sections(&argument_sections(command, length, |arg| !arg.is_global_set())));
-        blocks.extend(examples(root, scan).map(|examples| self.preformatted(&examples)));
+        if let Some(examples) = examples(root, scan) {
+            blocks.push(self.preformatted(&examples));
+        }
         blocks.push(match length {
             Length::Short => format!("Run 'etcdops {} --help' for all other flags.", scan.path.join(" ")),
             Length::Long => self.prose(COMMAND_FOOTER),
@@ -243,8 +245,11 @@ fn argument_row(arg: &Arg, length: Length) -> Row {
     let label = arg.to_string();
     let label = label.strip_suffix("...").filter(|_| !arg.get_action().takes_values()).unwrap_or(&label);
     let label = arg.get_short().map_or_else(|| label.to_owned(), |short| format!("-{short}, {label}"));
+
     let mut help = arg.get_help().map(ToString::to_string).unwrap_or_default();
-    if let Some(long) = arg.get_long_help().filter(|_| length == Length::Long) {
+    if length == Length::Long
+        && let Some(long) = arg.get_long_help()
+    {
         help = long.to_string().replace("\n\n", ". ").trim_end_matches('.').to_owned();
     }
     if arg.get_action().takes_values() {
@@ -256,9 +261,14 @@ fn argument_row(arg: &Arg, length: Length) -> Row {
             help += &format!(" (default: {})", default.to_string_lossy());
         }
     }
-    let own = arg.get_visible_aliases().unwrap_or_default().into_iter().map(|alias| format!("--{alias}"));
-    let foreign = arg.get_long().filter(|_| arg.is_global_set()).map(|long| spellings::aliases(&format!("--{long}")));
-    let aliases: Vec<String> = own.chain(foreign.into_iter().flatten().map(str::to_owned)).collect();
+
+    let own = arg.get_visible_aliases().unwrap_or_default();
+    let mut aliases: Vec<String> = own.into_iter().map(|alias| format!("--{alias}")).collect();
+    if arg.is_global_set()
+        && let Some(long) = arg.get_long()
+    {
+        aliases.extend(spellings::aliases(&format!("--{long}")).into_iter().map(str::to_owned));
+    }
     if !aliases.is_empty() {
         help += &format!("\nAlias: {}", aliases.join(", "));
     }

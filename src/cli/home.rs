@@ -42,6 +42,7 @@ pub(super) async fn run(context: &Context) -> Result<FollowUp, Failure> {
         }
         Err(failure) => return Err(failure),
     };
+
     let is_for_people = context.ui.options.format == Format::Table && context.ui.is_stdout_terminal();
     let offers = offers(&problems);
     if !is_for_people || context.ui.options.quiet {
@@ -51,7 +52,8 @@ pub(super) async fn run(context: &Context) -> Result<FollowUp, Failure> {
         context.ui.info(&context.ui.with_cluster_flags(USUAL));
         return Ok(FollowUp::End(exit));
     }
-    // Whatever changes something shows its plan and asks.
+
+    // Each command that changes something shows its plan and asks for confirmation.
     let entries: Vec<(String, String)> = offers.iter().map(|offer| (join(&offer.argv), offer.reason.clone())).collect();
     context.ui.eprint("");
     let chosen = Prompt::new(&context.ui).choose("What now?", &entries).await;

@@ -22,6 +22,7 @@ pub(super) fn ask(argv: &[OsString], error: &clap::Error, command: &Command) -> 
     if !can_prompt() || plain.len() != argv.len() || plain.iter().any(is_unasked) {
         return None;
     }
+
     let ui = Ui::new(OutputOptions::default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().ok()?;
     let prompt = Prompt::new(&ui);
@@ -38,10 +39,12 @@ pub(super) fn ask(argv: &[OsString], error: &clap::Error, command: &Command) -> 
         }
         _ => return None,
     };
+
     let Some(added) = added.ok()? else {
         ui.info("declined; nothing was changed");
         return Some(Err(Exit::Declined));
     };
+
     let completed: Vec<OsString> = argv.iter().cloned().chain(added.into_iter().map(OsString::from)).collect();
     let shown = completed.iter().skip(1).map(|word| word.to_string_lossy().into_owned());
     ui.info(&format!("\n$ etcdops {}\n", escape_line(&join(shown))));

@@ -112,6 +112,7 @@ fn handle_rejected(argv: &[OsString], rejected: Rejected, for_monitoring: bool) 
     let ui = Ui::new(OutputOptions::default());
     let root = build_command();
     let scan = Scan::new(&root, argv);
+
     let failure = match rejected {
         Rejected::Spelling(failure) => failure,
         Rejected::Parser(error) => match (missing::ask(argv, &error, scan.command), error.kind()) {
@@ -132,6 +133,7 @@ fn handle_rejected(argv: &[OsString], rejected: Rejected, for_monitoring: bool) 
             (None, _) => usage_errors::explain(&scan, &error),
         },
     };
+
     failure.show(&ui);
     if for_monitoring { nagios::unknown(&failure.one_line()) } else { failure.exit }
 }
@@ -141,6 +143,7 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
         Ok(cli) => cli,
         Err(rejected) => return handle_rejected(&argv, rejected, for_monitoring),
     };
+
     let context = Context::new(cli.global);
     if let Some(path) = std::env::var(program_path::VARIABLE).ok().filter(|path| !path.is_empty()) {
         context.ui.set_program_path(path);
@@ -149,6 +152,7 @@ fn parse_and_run(mut argv: Vec<OsString>, for_monitoring: bool) -> Exit {
         failure.show(&context.ui);
         return Exit::Usage;
     }
+
     let result = execute(&context, cli.command.as_ref());
     context.ui.status(None);
     match result {

@@ -34,18 +34,19 @@ impl<'a> Scan<'a> {
         let mut scan = Self { command: root, path: Vec::new(), positionals: Vec::new(), flags: Vec::new() };
         let texts = line.iter().map(|word| word.to_string_lossy().into_owned());
         let mut rest = texts.enumerate().skip(1).take_while(|(_, word)| word != "--").peekable();
+
         while let Some((index, word)) = rest.next() {
             let command = scan.command;
             if !is_flag(&word) {
-                if let Some(inner) =
-                    command.find_subcommand(&word).filter(|_| scan.path.len() == scan.positionals.len())
-                {
+                let expects_subcommand = scan.path.len() == scan.positionals.len();
+                if expects_subcommand && let Some(inner) = command.find_subcommand(&word) {
                     scan.command = inner;
                     scan.path.push(inner.get_name());
                 }
                 scan.positionals.push((index, word));
                 continue;
             }
+
             let mut flag = split_flag(command, index, &word);
             let is_value = |next: &str| match find_flag(command, &flag.name) {
                 Some(known) => known.get_action().takes_values(),

@@ -174,6 +174,7 @@ fn translate_command(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>
         _ => None,
     });
     let Some((words, meaning)) = found else { return Ok(line.to_vec()) };
+
     let typed = &scan.positionals[..words.len()];
     let own = match meaning {
         Same(own) => own,
@@ -186,11 +187,13 @@ fn translate_command(scan: &Scan<'_>, line: &[OsString]) -> Result<Vec<OsString>
             return Err(failure.cause(reason).hint(hint));
         }
     };
+
     let mut edited = editable(line);
     for (index, _) in typed {
         edited[*index].clear();
     }
     edited[typed[0].0] = own.split(' ').map(OsString::from).collect();
+
     // In `etcdctl endpoint`, --cluster has no value and selects all members, which `health` always does.
     if words[0] == "endpoint" {
         for flag in scan.flags.iter().filter(|flag| flag.name == "--cluster" && flag.value.is_none()) {

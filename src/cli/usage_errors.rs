@@ -74,6 +74,7 @@ pub(super) fn explain(scan: &Scan<'_>, error: &clap::Error) -> Failure {
     let value = context(ContextKind::InvalidValue);
     let name = argument.split(' ').next().unwrap_or_default();
     let invalid = || Failure::usage(format!("invalid value `{value}` for {name}"));
+
     let failure = match error.kind() {
         ErrorKind::InvalidSubcommand => return unknown_command(scan, &context(ContextKind::InvalidSubcommand), &[]),
         ErrorKind::UnknownArgument if argument.starts_with('-') => unknown_flag(scan, &argument),
@@ -97,6 +98,7 @@ pub(super) fn explain(scan: &Scan<'_>, error: &clap::Error) -> Failure {
         }
         kind => Failure::usage(kind.as_str().unwrap_or("invalid command line")),
     };
+
     let is_global = find_flag(scan.command, name).is_some_and(clap::Arg::is_global_set);
     failure.hint(if is_global { help_command(&["flags"]) } else { help_command(&scan.path) })
 }

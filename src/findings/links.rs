@@ -86,6 +86,7 @@ impl Links {
         if self.can_elect(&left, needed, Untested::Broken) {
             return Outcome::Passed;
         }
+
         let possible = self.can_elect(&left, needed, Untested::Working);
         let pairs = left.iter().enumerate().flat_map(|(at, one)| left[at + 1..].iter().map(move |other| (one, other)));
         let outcomes = pairs.map(|(one, other)| self.check_both_directions(one, other));
@@ -98,10 +99,14 @@ impl Links {
                 Outcome::Passed | Outcome::NotChecked(_) => {}
             }
         }
+
         // A failed test is the reason only if the quorum depends on its link.
         let needs_failed_test = !self.can_elect(&left, needed, Untested::WorkingIfUntestable);
         let gap = gaps.into_iter().find(|gap| matches!(gap, Gap::Failed(_)) == needs_failed_test);
-        gap.map_or_else(|| Outcome::Failed(broken.join(", and ")), Outcome::NotChecked)
+        match gap {
+            Some(gap) => Outcome::NotChecked(gap),
+            None => Outcome::Failed(broken.join(", and ")),
+        }
     }
 
     /// How many of the healthy voters in `up` can fail before fewer than `needed` of them can work together.

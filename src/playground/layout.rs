@@ -84,6 +84,7 @@ fn environment(root: &Path, state: &PlaygroundState, host: &PlayHost) -> String 
         ("INITIAL_ADVERTISE_PEER_URLS", host.peer_url()),
         ("INITIAL_CLUSTER_TOKEN", state.token.clone()),
     ];
+
     if !host.spare {
         let peers: Vec<String> =
             state.members().map(|member| format!("{}={}", member.name, member.peer_url())).collect();
@@ -96,6 +97,7 @@ fn environment(root: &Path, state: &PlaygroundState, host: &PlayHost) -> String 
     if needs_arch_waiver(std::env::consts::ARCH, state.version) {
         settings.push(("UNSUPPORTED_ARCH", "arm64".to_owned()));
     }
+
     let mut text = if host.tls { format!("{}={}\n", drill::VARIABLE, root.display()) } else { String::new() };
     for (name, value) in settings {
         let _ = writeln!(text, "ETCD_{name}={value}");
@@ -123,10 +125,12 @@ fn inventory(root: &Path, state: &PlaygroundState) -> String {
         state.cluster_name(),
         endpoints.join(", ")
     );
+
     if state.hosts.iter().any(|host| host.tls) {
         let [ca, cert, key] = certificates::files(root).map(|file| yaml_text(&file));
         let _ = writeln!(text, "    tls: {{ca: {ca}, cert: {cert}, key: {key}}}");
     }
+
     text.push_str("    hosts:\n");
     for host in &state.hosts {
         let dir = host_dir(root, &host.name);

@@ -60,7 +60,7 @@ pub struct Up {
     pub members: usize,
 }
 
-/// Makes the playground and waits until it is healthy. `tell` gets a line for each slow step.
+/// Creates the playground and waits until it is healthy. `tell` gets a line for each slow step.
 ///
 /// In an existing playground, all hosts are powered on, and the members that do not run are started again.
 pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) -> Result<Up, PlaygroundError> {
@@ -68,8 +68,9 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
     if !(1..=9).contains(&members) || options.spare.is_some_and(|spare| spare > 9) {
         return Err(PlaygroundError::InvalidMemberCount { asked: members });
     }
+
     let _lock = make_and_lock(root)?;
-    let (state, new) = if let Some(state) = PlaygroundState::load(root)? {
+    let (state, is_new) = if let Some(state) = PlaygroundState::load(root)? {
         check_same(&state, options)?;
         (state.with_last_members(&options.last_members), false)
     } else {
@@ -77,10 +78,12 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
         // Leaves no empty directory behind. Best effort: another error is reported.
         (made.inspect_err(|_| drop(delete_empty_directory(root)))?, true)
     };
+
     for host in &state.hosts {
         write_host(root, &state, host)?;
     }
     write_inventory(root, &state)?;
+
     let powered_on = power_on_all(root, &state).await?;
     let transport = connect(root, &state);
     let dead = dead_hosts(root, &state, &transport).await;
@@ -88,7 +91,8 @@ pub async fn up(root: &Path, options: &Options, tell: &(dyn Fn(&str) + Sync)) ->
         start_all(root, &state, &dead, &transport, tell).await?;
     }
     let members = wait_until_healthy(root, &state, &transport, options.timeout).await?;
-    let kind = match (new, dead.is_empty()) {
+
+    let kind = match (is_new, dead.is_empty()) {
         (true, _) => UpKind::New,
         (false, true) => UpKind::Already,
         (false, false) => UpKind::StartedAgain(dead),
@@ -207,6 +211,7 @@ pub(super) async fn wait_until_healthy(
                 MemberResponse::Unhealthy(reason) => unhealthy.push(format!("{host}: {reason}")),
             }
         }
+
         if unhealthy.is_empty() {
             return if healthy > 0 { Ok(healthy) } else { Err(PlaygroundError::NoMemberRuns) };
         }
