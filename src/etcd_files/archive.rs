@@ -96,6 +96,7 @@ fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
         io::ErrorKind::Other | io::ErrorKind::InvalidData => at(offset, &format!("no file begins there ({error})")),
         _ => Damage::reading(None, error),
     };
+
     let mut found = Listing::default();
     let mut names = BTreeSet::new();
     let mut end = 0;
@@ -114,11 +115,14 @@ fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
             .and_then(|size| offset.checked_add(size))
             .filter(|next| *next <= source.size())
             .ok_or_else(|| at(end, &format!("it is cut off in {path}")))?;
+
         let name = path.trim_start_matches("./");
         let is_file = kind.is_file() || sparse;
         let is_duplicate = is_file && !names.insert(name.to_owned());
-        if let Some(reason) = hazard(file.header(), &path).or(is_duplicate.then_some("occurs more than once")) {
+        if let Some(reason) = hazard(file.header(), &path) {
             found.first_unsafe.get_or_insert_with(|| format!("{} {reason}", path.escape_debug()));
+        } else if is_duplicate {
+            found.first_unsafe.get_or_insert_with(|| format!("{} occurs more than once", path.escape_debug()));
         }
         if is_file {
             found.files.push(ArchiveFile {
@@ -130,6 +134,7 @@ fn list<S: ReadAt + ?Sized>(source: &S) -> Result<Listing, Damage> {
             });
         }
     }
+
     // A complete archive ends with a block of zeros.
     let mut last = [0; 512];
     source.read_at(end, &mut last).map_err(|error| unread(end, &error))?;

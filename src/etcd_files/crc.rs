@@ -25,6 +25,7 @@ mod plain {
             tables[0][byte as usize] = value;
             byte += 1;
         }
+
         let mut number = 1;
         while number < AT_ONCE {
             let mut byte = 0;

@@ -42,6 +42,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &st
     let applied = content.as_ref().map_or(0, |content| content.applied_index);
     let from = snap.as_ref().map_or(0, |snap| snap.at.index);
     let log = reading.log(from, applied)?;
+
     // Entries between the database and the raft snapshot, which the log may no longer have.
     let between = match (&snap, &content) {
         (Some(snap), Some(_)) if applied > 0 => snap.at.index.saturating_sub(applied),
@@ -55,6 +56,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, entries: &[ArchiveFile], prefix: &st
             snap.at.index
         )));
     }
+
     let (member, cluster) = log.identity.unzip();
     let unapplied = log.unapplied;
     Ok(DataDir {

@@ -49,17 +49,19 @@ pub(super) struct Sha {
 /// Computes the digests of `size` bytes, of which `body` come before a trailer, while this thread does `work`.
 pub(super) fn hash_while<T>(
     file: &File,
-    (body, size): (u64, u64),
+    body: u64,
+    size: u64,
     wanted: WantedDigests,
     work: impl FnOnce() -> T,
 ) -> io::Result<(Digests, T)> {
     if wanted == WantedDigests::Both {
         return thread::scope(|scope| {
-            let hashing = scope.spawn(|| both(file, body, size));
+            let hashing = scope.spawn(|| hash_both(file, body, size));
             let done = work();
             Ok((join(hashing)??, done))
         });
     }
+
     let tree = Tree::of(file, size)?;
     let others = thread::available_parallelism().map_or(1, |cores| cores.get().clamp(2, THREADS) - 1);
     let done = thread::scope(|scope| {
@@ -71,6 +73,7 @@ pub(super) fn hash_while<T>(
         }
         Ok::<T, io::Error>(done)
     })?;
+
     let blake3 = tree.digest();
     Ok((Digests { sha256: None, blake3 }, done))
 }
@@ -146,7 +149,7 @@ fn merge(pieces: &[ChainingValue], size: u64) -> ChainingValue {
 }
 
 /// SHA-256 on this thread, BLAKE3 on one more.
-fn both(file: &File, body: u64, size: u64) -> io::Result<Digests> {
+fn hash_both(file: &File, body: u64, size: u64) -> io::Result<Digests> {
     thread::scope(|scope| {
         let (parts, received) = mpsc::sync_channel::<Vec<u8>>(AHEAD);
         let (used, free_buffers) = mpsc::channel();
@@ -159,6 +162,7 @@ fn both(file: &File, body: u64, size: u64) -> io::Result<Digests> {
             }
             hex(digest.finalize().as_bytes())
         });
+
         let mut digest = Sha256::default();
         let reader = SharedReader { file, parts, free_buffers };
         reader.read(0, body, &mut digest)?;
@@ -235,7 +239,7 @@ mod tests {
             let expected = blake3::hash(part).to_hex().to_string();
             let file = file_of(part);
             for wanted in [WantedDigests::Blake3, WantedDigests::Both] {
-                let (digests, worked) = hash_while(&file, (size as u64, size as u64), wanted, || 7).unwrap();
+                let (digests, worked) = hash_while(&file, size as u64, size as u64, wanted, || 7).unwrap();
                 assert_eq!((digests.blake3.as_str(), worked), (expected.as_str(), 7), "{size} {wanted:?}");
                 let sha256 = digests.sha256.map(|sha| sha.whole);
                 let known = (wanted == WantedDigests::Both).then(|| hex(&Sha256::digest(part)));
@@ -251,7 +255,7 @@ mod tests {
         let trailer = Sha256::digest(&body);
         let whole = [body.as_slice(), trailer.as_slice()].concat();
         let told = |content: &[u8]| {
-            let found = hash_while(&file_of(content), (size, size + 32), WantedDigests::Both, || ());
+            let found = hash_while(&file_of(content), size, size + 32, WantedDigests::Both, || ());
             found.map(|(digests, ())| digests.sha256.unwrap().is_trailer_valid)
         };
         assert!(told(&whole).unwrap());
@@ -259,7 +263,7 @@ mod tests {
         changed[STRIDE] ^= 1;
         assert!(!told(&changed).unwrap());
         assert_eq!(told(&whole[..STRIDE]).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
-        let cut = hash_while(&file_of(&whole[..STRIDE]), (size, size), WantedDigests::Blake3, || ());
+        let cut = hash_while(&file_of(&whole[..STRIDE]), size, size, WantedDigests::Blake3, || ());
         assert_eq!(cut.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 }

@@ -78,9 +78,11 @@ pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
     let source = FileSource::new(file)?;
     let size = source.size();
     let form = form_of(size)?;
+
     let body = if form == Form::Snapshot { size - TRAILER } else { size };
     let read = || content_of(&SourcePart::of(&source, 0, body));
-    let (digests, content) = digests::hash_while(&copy, (body, size), wanted, read)?;
+    let (digests, content) = digests::hash_while(&copy, body, size, wanted, read)?;
+
     // Damage of the content is reported first, because it names the page.
     let content = content?;
     let trailer_is_wrong = |sha: &Sha| form == Form::Snapshot && !sha.is_trailer_valid;
@@ -88,6 +90,7 @@ pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
         // Pages have no checksums: a changed value looks like any other.
         return Err(Damage::file("the digest at its end does not match: bytes were changed, perhaps within values"));
     }
+
     Ok(Inspected {
         form,
         size,
@@ -104,7 +107,7 @@ pub fn inspect(file: File, wanted: WantedDigests) -> Result<Inspected, Damage> {
 /// Computes only the BLAKE3 of a file, in hex.
 pub fn blake3_of(file: &File) -> Result<String, Damage> {
     let size = file.metadata()?.len();
-    let (digests, ()) = digests::hash_while(file, (size, size), WantedDigests::Blake3, || ())?;
+    let (digests, ()) = digests::hash_while(file, size, size, WantedDigests::Blake3, || ())?;
     Ok(digests.blake3)
 }
 
@@ -113,12 +116,12 @@ pub fn inspect_archive(file: File, wanted: WantedDigests) -> Result<Inspected, D
     let copy = file.try_clone()?;
     let source = FileSource::new(file)?;
     let size = source.size();
-    let (digests, found) = digests::hash_while(&copy, (size, size), wanted, || data_dirs(&source))?;
+    let (digests, found) = digests::hash_while(&copy, size, size, wanted, || read_data_dirs(&source))?;
     Ok(Inspected { sha256: digests.sha256.map(|sha| sha.whole), blake3: digests.blake3, ..found? })
 }
 
 /// Reads a data directory, the output of `etcdctl backup` under `v2/`, or both. The digests are not computed here.
-fn data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
+fn read_data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
     let entries = archive::entries(source)?;
     let read = |dir: &str, prefix: &str| {
         let exists = entries.iter().any(|entry| entry.path.starts_with(dir));
@@ -126,9 +129,11 @@ fn data_dirs(source: &FileSource) -> Result<Inspected, Damage> {
     };
     let own = read("member/", "")?;
     let v2 = read(V2_DIR, V2_DIR)?;
+
     let main = own.as_ref().or(v2.as_ref()).cloned();
     let main = main.filter(|main| v2.is_some() || main.content.is_some());
     let main = main.ok_or_else(|| Damage::file(format!("the archive has no {DATABASE}")))?;
+
     let mut content = main.content.unwrap_or_default();
     content.term = content.term.or(main.log_end.map(|last| last.term));
     content.log_end = own.as_ref().and_then(|found| found.log_end);

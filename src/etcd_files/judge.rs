@@ -272,48 +272,33 @@ fn pair_json((text, number): &(String, u64)) -> String {
 }
 
 fn leased_json(leased: &Leased) -> String {
-    let lock = |Lock { key, lease, holder }: &Lock| {
-        object(&[("key", &quoted(key)), ("lease", lease), ("holder", &quoted(holder))])
-    };
-    let patroni = |Patroni { prefix, system, optime, ttl, values, .. }: &Patroni| {
-        let values: Vec<String> = values.iter().map(|(name, value)| format!("\"{name}\":{}", quoted(value))).collect();
-        let values = format!("{{{}}}", values.join(","));
-        object(&[
-            ("prefix", &quoted(prefix)),
-            ("system", system),
-            ("optime", optime),
-            ("ttl", ttl),
-            ("values", &values),
-        ])
-    };
-    let keys = |KeyList { count, names }: &KeyList| object(&[("count", count), ("names", &list(names, pair_json))]);
     object(&[
         ("unread", &leased.unread),
         ("leases", &list(&leased.leases, u64::to_string)),
-        ("locks", &list(&leased.locks, lock)),
-        ("patroni", &list(&leased.patroni, patroni)),
-        ("with_locks", &keys(&leased.with_locks)),
-        ("others", &keys(&leased.others)),
+        ("locks", &list(&leased.locks, lock_json)),
+        ("patroni", &list(&leased.patroni, patroni_json)),
+        ("with_locks", &key_list_json(&leased.with_locks)),
+        ("others", &key_list_json(&leased.others)),
         ("alarms", &list(&leased.alarms, |(member, kind)| format!("[{member},{kind}]"))),
     ])
 }
 
+fn lock_json(Lock { key, lease, holder }: &Lock) -> String {
+    object(&[("key", &quoted(key)), ("lease", lease), ("holder", &quoted(holder))])
+}
+
+fn patroni_json(Patroni { prefix, system, optime, ttl, values, .. }: &Patroni) -> String {
+    let values: Vec<String> = values.iter().map(|(name, value)| format!("\"{name}\":{}", quoted(value))).collect();
+    let values = format!("{{{}}}", values.join(","));
+    object(&[("prefix", &quoted(prefix)), ("system", system), ("optime", optime), ("ttl", ttl), ("values", &values)])
+}
+
+fn key_list_json(KeyList { count, names }: &KeyList) -> String {
+    object(&[("count", count), ("names", &list(names, pair_json))])
+}
+
 fn log_json(log: &ReplayedLog) -> String {
     let position = |at: Position| object(&[("term", &at.term), ("index", &at.index)]);
-    let change = |MemberChange { index, kind, member, context }: &MemberChange| {
-        object(&[("index", index), ("kind", kind), ("member", member), ("context", &quoted(context))])
-    };
-    let span = |WalSpan { after, writes }: &WalSpan| {
-        object(&[("after", after), ("writes", &list(writes, |(first, last)| format!("[{first},{last}]")))])
-    };
-    let v2_change = |V2Change { path, is_written, deletes_key, deletes_directory }: &V2Change| {
-        object(&[
-            ("path", &list(path, u8::to_string)),
-            ("is_written", is_written),
-            ("deletes_key", deletes_key),
-            ("deletes_directory", deletes_directory),
-        ])
-    };
     let state = log.state;
     let unapplied = log.unapplied;
     object(&[
@@ -323,15 +308,32 @@ fn log_json(log: &ReplayedLog) -> String {
         ("term_starts", &list(&log.term_starts, |start| position(*start))),
         ("first", &optional(log.first, |first| first.to_string())),
         ("snapshot", &optional(log.snapshot, position)),
-        ("v2_changes", &list(&log.v2_changes, v2_change)),
+        ("v2_changes", &list(&log.v2_changes, v2_change_json)),
         ("read", &log.read),
         ("leased", &list(&log.leased, pair_json)),
         ("last_request", &log.last_request),
         ("end", &pair_json(&log.end)),
         ("crc", &log.crc),
-        ("span", &optional(log.span.as_ref(), span)),
-        ("changes", &list(&log.changes, change)),
+        ("span", &optional(log.span.as_ref(), span_json)),
+        ("changes", &list(&log.changes, member_change_json)),
         ("unapplied", &object(&[("committed", &unapplied.committed), ("uncertain", &unapplied.uncertain)])),
         ("torn", &optional(log.torn.as_ref(), pair_json)),
+    ])
+}
+
+fn member_change_json(MemberChange { index, kind, member, context }: &MemberChange) -> String {
+    object(&[("index", index), ("kind", kind), ("member", member), ("context", &quoted(context))])
+}
+
+fn span_json(WalSpan { after, writes }: &WalSpan) -> String {
+    object(&[("after", after), ("writes", &list(writes, |(first, last)| format!("[{first},{last}]")))])
+}
+
+fn v2_change_json(V2Change { path, is_written, deletes_key, deletes_directory }: &V2Change) -> String {
+    object(&[
+        ("path", &list(path, u8::to_string)),
+        ("is_written", is_written),
+        ("deletes_key", deletes_key),
+        ("deletes_directory", deletes_directory),
     ])
 }

@@ -212,6 +212,7 @@ impl LeaseScan {
         let prefixes = self.numbers.keys().filter_map(|key| std::str::from_utf8(key).ok()?.strip_suffix("initialize"));
         let mut clusters: BTreeMap<&str, u64> =
             prefixes.filter(|prefix| self.position(prefix).is_some()).map(|prefix| (prefix, 0)).collect();
+
         let mut locks: Vec<Lock> = Vec::new();
         for (key, leased) in &self.keys {
             let Ok(key) = std::str::from_utf8(key) else { continue };
@@ -219,17 +220,21 @@ impl LeaseScan {
             let leader_of = key.strip_suffix("leader").filter(|prefix| self.is_patroni(prefix, leased));
             // More than the leader key changes for a cluster, so its name alone is not enough evidence.
             let initialized = leader_of.filter(|prefix| self.number(prefix, "initialize").is_some());
-            clusters.extend(node_of.or(initialized).map(|prefix| (prefix, leased.lease)));
+            if let Some(prefix) = node_of.or(initialized) {
+                clusters.insert(prefix, leased.lease);
+            }
             if leader_of.is_some() || is_concurrency_key(key, leased.lease) {
                 let holder = leased.leader.clone().unwrap_or_default();
                 locks.push(Lock { key: key.to_owned(), lease: leased.lease, holder });
             }
         }
+
         let of_locks: BTreeSet<u64> = locks.iter().map(|lock| lock.lease).collect();
         let is_lock = |key: &[u8]| locks.binary_search_by(|lock| lock.key.as_bytes().cmp(key)).is_ok();
         let rest = self.keys.keys().map(Vec::as_slice).filter(|key| !is_lock(key));
         let (with_locks, others): (Vec<&[u8]>, Vec<&[u8]>) =
             rest.partition(|key| of_locks.contains(&self.keys[*key].lease));
+
         Leased {
             unread: false,
             leases: self.ttls.keys().copied().collect(),

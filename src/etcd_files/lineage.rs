@@ -66,6 +66,7 @@ impl Lineage {
                 .chain(known.earlier.members.iter().copied())
                 .collect(),
         };
+
         let mut others: Vec<&Manifest> = store.backups.iter().map(|backup| &backup.manifest).collect();
         loop {
             let (own, rest): (Vec<_>, Vec<_>) = others.into_iter().partition(|manifest| {
@@ -75,6 +76,7 @@ impl Lineage {
             if own.is_empty() {
                 return lineage;
             }
+
             for manifest in own {
                 lineage.clusters.extend(manifest.source.cluster_id);
                 lineage.members.extend(manifest.content.members.iter().map(|member| member.id));

@@ -413,6 +413,7 @@ impl Manifest {
             let text = "it is a bare database: if it was copied while etcd ran, its last changes may be missing; a restore skips its hash check";
             return Some(text.to_owned());
         }
+
         let Extracted { from, applied_entries, missing_entries, uncertain_entries, logical, .. } =
             self.extracted.as_ref()?;
         let entries = match (missing_entries, uncertain_entries) {

@@ -71,7 +71,9 @@ impl Rules {
         if self.manual {
             config.insert("pause".to_owned(), Value::Bool(true));
         }
-        writes.extend((config != old).then(|| ("config", Value::Object(config).to_string())));
+        if config != old {
+            writes.push(("config", Value::Object(config).to_string()));
+        }
         writes
     }
 }

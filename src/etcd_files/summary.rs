@@ -63,6 +63,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     let mut visited = database.nothing_visited();
     let buckets = database.buckets(&mut visited)?;
     let find = |name: &str| buckets.iter().find(|bucket| bucket.name == name.as_bytes());
+
     let mut found =
         Summary { size: database.meta.size(), transaction: database.meta.transaction, ..Summary::default() };
     let meta = require_bucket(&buckets, "meta")?;
@@ -82,6 +83,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
     if let Some(leases) = find("lease") {
         found.leased.unread = database.last_key(leases)?.is_some();
     }
+
     let mut scan = LeaseScan::default();
     let mut each = |name: &str, take: KeyVisitor<'_>| {
         let Some(bucket) = find(name) else { return Ok(()) };
@@ -104,6 +106,7 @@ pub fn read<S: ReadAt + ?Sized>(source: &S, depth: ReadingDepth) -> Result<Summa
         scan.add(b"alarm", key, &[]);
         Ok(())
     })?;
+
     if let ReadingDepth::All(until) = depth {
         let read = ["members", "members_removed", "alarm"].map(str::as_bytes);
         let rest = buckets.iter().filter(|bucket| !read.contains(&bucket.name.as_slice()));
@@ -149,20 +152,21 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
     found: &mut Summary,
     scan: &mut LeaseScan,
 ) -> Result<bool, Damage> {
-    let mut late = false;
-    let mut last = 0;
+    let mut is_late = false;
+    let mut last_page = 0;
     for bucket in buckets {
-        let keys = bucket.name == b"key";
+        let is_key_bucket = bucket.name == b"key";
         let read = database.each(bucket, visited, |page, key, value| {
-            if page != last {
-                last = page;
-                late = Instant::now() > until;
+            if page != last_page {
+                last_page = page;
+                is_late = Instant::now() > until;
             }
-            if late {
+            if is_late {
                 return Err(Damage::file("not read in time"));
             }
+
             scan.add(&bucket.name, key, value);
-            if !keys {
+            if !is_key_bucket {
                 return Ok(());
             }
             if key.len() < 17 || key[8] != b'_' {
@@ -173,7 +177,7 @@ fn read_rest<'b, S: ReadAt + ?Sized>(
             found.kubernetes |= user_key.starts_with(KUBERNETES);
             Ok(())
         });
-        if late {
+        if is_late {
             return Ok(false);
         }
         read?;

@@ -31,17 +31,22 @@ struct ChangeContext {
     promotes: bool,
 }
 
+/// The values of raft's `ConfChangeType` that change a member's role. The remaining value updates its URLs.
+const ADD_VOTER: u64 = 0;
+const REMOVE: u64 = 1;
+const ADD_LEARNER: u64 = 3;
+
 impl Voters {
     fn change(&mut self, change: &MemberChange) {
         // An update of URLs does not change the role.
-        if !matches!(change.kind, 0 | 1 | 3) {
+        if !matches!(change.kind, ADD_VOTER | REMOVE | ADD_LEARNER) {
             return;
         }
         self.voters.remove(&change.member);
         self.learners.remove(&change.member);
         match change.kind {
-            0 => drop(self.voters.insert(change.member)),
-            3 => drop(self.learners.insert(change.member)),
+            ADD_VOTER => drop(self.voters.insert(change.member)),
+            ADD_LEARNER => drop(self.learners.insert(change.member)),
             _ => {}
         }
     }
@@ -58,20 +63,25 @@ impl Voters {
         if log.first.is_some_and(|first| first > from + 1) {
             return None;
         }
+
         let within = |from: u64, to: u64| {
             let changes = log.changes.iter();
             changes.filter(move |change| change.index > from && change.index <= to)
         };
         let mut found = base.clone();
         let observed = applied.index.clamp(from, commit.max(from));
-        within(from, observed).for_each(|change| found.change(change));
+        for change in within(from, observed) {
+            found.change(change);
+        }
+
         let known: BTreeSet<u64> = applied.members.iter().map(|member| member.id.0).collect();
         // In a copy made by other tools, the database may contain the members of another cluster.
-        let own = log.identity.is_some_and(|(own, _)| known.contains(&own));
-        if applied.index >= from && own {
+        let is_own_cluster = log.identity.is_some_and(|(own, _)| known.contains(&own));
+        if applied.index >= from && is_own_cluster {
             found.voters.retain(|id| known.contains(id));
             found.learners.retain(|id| known.contains(id));
         }
+
         let mut urls: BTreeMap<u64, Vec<String>> =
             applied.members.iter().map(|member| (member.id.0, member.peer_urls.clone())).collect();
         let mut removed: BTreeSet<u64> = applied.removed.iter().copied().collect();
@@ -79,24 +89,25 @@ impl Voters {
             let context: ChangeContext = serde_json::from_str(&change.context).unwrap_or_default();
             let new_urls = context.peer_urls.unwrap_or_default();
             let is_member = found.has(change.member);
-            let taken = urls.iter().any(|(id, urls)| {
+            let is_url_taken = urls.iter().any(|(id, urls)| {
                 *id != change.member && found.has(*id) && urls.iter().any(|url| new_urls.contains(url))
             });
             let is_accepted = match change.kind {
                 _ if removed.contains(&change.member) => false,
-                0 if context.promotes => found.learners.contains(&change.member),
-                0 | 3 => !is_member && !taken,
-                1 => is_member,
-                _ => is_member && !taken,
+                ADD_VOTER if context.promotes => found.learners.contains(&change.member),
+                ADD_VOTER | ADD_LEARNER => !is_member && !is_url_taken,
+                REMOVE => is_member,
+                _ => is_member && !is_url_taken,
             };
             if !is_accepted {
                 continue;
             }
+
             found.change(change);
-            match change.kind {
-                1 => drop(removed.insert(change.member)),
-                _ if !new_urls.is_empty() => drop(urls.insert(change.member, new_urls)),
-                _ => {}
+            if change.kind == REMOVE {
+                removed.insert(change.member);
+            } else if !new_urls.is_empty() {
+                urls.insert(change.member, new_urls);
             }
         }
         Some(found)
@@ -107,7 +118,7 @@ impl Voters {
 pub fn added_members(changes: &[MemberChange]) -> BTreeMap<u64, String> {
     let mut members = BTreeMap::new();
     for change in changes {
-        if change.kind == 1 {
+        if change.kind == REMOVE {
             members.remove(&change.member);
         } else if serde_json::from_str(&change.context).is_ok_and(|context: ChangeContext| !context.promotes) {
             members.insert(change.member, change.context.clone());

@@ -145,15 +145,15 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let mut numbered = |item: Item<'_>| take(Item { number: number_inside(bucket.index, item.number), ..item });
         let mut reading = DamagedReading::new(visited, &mut numbered);
         match Page::inline(bucket.page, &bucket.inline) {
-            Ok(page) => reading.leaf((&page, 0), Bounds::ALL, &mut Vec::new()),
-            Err(damage) => reading.add_gap((bucket.page, 0), Bounds::ALL, damage.reason),
+            Ok(page) => reading.leaf(&page, 0, Bounds::ALL, &mut Vec::new()),
+            Err(damage) => reading.add_gap(bucket.page, 0, Bounds::ALL, damage.reason),
         }
         reading.gaps
     }
 
     fn readable(&self, root: u64, visited: &mut Visited, take: KeyTaker<'_>, buckets: &mut Vec<Bucket>) -> Vec<Gap> {
         let mut reading = DamagedReading::new(visited, take);
-        self.readable_below((root, 0), Bounds::ALL, &mut reading, buckets);
+        self.readable_below(root, 0, Bounds::ALL, &mut reading, buckets);
         // All leaves of a tree are at the same depth.
         for (gap, depth) in reading.gaps.iter_mut().zip(&reading.gap_depths) {
             gap.branch = Some(*depth) != reading.leaf_depth;
@@ -163,7 +163,8 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
 
     fn readable_below(
         &self,
-        (id, depth): (u64, usize),
+        id: u64,
+        depth: usize,
         bounds: Bounds<'_>,
         reading: &mut DamagedReading<'_>,
         buckets: &mut Vec<Bucket>,
@@ -171,21 +172,24 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let mut buffer = Vec::new();
         let page = match self.read_page(id, &mut buffer) {
             Ok(page) if depth < MAX_DEPTH => page,
-            Ok(_) => return reading.add_gap((id, depth), bounds, "the tree is deeper than any".to_owned()),
-            Err(damage) => return reading.add_gap((id, depth), bounds, damage.reason),
+            Ok(_) => return reading.add_gap(id, depth, bounds, "the tree is deeper than any".to_owned()),
+            Err(damage) => return reading.add_gap(id, depth, bounds, damage.reason),
         };
+
         let end = id + page_count(&page, self.meta.page_size);
         if (id..end).any(|id| reading.visited.has(id)) {
-            return reading.add_gap((id, depth), bounds, "is referred to twice".to_owned());
+            return reading.add_gap(id, depth, bounds, "is referred to twice".to_owned());
         }
         for id in id..end {
             // This cannot fail: the pages were just found to be unvisited.
             let _marked = reading.visited.mark(id);
         }
+
         if page.kind == PageKind::Leaf {
             reading.leaf_depth = Some(depth);
-            return reading.leaf((&page, depth), bounds, buckets);
+            return reading.leaf(&page, depth, bounds, buckets);
         }
+
         let children: Vec<Option<(&[u8], u64)>> =
             page.branches().map(|child| child.ok().map(|child| (child.key, child.child))).collect();
         let keys: Vec<Option<&[u8]>> = children.iter().map(|child| child.map(|(key, _)| key)).collect();
@@ -200,9 +204,9 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
                 // The first key of a branch only repeats the start of its range.
                 Some((_, child)) => {
                     let from = if place == 0 { bounds.from } else { around.from };
-                    self.readable_below((*child, depth + 1), Bounds { from, ..around }, reading, buckets);
+                    self.readable_below(*child, depth + 1, Bounds { from, ..around }, reading, buckets);
                 }
-                None => reading.add_gap((id, depth), around, DISORDER.to_owned()),
+                None => reading.add_gap(id, depth, around, DISORDER.to_owned()),
             }
         }
     }
@@ -237,7 +241,7 @@ impl<'r> DamagedReading<'r> {
         Self { visited, take, gaps: Vec::new(), gap_depths: Vec::new(), leaf_depth: None }
     }
 
-    fn add_gap(&mut self, (page, depth): (u64, usize), bounds: Bounds<'_>, reason: String) {
+    fn add_gap(&mut self, page: u64, depth: usize, bounds: Bounds<'_>, reason: String) {
         self.gap_depths.push(depth);
         self.gaps.push(Gap {
             branch: false,
@@ -249,8 +253,7 @@ impl<'r> DamagedReading<'r> {
     }
 
     /// Reads a leaf. Each entry is checked separately: an invalid one leaves a gap up to the next valid one.
-    fn leaf(&mut self, (page, depth): (&Page<'_>, usize), bounds: Bounds<'_>, buckets: &mut Vec<Bucket>) {
-        let place = (page.id, depth);
+    fn leaf(&mut self, page: &Page<'_>, depth: usize, bounds: Bounds<'_>, buckets: &mut Vec<Bucket>) {
         let mut before: Option<Vec<u8>> = None;
         let mut invalid = InvalidEntries::default();
         for (number, leaf) in page.leaves().enumerate() {
@@ -277,27 +280,35 @@ impl<'r> DamagedReading<'r> {
                 invalid.add(Some(leaf.key), "holds a value that cannot be right".to_owned());
                 continue;
             }
+
             let up_to_here = Bounds { below: Some(leaf.key), ..bounds };
-            self.add_gaps(place, std::mem::take(&mut invalid), before.as_deref(), up_to_here);
+            self.add_gaps(page.id, depth, std::mem::take(&mut invalid), before.as_deref(), up_to_here);
             before = Some(leaf.key.to_vec());
         }
-        self.add_gaps(place, invalid, before.as_deref(), bounds);
+        self.add_gaps(page.id, depth, invalid, before.as_deref(), bounds);
     }
 
     /// Adds gaps for the invalid entries between two valid ones. An overwritten entry may have any key, so its key is used only if it is in
     /// order.
-    fn add_gaps(&mut self, place: (u64, usize), invalid: InvalidEntries, before: Option<&[u8]>, bounds: Bounds<'_>) {
+    fn add_gaps(
+        &mut self,
+        page: u64,
+        depth: usize,
+        invalid: InvalidEntries,
+        before: Option<&[u8]>,
+        bounds: Bounds<'_>,
+    ) {
         let Some(reason) = invalid.reason else { return };
         let from = after(before, bounds.from);
         let has_ends = !from.is_empty() && bounds.below.is_some();
         let in_order = invalid.keys.is_sorted() && invalid.keys.last().map(Vec::as_slice) < bounds.below;
         if invalid.has_lost_keys || !has_ends || !in_order {
-            return self.add_gap(place, Bounds { from: &from, ..bounds }, reason);
+            return self.add_gap(page, depth, Bounds { from: &from, ..bounds }, reason);
         }
         for key in invalid.keys {
             let below = [&key[..], &[0]].concat();
             let only = Bounds { from: &key, below: Some(&below) };
-            self.add_gap(place, only, reason.clone());
+            self.add_gap(page, depth, only, reason.clone());
         }
     }
 }

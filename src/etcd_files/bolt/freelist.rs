@@ -17,8 +17,10 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         if id == NO_FREELIST {
             return Ok(());
         }
+
         let invalid = |reason: String| Damage::page(id, format!("invalid freelist: {reason}"));
         self.check_id(id).map_err(|_| invalid("it is outside the database".to_owned()))?;
+
         let size = u64::from(self.meta.page_size);
         let read = |length: usize| {
             let mut bytes = vec![0; length];
@@ -31,6 +33,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         if u64_at(&head, 0) != id || u16_at(&head, 8) != FREELIST {
             return Err(invalid("the page has another type or number".to_owned()));
         }
+
         let bytes = read(run_length(id, &head, &self.meta)?)?;
         let numbers = bytes[HEAD..].as_chunks::<8>().0;
         let (count, numbers) = match (u16_at(&head, 10), numbers) {
@@ -39,6 +42,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         };
         let listed = usize::try_from(count).ok().and_then(|count| numbers.get(..count));
         let listed = listed.ok_or_else(|| invalid(format!("it cannot hold {count} pages")))?;
+
         let own = id..id + bytes.len() as u64 / size;
         for page in own.chain(listed.iter().map(|number| u64::from_le_bytes(*number))) {
             self.check_id(page).map_err(|_| invalid(format!("page {page} is outside the database")))?;

@@ -100,6 +100,7 @@ fn parse(bytes: &[u8; HEAD + BODY], offset: u64, number: u64) -> Result<Meta, St
     if u64_at(body, 56) != fnv(&body[..56]) {
         return Err("wrong checksum".to_owned());
     }
+
     let meta = Meta {
         page_size: u32_at(body, 8),
         root: u64_at(body, 16),
@@ -116,15 +117,15 @@ fn parse(bytes: &[u8; HEAD + BODY], offset: u64, number: u64) -> Result<Meta, St
     if sound { Ok(meta) } else { Err("senseless values".to_owned()) }
 }
 
-/// The meta page of a new database, without its header. `free`: the page that lists the free ones.
+/// The meta page of a new database, without its header. `freelist` is the page that lists the free pages.
 #[cfg(not(etcdops_reader))]
-pub(super) fn encode(number: u64, (page_size, free): (usize, u64), root: u64, high_water: u64) -> Vec<u8> {
+pub(super) fn encode(number: u64, page_size: usize, freelist: u64, root: u64, high_water: u64) -> Vec<u8> {
     let mut body = Vec::new();
     let page_size = u32::try_from(page_size).unwrap_or(LARGEST);
     for word in [MAGIC, VERSION, page_size, 0] {
         body.extend_from_slice(&word.to_le_bytes());
     }
-    for word in [root, 0, free, high_water, number] {
+    for word in [root, 0, freelist, high_water, number] {
         body.extend_from_slice(&word.to_le_bytes());
     }
     let checksum = fnv(&body);

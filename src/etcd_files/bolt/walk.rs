@@ -108,7 +108,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
             return Err(Damage::page(id, "the tree is deeper than any"));
         };
         let mut buffer = mem::take(buffer);
-        let ended = self.node(walk, &mut buffer, (id, depth), bounds);
+        let ended = self.node(walk, &mut buffer, id, depth, bounds);
         walk.buffers[depth] = buffer;
         ended
     }
@@ -117,7 +117,8 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         &self,
         walk: &mut Walk<'_>,
         buffer: &mut Vec<u8>,
-        (id, depth): (u64, usize),
+        id: u64,
+        depth: usize,
         bounds: Bounds<'_>,
     ) -> Result<(), Damage> {
         let page = self.read_page(id, buffer)?;
@@ -127,6 +128,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         if page.kind == PageKind::Leaf {
             return walk.leaf(&page, bounds);
         }
+
         let mut children = page.branches().peekable();
         let mut before: Option<&[u8]> = None;
         while let Some(child) = children.next() {

@@ -65,7 +65,7 @@ impl Writer {
         file.seek(SeekFrom::Start(0))?;
         for number in 0..2 {
             let mut page = head(number, META, 0, 0);
-            page.extend_from_slice(&meta::encode(number, (PAGE, FIRST_TREE_PAGE - 1), root, pages));
+            page.extend_from_slice(&meta::encode(number, PAGE, FIRST_TREE_PAGE - 1, root, pages));
             page.resize(PAGE, 0);
             file.write_all(&page)?;
         }
@@ -177,6 +177,7 @@ impl<W: Write> Writer<W> {
         let id = self.next;
         let length = node.length();
         let pages = length.div_ceil(self.page_size).max(1);
+
         let mut page = head(id, kind, node.elements.len(), pages - 1);
         let mut at = HEAD + node.elements.len() * ELEMENT;
         for (number, (flags, key, rest)) in node.elements.iter().enumerate() {
@@ -195,6 +196,7 @@ impl<W: Write> Writer<W> {
                 at += key + value;
             }
         }
+
         self.file.write_all(&page)?;
         self.file.write_all(&node.bytes)?;
         self.file.write_all(&vec![0; pages * self.page_size - length])?;

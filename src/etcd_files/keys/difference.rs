@@ -25,6 +25,7 @@ pub fn difference<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
     let hasher = RandomState::new();
     let mut before = Keys::read_with_hashes(from, selection, &hasher)?;
     let mut after = Keys::read_with_hashes(to, selection, &hasher)?;
+
     let mut old = before.next_present()?;
     let mut new = after.next_present()?;
     loop {
@@ -42,6 +43,7 @@ pub fn difference<A: ReadAt + ?Sized, B: ReadAt + ?Sized>(
             }
             _ => {}
         }
+
         if order.is_le() {
             old = before.next_present()?;
         }

@@ -25,6 +25,7 @@ pub fn rewrite<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Damage>
     let keys = find(b"key").ok_or_else(|| Damage::file("it has no data of the v3 API"))?;
     let last = database.last_key(keys)?.unwrap_or_default();
     let mut latest = latest(source)?;
+
     let mut writer = Writer::new(to).map_err(|error| write_error(&error))?;
     for name in BUCKETS {
         match find(name) {
@@ -52,6 +53,7 @@ pub fn rewrite<S: ReadAt + ?Sized>(source: &S, to: File) -> Result<File, Damage>
         }
         writer.end_bucket(name).map_err(|error| write_error(&error))?;
     }
+
     writer.finish().and_then(with_digest).map_err(|error| write_error(&error))
 }
 

@@ -62,6 +62,7 @@ pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, depth: usize
             old: known.old_entries,
             old_bytes: known.old_bytes,
         };
+
         let prefix = prefix(&known.key, depth);
         match weights.get_mut(prefix) {
             Some(weight) => *weight += new,
@@ -70,6 +71,7 @@ pub fn weigh<S: ReadAt + ?Sized>(source: &S, selection: &Selection, depth: usize
                 *weights.entry(prefix.to_vec()).or_default() += new;
             }
         }
+
         if largest_keys.get(LARGEST - 1).is_none_or(|(_, smallest)| smallest.total() < new.total()) {
             largest_keys.push((known.key, new));
             largest_keys.sort_by_key(|(_, weight)| Reverse(weight.total()));

@@ -44,6 +44,7 @@ fn without_field(message: &[u8], path: &[u64]) -> Option<Vec<u8>> {
         };
         let (content, after) = rest.split_at_checked(length)?;
         rest = after;
+
         if tag != (wanted << 3) | 2 {
             kept.extend_from_slice(&start[..start.len() - rest.len()]);
         } else if !inner.is_empty() {

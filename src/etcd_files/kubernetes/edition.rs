@@ -114,12 +114,14 @@ fn content(object: &Object, metadata: Option<Message<'_>>) -> u64 {
             hasher.update(&(part.len() as u64).to_le_bytes()).update(part);
         }
     };
+
     add(b"uid", object.metadata.uid.as_bytes());
     for (name, value) in object.metadata.labels.iter().chain(&object.metadata.annotations) {
         if name != ROLLOUT {
             add(name.as_bytes(), value.as_bytes());
         }
     }
+
     match &object.body {
         Body::Json(json) => {
             let fields = json.as_object().into_iter().flatten();

@@ -21,6 +21,7 @@ pub(super) fn patch<S: ReadAt + ?Sized>(source: &S, members: &[NewMember], bump:
         let found = buckets.iter().find(|bucket| bucket.name == name.as_bytes());
         found.ok_or_else(|| Damage::file(format!("the database has no bucket `{name}`")))
     };
+
     let mut meta = database.read_bucket(b"meta")?;
     reset_raft_state(&mut meta, members);
 
@@ -37,6 +38,7 @@ pub(super) fn patch<S: ReadAt + ?Sized>(source: &S, members: &[NewMember], bump:
         let scheduled = meta.entry(SCHEDULED_COMPACTION.to_vec()).or_default();
         *scheduled = Revision::first_of(main_revision(scheduled).max(raised - 1)).written();
     }
+
     let stored = members.iter().map(|member| (format!("{:x}", member.id).into_bytes(), member.json().into_bytes()));
     edits.insert(b"members", Edit::Replace(stored.collect()));
     edits.insert(b"members_removed", Edit::Replace(Entries::new()));

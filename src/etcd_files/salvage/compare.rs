@@ -1,6 +1,6 @@
 //! Decides the comparisons of transactions, as far as the state of a key is known.
 
-use super::request::Compare;
+use super::request::{Compare, result, target};
 use super::state::KeyState;
 
 /// Whether a comparison is true. Several are as true as the least one of them.
@@ -24,35 +24,39 @@ impl Holds {
     }
 }
 
-/// Like [`compared`], but assumes nothing about the revisions that clients name.
+/// Like [`compare_leniently`], but assumes nothing about the revisions that clients name.
 pub(super) fn compare_strictly(state: &KeyState, compare: &Compare) -> Holds {
     let is_certain = !state.is_doubtful() && by_state(state, compare).is_some();
-    match compared(state, compare) {
+    match compare_leniently(state, compare) {
         Holds::Yes if !is_certain => Holds::Probably,
         Holds::No if !is_certain => Holds::ProbablyNot,
         holds => holds,
     }
 }
 
-pub(super) fn compared(state: &KeyState, compare: &Compare) -> Holds {
+pub(super) fn compare_leniently(state: &KeyState, compare: &Compare) -> Holds {
     if !compare.end.is_empty() || compare.version.min(compare.created).min(compare.modified) < 0 {
         return Holds::Unknown;
     }
     // No number is less than 0.
-    if compare.target < 3 && compare.result == 2 && (compare.version, compare.created, compare.modified) == (0, 0, 0) {
+    let is_with_zero = (compare.version, compare.created, compare.modified) == (0, 0, 0);
+    if compare.target < target::VALUE && compare.result == result::LESS && is_with_zero {
         return Holds::No;
     }
+
     let read = u64::try_from(compare.modified).unwrap_or_default();
+    let is_equality = compare.result == result::EQUAL;
     let found = match compare.target {
-        0 if compare.result == 0 && compare.version > 0 && state.version.is_none() => Holds::Probably,
-        2 if state.modified.is_none() => by_revision(state, compare.result, read),
+        target::VERSION if is_equality && compare.version > 0 && state.version.is_none() => Holds::Probably,
+        target::MODIFIED if state.modified.is_none() => by_revision(state, compare.result, read),
         _ => Holds::of(by_state(state, compare)),
     };
     if !state.is_doubtful() {
         return found;
     }
+
     // Whatever came of the uncertain request, the key has left this revision.
-    let is_outdated = (compare.target, compare.result) == (2, 0) && read > 0 && state.earlier >= Some(read);
+    let is_outdated = compare.target == target::MODIFIED && is_equality && read > 0 && state.earlier >= Some(read);
     match found {
         Holds::Yes => Holds::Probably,
         Holds::No if !is_outdated => Holds::ProbablyNot,
@@ -64,35 +68,41 @@ fn by_state(state: &KeyState, compare: &Compare) -> Option<bool> {
     use std::cmp::Ordering::{Equal, Greater, Less};
     let number = |number: i64| u64::try_from(number).unwrap_or_default();
     let ordering = match compare.target {
-        0 => state.version.map(|own| own.cmp(&number(compare.version))),
-        1 => state.created.map(|own| own.cmp(&number(compare.created))),
-        2 => state.modified.map(|own| own.cmp(&number(compare.modified))),
-        3 if state.exists == Some(false) => return Some(false),
-        3 => state.value.as_ref().map(|own| own.as_slice().cmp(&compare.value)),
-        4 => state.lease.map(|own| own.cmp(&compare.lease)),
+        target::VERSION => state.version.map(|own| own.cmp(&number(compare.version))),
+        target::CREATED => state.created.map(|own| own.cmp(&number(compare.created))),
+        target::MODIFIED => state.modified.map(|own| own.cmp(&number(compare.modified))),
+        target::VALUE if state.exists == Some(false) => return Some(false),
+        target::VALUE => state.value.as_ref().map(|own| own.as_slice().cmp(&compare.value)),
+        target::LEASE => state.lease.map(|own| own.cmp(&compare.lease)),
         _ => None,
     };
+
     // A key that exists has a version and a creation above 0.
-    let is_above_zero = compare.target < 2 && (compare.version, compare.created) == (0, 0);
-    let ordering = ordering.or((is_above_zero && state.exists == Some(true)).then_some(Greater));
+    let is_with_zero = compare.target < target::MODIFIED && (compare.version, compare.created) == (0, 0);
+    let ordering = match ordering {
+        Some(ordering) => ordering,
+        None if is_with_zero && state.exists == Some(true) => Greater,
+        None => return None,
+    };
+
     Some(match compare.result {
-        0 => ordering? == Equal,
-        1 => ordering? == Greater,
-        2 => ordering? == Less,
-        3 => ordering? != Equal,
+        result::EQUAL => ordering == Equal,
+        result::GREATER => ordering == Greater,
+        result::LESS => ordering == Less,
+        result::NOT_EQUAL => ordering != Equal,
         _ => return None,
     })
 }
 
 /// Compares if the revision of the last change is unknown. The client names a revision of the key that it has read: if that is later than the change
 /// before the last one, it is the last one.
-fn by_revision(state: &KeyState, result: i32, read: u64) -> Holds {
-    match (result, read) {
-        (0, 0) => Holds::of(state.exists.map(|exists| !exists)),
-        (0, read) if read <= state.after => Holds::No,
-        (0, read) if state.earlier.is_some_and(|earlier| earlier < read) => Holds::Yes,
-        (0, _) => Holds::Probably,
-        (1, 0) => Holds::of(state.exists),
+fn by_revision(state: &KeyState, operator: i32, read: u64) -> Holds {
+    match (operator, read) {
+        (result::EQUAL, 0) => Holds::of(state.exists.map(|exists| !exists)),
+        (result::EQUAL, read) if read <= state.after => Holds::No,
+        (result::EQUAL, read) if state.earlier.is_some_and(|earlier| earlier < read) => Holds::Yes,
+        (result::EQUAL, _) => Holds::Probably,
+        (result::GREATER, 0) => Holds::of(state.exists),
         _ => Holds::Unknown,
     }
 }

@@ -25,15 +25,16 @@ pub fn applied_index(database: &FileSource) -> Option<u64> {
 pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
     let mut found = AllEntries::default();
     let replica = Replica::read(database, 0, &mut found);
-    let stored = |bucket: &str, key: &str| replica.small.get(bucket.as_bytes())?.entries.get(key.as_bytes());
     let Some(begins) = wal.begins() else { return false };
+
+    let stored = |bucket: &str, key: &str| replica.small.get(bucket.as_bytes())?.entries.get(key.as_bytes());
     // etcd stores the term from 3.5 on.
     let term = stored("meta", "term").and_then(|term| big_endian(term)).filter(|term| *term > 0);
-    if !(begins.saturating_sub(1).max(1)..=wal.last.1).contains(&replica.applied)
-        || term.zip(wal.term_of(replica.applied)).is_some_and(|(stored, logged)| stored != logged)
-    {
+    let reaches_database = (begins.saturating_sub(1).max(1)..=wal.last.1).contains(&replica.applied);
+    if !reaches_database || term.zip(wal.term_of(replica.applied)).is_some_and(|(stored, logged)| stored != logged) {
         return false;
     }
+
     found.latest.retain(|_, latest| !latest.deleted);
     let newest = found.latest.iter().max_by_key(|(_, latest)| latest.revision);
     let is_newest = |put: &Put| {
@@ -42,6 +43,7 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
         })
     };
     let mut has_newest = newest.is_none();
+
     let mut replay =
         Replay::new(wal.has_whole_history(), Base { applied: u64::MAX, revision: None, known: &nothing_known })
             .with_state(wal, Stored { admission: Admission::read(&replica), ..Stored::default() });
@@ -52,6 +54,7 @@ pub fn continues(wal: &Entries<'_, FileSource>, database: &FileSource) -> bool {
             has_newest |= has_put(put.as_ref(), txn.as_ref(), &is_newest);
         }
     });
+
     let mut certain = replay.keys.iter().filter(|(_, state)| !state.is_doubtful());
     let differs = certain.clone().any(|(key, state)| {
         let latest = found.latest.get(key.as_slice());

@@ -159,18 +159,17 @@ pub(super) fn from_log(
     let has_gap = databases.index.is_none_or(|index| index + 1 < begins);
     databases.revision = databases.revision.filter(|_| !has_gap);
     let certain = CertainStates::at(databases, has_gap, replicas, lost, found);
+
     let known = |key: &[u8]| certain.of(key);
-    let mut replay = replayed(
-        entries,
-        databases,
-        found.top.0.main,
-        &known,
-        &certain.describe_store(databases.index.filter(|_| !has_gap)),
-    );
+    let stored = certain.describe_store(databases.index.filter(|_| !has_gap));
+    let mut replay = replay_log(entries, databases, found.top.0.main, &known, &stored);
+    drop(stored);
+
     let applied = replay.base.applied;
     let furthest = replicas.iter().map(|replica| replica.applied).max().unwrap_or_default();
     let furthest = if applied == u64::MAX { applied } else { furthest };
-    let reaches = furthest <= entries.last.1;
+    let reaches_databases = furthest <= entries.last.1;
+
     let mut result = FromLog { has_gap: has_gap && !replay.has_full_history, ..FromLog::default() };
     let mut gone = Vec::new();
     // Only the revision of these keys is uncertain, so they are listed last.
@@ -178,14 +177,16 @@ pub(super) fn from_log(
     // An entry raises the revision by one at most.
     let unread = entries.last.1 - databases.index.unwrap_or_default().min(begins.saturating_sub(1));
     let highest = found.top.0.main.max(1).saturating_add(unread).max(replay.ceiling.unwrap_or_default());
+
     for (key, state) in &replay.keys {
         let latest = found.latest.get(key.as_slice());
         let is_stored = latest.map_or(certain.lost.is_empty(), |latest| certain.is_last(latest));
         // A log that ends before the databases may lack later changes.
-        let is_older = !reaches && latest.is_some_and(|latest| latest.revision.main > state.after);
-        if state.index <= applied && is_stored || is_older {
+        let is_older = !reaches_databases && latest.is_some_and(|latest| latest.revision.main > state.after);
+        if (state.index <= applied && is_stored) || is_older {
             continue;
         }
+
         match (state.exists, &state.value) {
             (Some(false), _) => gone.push(key.clone()),
             (Some(true), Some(_)) if latest.is_some_and(|latest| is_same(latest, state)) => {
@@ -194,9 +195,12 @@ pub(super) fn from_log(
                 }
             }
             (Some(true), Some(value)) => {
-                let mut added = added(key, value, state, certain.created_and_version(latest));
+                let (created, version) = certain.created_and_version(latest);
+                let mut added = build_added(key, value, state, created, version);
                 // A client can name any revision in a comparison.
-                added.modified = if added.modified <= highest { added.modified } else { 0 };
+                if added.modified > highest {
+                    added.modified = 0;
+                }
                 result.added.push((state.index, added));
             }
             // A client has read it at this revision, and the database has that revision or a newer one.
@@ -208,16 +212,19 @@ pub(super) fn from_log(
                 continue;
             }
         }
+
         if state.is_doubtful() {
             result.uncertain.push(key.clone());
         } else if state.at_most.is_some() {
             renumbered.push(key.clone());
         }
     }
+
     let (deleted, uncertain) = without_request(&replay, &certain);
     gone.extend(deleted);
     result.uncertain.extend(uncertain.into_iter().chain(renumbered));
-    if reaches {
+
+    if reaches_databases {
         let before_log = databases.revision.map(|revision| revision.saturating_sub(replay.changes));
         result.covered_from = if replay.has_full_history { Some(0) } else { before_log };
     }
@@ -227,8 +234,9 @@ pub(super) fn from_log(
     result.revoked = replay.list_ended_leases();
     result.user_changes = replay.user_changes;
     result.replayed = replay.replayed;
-    let end = if reaches { replay.ceiling.or(Some(highest)) } else { replay.revision };
+    let end = if reaches_databases { replay.ceiling.or(Some(highest)) } else { replay.revision };
     result.end = end.map(|end| (end, gone.first().cloned().unwrap_or_default()));
+
     drop(replay);
     for key in gone {
         found.latest.remove(key.as_slice());
@@ -257,7 +265,7 @@ fn without_request(replay: &Replay<'_>, certain: &CertainStates<'_>) -> (Vec<Vec
 }
 
 /// Replays a log that seems to be complete as such, unless it does not lead to the revision of the databases. `top`: their highest one.
-fn replayed<'k>(
+fn replay_log<'k>(
     entries: &Entries<'_, FileSource>,
     databases: AppliedIndex,
     top: u64,
@@ -278,12 +286,14 @@ fn replayed<'k>(
         }
         replay
     };
+
     let leads_there = |replay: &Replay<'_>| match (databases.index, replay.revision) {
         _ if replay.contradicted => false,
         (Some(applied), _) if entries.last.1 < applied => true,
         (index, None) => index.is_some(),
         (_, Some(revision)) => top <= revision,
     };
+
     let whole = entries.has_whole_history().then(|| run(true));
     whole.filter(leads_there).unwrap_or_else(|| run(false))
 }
@@ -300,7 +310,7 @@ fn is_same(latest: &Latest, state: &KeyState) -> bool {
     is_this && state.index > 0 && !latest.deleted && value.is_some_and(|value| digest(value, lease) == latest.digest)
 }
 
-fn added(key: &[u8], value: &[u8], state: &KeyState, (created, version): (u64, u64)) -> Added {
+fn build_added(key: &[u8], value: &[u8], state: &KeyState, created: u64, version: u64) -> Added {
     Added {
         key: key.to_vec(),
         value: value.to_vec(),

@@ -91,6 +91,7 @@ pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
     let databases = inputs.iter().filter_map(|input| input.database.as_ref());
     let replicas: Vec<Replica<'_>> =
         databases.enumerate().map(|(number, source)| Replica::read(source, number, &mut found)).collect();
+
     let mut lost = find_lost_revisions(&replicas);
     let mut keys = drop_deleted(&replicas, &lost, &mut found);
     if !lost.is_empty() {
@@ -98,6 +99,7 @@ pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
         lost = subtract(&lost, &unreferenced.known);
         keys.extend(unreferenced.mentioned);
     }
+
     let logs = inputs.iter().map(|input| Entries::read(input.log.iter().collect()));
     let log = logs.max_by_key(|entries| entries.last);
     let is_truncated = log.as_ref().is_some_and(|entries| !entries.complete);
@@ -109,6 +111,7 @@ pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
         lost.push(RevisionRange::after(found.top.0));
         lost = merge(lost);
     }
+
     keys.extend(replayed.open.iter().cloned());
     let settled: HashSet<&[u8]> = replayed.added.iter().map(|(_, added)| added.key.as_slice()).collect();
     keys.retain(|key| !settled.contains(key.as_slice()));
@@ -118,6 +121,7 @@ pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
     keys.retain(|key| !key.is_empty());
     keys.sort();
     keys.dedup();
+
     let (counted, estimated) = count_lost_keys(&replicas, &lost, found.top.0.main);
     let mut salvaged = Salvaged {
         from: inputs.iter().map(|input| input.name.clone()).collect(),
@@ -133,6 +137,7 @@ pub fn salvage(inputs: &[DamagedReplica], to: File) -> io::Result<SalvagedBackup
         etcd_error: None,
         parts: if replayed.user_changes > 0 { vec![USER_CHANGES.to_owned()] } else { Vec::new() },
     };
+
     let file = write::write(&replicas, &found, &replayed, to, &mut salvaged.parts)?;
     let identity = entries.and_then(|entries| entries.identity);
     Ok(SalvagedBackup { file, salvaged, identity })

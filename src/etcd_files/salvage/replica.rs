@@ -83,9 +83,11 @@ impl AllEntries {
             self.top.1.clear();
             self.top.1.extend_from_slice(entry.stored.key);
         }
+
         if entry.stored.key.is_empty() {
             return;
         }
+
         let digest = digest(entry.stored.value, entry.stored.lease);
         let new = Latest {
             revision: entry.revision,
@@ -222,14 +224,18 @@ impl<'a> Replica<'a> {
             applied: 0,
             small: BTreeMap::new(),
         };
+
         let mut has_keys = false;
         let mut meta_age = 0;
         let mut keys_age = 0;
         for (age, tree) in replica.database.trees.iter().enumerate() {
             let mut visited = replica.database.nothing_visited();
             let (buckets, gaps) = tree.readable_buckets(&mut visited);
-            replica.damaged += if age == 0 { gaps.len() as u64 } else { 0 };
+            if age == 0 {
+                replica.damaged += gaps.len() as u64;
+            }
             replica.listed |= gaps.is_empty();
+
             for bucket in &buckets {
                 let is_known = replica.small.get(&bucket.name).is_some_and(|small| small.complete);
                 if bucket.name == KEYS || age > 0 && is_known {
@@ -240,17 +246,23 @@ impl<'a> Replica<'a> {
                     entries.insert(item.key.to_vec(), item.value.to_vec());
                     true
                 });
-                replica.damaged += if age == 0 { gaps.len() as u64 } else { 0 };
+                if age == 0 {
+                    replica.damaged += gaps.len() as u64;
+                }
                 let complete = gaps.is_empty();
                 if complete || !replica.small.contains_key(&bucket.name) {
-                    meta_age = if bucket.name == b"meta" { age } else { meta_age };
+                    if bucket.name == b"meta" {
+                        meta_age = age;
+                    }
                     replica.small.insert(bucket.name.clone(), SmallBucket { entries, complete });
                 }
             }
+
             let Some(keys) = buckets.iter().find(|bucket| bucket.name == KEYS).filter(|_| !has_keys) else {
                 continue;
             };
-            (has_keys, keys_age) = (true, age);
+            has_keys = true;
+            keys_age = age;
             let mut last_leaf = None;
             let gaps = tree.readable_keys(keys, &mut visited, &mut |item| {
                 let Some(entry) = KeyEntry::read(&item) else { return false };
@@ -261,6 +273,7 @@ impl<'a> Replica<'a> {
                 true
             });
             replica.damaged += gaps.len() as u64;
+
             // An overwritten key at the end of the tree may be any number, because no later key limits it.
             let end = replica
                 .revisions
@@ -274,12 +287,14 @@ impl<'a> Replica<'a> {
             replica.branches = merge(spans().filter(|(branch, _)| *branch).map(|(_, span)| span).collect());
             replica.visited = visited;
         }
+
         replica.damaged += u64::from(!has_keys);
         replica.read_meta();
         if meta_age > keys_age {
             // The keys are newer than this index.
             replica.applied = 0;
         }
+
         let after_last = replica.revisions.last().map(|last| RevisionRange::after(*last));
         replica.unknown = merge(replica.gaps.iter().copied().chain(after_last).collect());
         replica

@@ -85,6 +85,7 @@ impl Salvaged {
             text.push_str(&format!("; unreadable: {}", ranges.join(", ")));
             text.push_str(&more(self.revisions.len()));
         }
+
         let uncertain = usize::try_from(self.uncertain).unwrap_or(usize::MAX);
         for (what, keys, count) in
             [("missing or outdated", &self.keys, self.keys.len()), ("uncertain", &self.uncertain_keys, uncertain)]
@@ -95,6 +96,7 @@ impl Salvaged {
                 text.push_str(&more(count));
             }
         }
+
         if !self.parts.is_empty() {
             text.push_str(&format!("; {} could not be read", self.parts.join(", ")));
         }

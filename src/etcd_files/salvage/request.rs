@@ -116,10 +116,10 @@ pub(super) struct TxnStep {
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Compare {
-    /// 0: equal, 1: greater, 2: less, 3: not equal.
+    /// One of the constants in [`result`].
     #[prost(int32, tag = "1")]
     pub(super) result: i32,
-    /// 0: version, 1: revision of creation, 2: revision of the last change, 3: value, 4: lease.
+    /// One of the constants in [`target`].
     #[prost(int32, tag = "2")]
     pub(super) target: i32,
     #[prost(bytes = "vec", tag = "3")]
@@ -136,6 +136,25 @@ pub(super) struct Compare {
     pub(super) lease: i64,
     #[prost(bytes = "vec", tag = "64")]
     pub(super) end: Vec<u8>,
+}
+
+/// The operators of a comparison: etcd's `CompareResult`.
+pub(super) mod result {
+    pub(in super::super) const EQUAL: i32 = 0;
+    pub(in super::super) const GREATER: i32 = 1;
+    pub(in super::super) const LESS: i32 = 2;
+    pub(in super::super) const NOT_EQUAL: i32 = 3;
+}
+
+/// The field of a key that is compared: etcd's `CompareTarget`.
+pub(super) mod target {
+    pub(in super::super) const VERSION: i32 = 0;
+    /// The revision of the key's creation.
+    pub(in super::super) const CREATED: i32 = 1;
+    /// The revision of its last change.
+    pub(in super::super) const MODIFIED: i32 = 2;
+    pub(in super::super) const VALUE: i32 = 3;
+    pub(in super::super) const LEASE: i32 = 4;
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]

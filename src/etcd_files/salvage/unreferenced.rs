@@ -47,6 +47,7 @@ pub(super) fn add_unreferenced(
             });
             pages.push(kept.collect());
         });
+
         let checker = LeafChecker::new(replica, &pages);
         let mut taken = Vec::new();
         for page in &pages {
@@ -61,6 +62,7 @@ pub(super) fn add_unreferenced(
         }
         add_entries(replica, &taken, found);
     }
+
     result.known.sort_unstable();
     result.mentioned.retain(|key| !found.latest.contains_key(key.as_slice()));
     result

@@ -50,9 +50,10 @@ pub(super) fn write(
     to: File,
     parts: &mut Vec<String>,
 ) -> io::Result<File> {
-    let entries = entries(found, log);
+    let entries = order_entries(found, log);
     let last = entries.keys().next_back().map_or(1, |(revision, _)| revision.main);
-    let mut small = small_buckets(replicas, parts);
+
+    let mut small = choose_small_buckets(replicas, parts);
     if let Some(members) = &log.members {
         let entries = members.iter().map(|(id, json)| (format!("{id:x}").into_bytes(), json.clone().into_bytes()));
         small.entry(b"members".to_vec()).or_default().entries.extend(entries);
@@ -61,6 +62,7 @@ pub(super) fn write(
     }
     update_leases(small.entry(b"lease".to_vec()).or_default(), log);
     mark_compacted(small.entry(b"meta".to_vec()).or_default(), last.saturating_sub(1));
+
     let mut writer = Writer::new(to)?;
     for (name, bucket) in &small {
         if name == KEYS {
@@ -75,11 +77,12 @@ pub(super) fn write(
 }
 
 /// The entries by revision and whether they are deletions. Only the last one can be a deletion: it keeps the store's revision.
-fn entries<'a>(found: &'a AllEntries, log: &'a FromLog) -> BTreeMap<(Revision, bool), EntryToWrite<'a>> {
+fn order_entries<'a>(found: &'a AllEntries, log: &'a FromLog) -> BTreeMap<(Revision, bool), EntryToWrite<'a>> {
     let mut entries = BTreeMap::new();
     for latest in found.latest.values().filter(|latest| !latest.deleted) {
         entries.insert((latest.revision, false), EntryToWrite::At(latest.place));
     }
+
     let (top, key) = &found.top;
     let known = log.added.iter().map(|(_, added)| added.modified).max().unwrap_or_default();
     let mut next = top.main.max(known).max(1);
@@ -94,6 +97,7 @@ fn entries<'a>(found: &'a AllEntries, log: &'a FromLog) -> BTreeMap<(Revision, b
         }
         entries.insert((revision, false), EntryToWrite::New(added));
     }
+
     let last = entries.keys().next_back().map_or(0, |(revision, _)| revision.main);
     let end = log.end.as_ref().map(|(revision, key)| (Revision::first_of(*revision), key));
     let (end, key) = end.filter(|(end, _)| top < end).unwrap_or((*top, key));
@@ -115,6 +119,7 @@ fn write_keys(
         if *deleted {
             key.push(b't');
         }
+
         match content {
             EntryToWrite::New(added) => {
                 let created = if added.created == 0 { revision.main } else { added.created };
@@ -147,11 +152,12 @@ fn write_keys(
 }
 
 /// The small buckets, each from the most advanced replica that has it completely.
-fn small_buckets(replicas: &[Replica<'_>], parts: &mut Vec<String>) -> BTreeMap<Vec<u8>, SmallBucket> {
+fn choose_small_buckets(replicas: &[Replica<'_>], parts: &mut Vec<String>) -> BTreeMap<Vec<u8>, SmallBucket> {
     let mut replicas: Vec<&Replica<'_>> = replicas.iter().collect();
     replicas.sort_by_key(|replica| std::cmp::Reverse(replica.applied));
     let known = replicas.iter().flat_map(|replica| replica.small.keys().cloned());
     let names: BTreeSet<Vec<u8>> = BUCKETS.iter().map(|name| name.to_vec()).chain(known).collect();
+
     let mut found = BTreeMap::new();
     for name in names {
         let held = || replicas.iter().filter_map(|replica| replica.small.get(&name));
@@ -161,6 +167,7 @@ fn small_buckets(replicas: &[Replica<'_>], parts: &mut Vec<String>) -> BTreeMap<
         small.complete |= never_had || name == KEYS;
         found.insert(name, small);
     }
+
     let lost =
         |found: &BTreeMap<Vec<u8>, SmallBucket>, name: &[u8]| found.get(name).is_some_and(|small| !small.complete);
     if AUTH.iter().any(|name| lost(&found, name)) {
@@ -174,6 +181,7 @@ fn small_buckets(replicas: &[Replica<'_>], parts: &mut Vec<String>) -> BTreeMap<
             parts.push(label.to_owned());
         }
     }
+
     // The alarms are dropped: this file is neither full nor corrupt, and etcd raises them again if necessary.
     found.insert(b"alarm".to_vec(), SmallBucket::default());
     found

@@ -132,6 +132,7 @@ impl SegmentReader {
             self.ended = true;
             return Ok(None);
         }
+
         let (length, padding) = frame_size(*head);
         if length.saturating_add(padding) > self.size.saturating_sub(self.at + 8) {
             let rest = &buffer[8..];
@@ -144,6 +145,7 @@ impl SegmentReader {
             self.end_torn(&format!("a record of {length} bytes would go beyond the segment's end"))?;
             return Ok(None);
         }
+
         let Some(record) = usize::try_from(length).ok().filter(|_| length <= MAX_RECORD) else {
             return Err(self.broken(format!("a record of {length} bytes, longer than any that is read")));
         };
@@ -151,6 +153,7 @@ impl SegmentReader {
         let Some(frame) = buffer.get(8..whole) else {
             return Ok(None);
         };
+
         match self.record(&frame[..record]) {
             Ok(()) => {
                 self.log.read += whole as u64;

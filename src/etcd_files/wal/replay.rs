@@ -94,6 +94,7 @@ impl ReplayedLog {
         if self.identity.is_none() && kind != kind::METADATA {
             return Err("it comes before the member's identity".to_owned());
         }
+
         match kind {
             kind::METADATA => {
                 let [node, cluster] = numbers(data).ok_or_else(|| unreadable("the member's identity"))?;
@@ -148,6 +149,7 @@ impl ReplayedLog {
         {
             return Err(format!("entry {next} of term {} follows one of term {}", entry.term, last.term));
         }
+
         if let Some(span) = &mut self.span {
             if self.first.is_none() || entry.index > next {
                 span.after = span.after.max(entry.index.saturating_sub(1));
@@ -155,6 +157,7 @@ impl ReplayedLog {
             span.push(entry.index, entry.kind != ENTRY_CONF_CHANGE && may_create_revision(entry.data));
         }
         self.first = Some(self.first.map_or(entry.index, |first| first.min(entry.index)));
+
         // An entry replaces an earlier one with its index, and all after it.
         while self.changes.last().is_some_and(|change| change.index >= entry.index) {
             self.changes.pop();
@@ -168,12 +171,14 @@ impl ReplayedLog {
         if entry.index != next {
             self.term_starts.retain(|start| start.index < entry.index && entry.index < next);
         }
+
         let position = Position { term: entry.term, index: entry.index };
         if self.term_starts.last().is_none_or(|start| start.term != entry.term) {
             self.term_starts.push(position);
         }
         self.last = Some(position);
         self.last_request = leases::request_id(entry.data);
+
         if entry.kind == ENTRY_CONF_CHANGE {
             let change = MemberChange::read(entry.index, entry.data).ok_or("a change of membership cannot be read")?;
             self.changes.push(change);

@@ -22,7 +22,8 @@ impl WalSpan {
         self.writes.truncate(self.writes.partition_point(|(first, _)| *first < index));
         match self.writes.last_mut() {
             Some((_, last)) if *last >= before => *last = if is_write { index } else { before },
-            _ => self.writes.extend(is_write.then_some((index, index))),
+            _ if is_write => self.writes.push((index, index)),
+            _ => {}
         }
     }
 }

@@ -57,6 +57,7 @@ impl V2Requests {
         else {
             return;
         };
+
         let path = request.path;
         match request.method {
             b"POST" if path == b"/1" => self.add_write(KEYS, true),

@@ -29,6 +29,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
         let buckets = self.buckets(&mut self.nothing_visited())?;
         let names: BTreeSet<&[u8]> =
             buckets.iter().map(|bucket| bucket.name.as_slice()).chain(edits.keys().copied()).collect();
+
         let mut writer = Writer::at(Vec::new(), page_size, self.meta.high_water);
         let mut headers = Vec::new();
         let nothing = Entries::new();
@@ -49,16 +50,19 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
             }
             headers.push((name, bucket_header(writer.end_tree(path).map_err(|error| too_large(&error))?)));
         }
+
         for (name, header) in headers {
             writer.add(IS_BUCKET, name, &header).map_err(|error| too_large(&error))?;
         }
         let root = writer.end_tree(Vec::new()).map_err(|error| too_large(&error))?;
+
         // bbolt writes a transaction to the meta page of the same parity.
         let transaction = self.meta.transaction.saturating_add(1);
         let meta_page = transaction % 2;
         let mut page = head(meta_page, META, 0, 0);
-        page.extend(meta::encode(transaction, (page_size, NO_FREELIST), root, writer.next));
+        page.extend(meta::encode(transaction, page_size, NO_FREELIST, root, writer.next));
         page.resize(page_size, 0);
+
         let page_size = u64::from(self.meta.page_size);
         let first_page = self.meta.high_water;
         Ok(Patch { page_size, first_page, pages: writer.file, meta_page, meta: page })
@@ -89,6 +93,7 @@ impl<S: ReadAt + ?Sized> Database<'_, S> {
                 }
                 return Ok(path);
             }
+
             let children = page.branches().map(|branch| branch.map(|branch| (branch.key.to_vec(), branch.child)));
             let mut children = children.collect::<Result<Children, Damage>>()?;
             children.retain(|(key, _)| is_kept(key));

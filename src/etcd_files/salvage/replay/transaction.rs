@@ -1,8 +1,8 @@
 //! Replays a transaction in etcd's order: all comparisons, then all checks, then the steps.
 
 use super::super::admission::Verdict;
-use super::super::compare::{Holds, compare_strictly, compared};
-use super::super::request::{Compare, Txn, TxnStep};
+use super::super::compare::{Holds, compare_leniently, compare_strictly};
+use super::super::request::{Compare, Txn, TxnStep, result, target};
 use super::super::state::UncertainEffect;
 use super::{Replay, either};
 
@@ -70,7 +70,7 @@ impl Replay<'_> {
 
     fn choose_path(&self, index: u64, txn: Txn, path: &mut Path) {
         // Entries that the databases have applied only fill gaps in them, and their revisions are rarely known.
-        let decide = if self.is_past { compare_strictly } else { compared };
+        let decide = if self.is_past { compare_strictly } else { compare_leniently };
         let results = txn.compare.iter().map(|compare| decide(&self.before(index, &compare.key), compare));
         let holds = results.min().unwrap_or(Holds::Yes);
 
@@ -115,13 +115,13 @@ impl Replay<'_> {
 
     /// Learns from a successful comparison: the key has the revision or version that the client names.
     fn learn(&mut self, index: u64, compares: &[Compare]) {
-        for compare in compares.iter().filter(|compare| compare.result == 0) {
+        for compare in compares.iter().filter(|compare| compare.result == result::EQUAL) {
             let read = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
             let before = self.before(index, &compare.key);
             let mut state = before.clone();
             match compare.target {
-                0 => state.version = state.version.or(read(compare.version)),
-                2 => {
+                target::VERSION => state.version = state.version.or(read(compare.version)),
+                target::MODIFIED => {
                     state.modified = state.modified.or(read(compare.modified));
                     self.floor = self.floor.max(read(compare.modified).unwrap_or_default());
                 }
