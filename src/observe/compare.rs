@@ -41,6 +41,7 @@ pub async fn compare_members(
     if let Some(record) = record {
         evidence.apply_record(record, cluster, transport.now());
     }
+
     let doubt = &evidence.observed.doubt;
     let is_wanted = hashing == HashPolicy::Always || doubt.loss.is_some() || doubt.open_difference().is_some();
     evidence.comparison = compare_hashes_if_needed(evidence, cluster, transport, timeout, is_wanted).await;
@@ -50,12 +51,14 @@ pub async fn compare_members(
             evidence,
             record.as_mut(),
             transport,
-            (timeout, LargeDatabasePolicy::AfterRestart),
+            timeout,
+            LargeDatabasePolicy::AfterRestart,
         )
         .await
     {
         evidence.comparison = compare_hashes_if_needed(evidence, cluster, transport, timeout, true).await;
     }
+
     if let Some(comparison) = &evidence.comparison {
         record_comparison(comparison, evidence, record, cluster, transport);
         if let Some(record) = record {
@@ -77,9 +80,10 @@ pub async fn finds_new_difference(
     let observed = &evidence.observed;
     // A plan compares the members by itself while their data is in doubt.
     let is_needless = observed.doubt.exists() || observed.is_forked();
-    if is_needless || !routine_comparison::suggests_difference(evidence, None, transport, (timeout, large)).await {
+    if is_needless || !routine_comparison::suggests_difference(evidence, None, transport, timeout, large).await {
         return false;
     }
+
     let comparison = Box::pin(compare_voters(cluster, transport, timeout)).await;
     // A member that reports no hash the second time does not disprove the difference.
     if !comparison.differs() && (comparison.groups.is_empty() || !comparison.unknown.is_empty()) {
@@ -102,11 +106,13 @@ fn record_comparison(
         *record = Some(LastKnown::from_current(&evidence.current_state(cluster, now)));
     }
     let Some(record) = record else { return };
+
     let agreed = record.hashes.update(comparison, observed, now);
     // Keep the hash from before a loss. It is needed to verify that the data was restored.
     if observed.doubt.loss.is_none() && record.findings.is_empty() && record.cluster_id == observed.cluster_id {
         record.hashes.agreed = agreed.or(record.hashes.agreed);
     }
+
     let Some(dir) = transport.records_dir() else { return };
     let stored = LastKnown::read(dir, &cluster.name);
     if stored.as_ref().is_none_or(|stored| stored.hashes != record.hashes) {

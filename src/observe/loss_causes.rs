@@ -21,28 +21,29 @@ impl KnownRuns {
         current: &CurrentState<'_>,
         is_intended: LossPredicate<'_>,
     ) -> Option<LastKnown> {
+        let recorded_id = before.and_then(|before| before.cluster_id);
+        if self.placement().is_unconfirmed(current.cluster, current.observed, recorded_id) {
+            return LastKnown::updated(Some(before?), current, &|_, _, _| false);
+        }
+
         let is_explained = |current: &CurrentState<'_>, before: &LastKnown, lost: &LossKind| {
             self.explains_loss(current, before, lost) || is_intended(current, before, lost)
         };
-        if self.placement().is_unconfirmed(
-            current.cluster,
-            current.observed,
-            before.and_then(|before| before.cluster_id),
-        ) {
-            return LastKnown::updated(Some(before?), current, &|_, _, _| false);
-        }
         let mut record = LastKnown::updated(before, current, &is_explained)?;
-        if record.findings.is_empty() && current.observed.read_revision.is_some() {
-            let is_rewritten = |before| self.runs_since(before, current.now).any(RunSummary::rewrites_history);
-            if current.keys.is_none() && before.is_some_and(is_rewritten) {
-                (record.keys, record.permanent_keys) = (None, None);
-            }
-            let is_over = |run: &&RunSummary| run.is_closed() && run.last <= current.now;
-            let ended =
-                self.runs_since(&record, current.now).filter(is_over).filter(|run| !run.changes.effects.is_empty());
-            for run in ended.map(|run| run.run.clone()).collect::<Vec<_>>() {
-                record.mark_run_applied(&run);
-            }
+        if !record.findings.is_empty() || current.observed.read_revision.is_none() {
+            return Some(record);
+        }
+
+        let is_rewritten = |before| self.runs_since(before, current.now).any(RunSummary::rewrites_history);
+        if current.keys.is_none() && before.is_some_and(is_rewritten) {
+            record.keys = None;
+            record.permanent_keys = None;
+        }
+
+        let is_over = |run: &&RunSummary| run.is_closed() && run.last <= current.now;
+        let ended = self.runs_since(&record, current.now).filter(is_over).filter(|run| !run.changes.effects.is_empty());
+        for run in ended.map(|run| run.run.clone()).collect::<Vec<_>>() {
+            record.mark_run_applied(&run);
         }
         Some(record)
     }

@@ -31,12 +31,14 @@ pub(super) fn rank_member_lists(endpoints: &[EndpointResponses]) -> Vec<MemberLi
             },
             _ => continue,
         };
+
         let mut set: Vec<(Id, bool)> = members.iter().map(|member| (member.id, member.learner)).collect();
         set.sort_unstable();
         let same = |view: &&mut MemberListVersion| {
             (view.cluster_id == cluster_id || cluster_id.is_none() || view.cluster_id.is_none())
                 && view.members.iter().map(|member| (member.id, member.learner)).eq(set.iter().copied())
         };
+
         let knows_leader = status.is_some_and(|status| status.leader.is_some());
         let term = status.map_or(0, |status| status.raft_term);
         if let Some(view) = views.iter_mut().find(same) {
@@ -58,6 +60,7 @@ pub(super) fn rank_member_lists(endpoints: &[EndpointResponses]) -> Vec<MemberLi
             });
         }
     }
+
     // The term comes last, because an isolated member raises its own: a known leader and the number of endpoints count more.
     views.sort_by_key(|view| {
         let is_configured = view.sources.iter().any(|index| endpoints[*index].configured);
@@ -111,12 +114,14 @@ pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> MemberListView
     if lists_agree(own, common) {
         return MemberListView::Same;
     }
+
     let mine = comparable_fields(own);
     let theirs = comparable_fields(common);
     let named = |id: Id| {
         let member = own.iter().chain(common).find(|member| member.id == id);
         member.map_or_else(|| id.to_string(), |member| format!("{id} ({})", member_label(member)))
     };
+
     let mut differences = Vec::new();
     for (id, urls, learner) in &mine {
         match theirs.iter().find(|(other, ..)| other == id) {
@@ -131,6 +136,7 @@ pub(super) fn compare_lists(own: &[Member], common: &[Member]) -> MemberListView
             Some(_) => {}
         }
     }
+
     let lacks = theirs.iter().filter(|(id, ..)| !mine.iter().any(|(own, ..)| own == id));
     differences.extend(lacks.map(|(id, ..)| format!("it does not list {}", named(*id))));
     MemberListView::Other(differences.join(", "))

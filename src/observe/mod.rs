@@ -278,6 +278,7 @@ pub fn observe_with_metrics<'a>(
         let mut survey = survey::Survey::new(cluster, transport, timeout, depth).with_metrics(metrics);
         survey.run().await;
         let mut evidence = rows::build_evidence(cluster, survey.into_responses());
+
         if evidence.observed.is_forked() {
             let mut again =
                 survey::Survey::new(cluster, transport, timeout.min(Span(FIRST_ATTEMPT_TIMEOUT)), Depth::Brief);
@@ -288,6 +289,7 @@ pub fn observe_with_metrics<'a>(
                 sides::dismiss_fork(&mut evidence);
             }
         }
+
         Box::pin(reach::consult_peers(&mut evidence, cluster, transport)).await;
         evidence.mark_processes_down();
         evidence.observed.recorded_revision = record.as_ref().and_then(|record| record.revision);
@@ -359,6 +361,7 @@ pub fn execute_query<'a>(
             Query::Bastion { command, .. } => CallTarget::Bastion { command: command.clone(), change: false },
             Query::BackupStore(op) => CallTarget::BackupStore(op.clone()),
         };
+
         let timeout = match query {
             Query::Host { op: HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::SampleKeys(_), .. } => {
                 READ_DATA_DIR_TIMEOUT

@@ -51,6 +51,7 @@ where
     let clients_done = Cell::new(false);
     let states: Vec<(&Query, Cell<ListenerState>)> =
         listeners.iter().map(|query| (*query, Cell::new(ListenerState::Rounds(0)))).collect();
+
     let listen = async |query: &'a Query, state: &Cell<ListenerState>| {
         let mut response = execute(query).await;
         for round in 1..MAX_LISTEN_ROUNDS {
@@ -63,6 +64,7 @@ where
         state.set(ListenerState::Ended);
         response
     };
+
     let connect = async |query: &'a Query| {
         let listener = states.iter().find(|(listener, _)| connects_to(query, listener));
         let state = || listener.map_or(ListenerState::Ended, |(_, state)| state.get());
@@ -77,6 +79,7 @@ where
             attempts += 1;
         }
     };
+
     let listening = Box::pin(join_all(states.iter().map(|(query, state)| listen(query, state))));
     let connecting = Box::pin(async {
         let timed =
@@ -91,6 +94,7 @@ where
             attempts += 1;
         }
     });
+
     let (listener_results, responses) = match select(listening, connecting).await {
         Either::Left((listener_results, responses)) => (listener_results, responses.await),
         Either::Right((responses, listener_results)) => match infer_listener_response(&others, &responses) {
@@ -98,6 +102,7 @@ where
             None => (listener_results.await, responses),
         },
     };
+
     let mut listener_results = listener_results.into_iter();
     let mut responses = responses.into_iter();
     queries

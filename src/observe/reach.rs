@@ -29,6 +29,7 @@ pub(super) async fn consult_peers(evidence: &mut Evidence, cluster: &ClusterConf
     if !evidence.observed.members.iter().any(has_no_connection) {
         return;
     }
+
     let is_quorum_unreachable = evidence.observed.model().is_quorum_unreachable();
     let is_candidate = |state: &MemberState| {
         // A forward also fails if only the kubelet of the pod's node is down.
@@ -39,6 +40,7 @@ pub(super) async fn consult_peers(evidence: &mut Evidence, cluster: &ClusterConf
         let was_seen = transport.responsiveness(&state.endpoint) == Responsiveness::SeenOnlyByPeers;
         has_no_connection(state) && (is_candidate(state) || was_seen)
     };
+
     // The metrics of the survey may be older than the failure of a member.
     if evidence.observed.members.iter().any(needs_metrics) {
         let metrics = fetch_metrics(&healthy_members(&evidence.observed), transport).await;

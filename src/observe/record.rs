@@ -84,6 +84,7 @@ impl LastKnown {
         if before.cluster_id.is_some() && current.observed.cluster_id.is_none() {
             return Some(before.clone());
         }
+
         let mut findings = current.unresolved_losses(before);
         let closed =
             findings.extract_if(.., |finding| is_explained(current, before, &finding.lost)).collect::<Vec<_>>();
@@ -101,14 +102,19 @@ impl LastKnown {
             let authentication = before.authentication.max(now.authentication);
             return Some(Self { findings, revision, authentication, hashes: now.hashes, ..before.clone() });
         }
-        let same = before.cluster_id == now.cluster_id;
+
+        let is_same_cluster = before.cluster_id == now.cluster_id;
         // A lower revision without a loss is that of a lagging member, unless a run has restored older data.
         let revision_dropped = !before.findings.is_empty() || closed.iter().any(UnexplainedLoss::is_revision_drop);
         Some(Self {
-            revision: if same && !revision_dropped { now.revision.max(before.revision) } else { now.revision },
-            keys: now.keys.or(before.keys.filter(|_| same)),
-            permanent_keys: now.permanent_keys.or(before.permanent_keys.filter(|_| same)),
-            authentication: now.authentication.or(before.authentication.filter(|_| same)),
+            revision: if is_same_cluster && !revision_dropped {
+                now.revision.max(before.revision)
+            } else {
+                now.revision
+            },
+            keys: now.keys.or(before.keys.filter(|_| is_same_cluster)),
+            permanent_keys: now.permanent_keys.or(before.permanent_keys.filter(|_| is_same_cluster)),
+            authentication: now.authentication.or(before.authentication.filter(|_| is_same_cluster)),
             ..now
         })
     }

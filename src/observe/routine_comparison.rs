@@ -37,7 +37,8 @@ pub(super) async fn suggests_difference(
     evidence: &mut Evidence,
     record: Option<&mut LastKnown>,
     transport: &dyn Transport,
-    (timeout, large): (Span, LargeDatabasePolicy),
+    timeout: Span,
+    large: LargeDatabasePolicy,
 ) -> bool {
     let mut observed = evidence.observed.clone();
     observed.members.retain(|state| is_started_voter(state) && state.standing == MemberHealth::Healthy);
@@ -46,23 +47,27 @@ pub(super) async fn suggests_difference(
     else {
         return false;
     };
+
     let start = latest_start(evidence, &observed).filter(|_| !is_small(&observed));
     let is_restarted = start.is_some_and(|start| is_unchecked(start, record.as_deref(), transport.now()));
     if !is_small(&observed) && !is_restarted && large == LargeDatabasePolicy::AfterRestart {
         evidence.routine_comparison = Some(Err("a database above 64 MiB needs --deep"));
         return false;
     }
+
     let hashing = Box::pin(stores::hash_members(&observed, revision, transport, timeout));
     let Either::Left((found, _)) = select(hashing, transport.pause(timeout.0)).await else {
         evidence.routine_comparison = Some(Err("not enough time; use --deep or --timeout"));
         return false;
     };
+
     let names: Vec<String> = observed.members.iter().map(host_or_endpoint).collect();
     let found = Comparison::from_stores(revision, found);
     if found.differs() {
         transport.pause(CONFIRM_DELAY).await;
         return true;
     }
+
     if found.verified_among(&names).unknown.is_empty() {
         evidence.routine_comparison = Some(Ok(names));
         if let (Some(record), Some(start)) = (record, start) {

@@ -74,13 +74,15 @@ impl RowBuilder<'_> {
         if rows.iter().any(|row| row.listed_as.is_some()) {
             rows.sort_by_key(|row| row.member.as_ref().map(|member| (!member.started(), member.name.clone())));
         }
+
         for (index, endpoint) in self.endpoints.iter().enumerate().filter(|(index, _)| !used[*index]) {
-            let twin = self.separate.get(&index).filter(|found| found.has_same_ids);
-            rows.extend(match twin {
-                Some(twin) => Some(duplicate_id_row(endpoint, twin)),
-                None => self.non_member_row(endpoint),
-            });
+            if let Some(twin) = self.separate.get(&index).filter(|found| found.has_same_ids) {
+                rows.push(duplicate_id_row(endpoint, twin));
+            } else if let Some(row) = self.non_member_row(endpoint) {
+                rows.push(row);
+            }
         }
+
         let leader = most_reported_leader(&rows);
         for row in &mut rows {
             set_role(row, leader);
@@ -104,6 +106,7 @@ impl RowBuilder<'_> {
             let status = endpoint.status_ok();
             let by_url = endpoint.expected_member == Some(member.id) || has_url(member, host, &endpoint.url);
             let by_id = status.is_some_and(|status| self.is_from(status, member));
+
             // The response of a copy says nothing about the member's own host.
             if impersonator.is_some_and(|other| other.client_url.as_ref() == Some(&endpoint.url)) {
                 continue;
@@ -115,11 +118,13 @@ impl RowBuilder<'_> {
                 }
                 continue;
             }
+
             // A second configured endpoint of the same member, such as a load balancer or an alias, gets its own row.
             let second = by_id && best.is_some_and(|best| best.status_ok().is_some());
             if second && endpoint.configured && !by_url {
                 continue;
             }
+
             used[index] = true;
             if best.is_none_or(|best| {
                 rank_endpoint(endpoint, by_url) > rank_endpoint(best, has_url(member, host, &best.url))
@@ -127,6 +132,7 @@ impl RowBuilder<'_> {
                 best = Some(endpoint);
             }
         }
+
         let url = best
             .map(|endpoint| endpoint.url.clone())
             .or_else(|| Some((*UrlPolicy::of(self.cluster).to_contact(&member.client_urls).first()?).to_owned()))
@@ -136,6 +142,7 @@ impl RowBuilder<'_> {
         if row.cause.is_none() && best.is_none() {
             row.cause = Some(cause_of_missing_response(member, impostor));
         }
+
         let list = self.endpoints.iter().find_map(|endpoint| {
             let status = endpoint.status_ok()?;
             endpoint.member_list().filter(|_| self.is_from(status, member))

@@ -37,10 +37,11 @@ pub(super) fn find_separate_clusters(
     let mut found = BTreeMap::new();
     for (index, endpoint) in endpoints.iter().enumerate() {
         let Some(status) = endpoint.status_ok() else { continue };
-        let other = cluster_id.is_some_and(|id| id.0 != status.cluster_id);
-        if !other && !is_duplicate(endpoints, index) {
+        let has_other_id = cluster_id.is_some_and(|id| id.0 != status.cluster_id);
+        if !has_other_id && !is_duplicate(endpoints, index) {
             continue;
         }
+
         let host = cluster.host_of_url(&endpoint.url).map(|host| host.name.clone());
         let expected = |member: &&Member| {
             let member_host = cluster.host_of_member(member).map(|host| &host.name);
@@ -51,11 +52,11 @@ pub(super) fn find_separate_clusters(
         let separate = SeparateCluster {
             endpoint: endpoint.url.clone(),
             configured: endpoint.configured,
-            member: members.iter().find(expected).filter(|_| other).map(|member| member.id),
+            member: members.iter().find(expected).filter(|_| has_other_id).map(|member| member.id),
             member_count: endpoint.member_list().map(<[Member]>::len),
             revision: status.revision,
             keys: endpoint.keys.map(|counted| counted.keys),
-            has_same_ids: !other,
+            has_same_ids: !has_other_id,
             host,
         };
         found.insert(index, separate);

@@ -78,6 +78,7 @@ pub async fn check_streams(
     let healthy = evidence.observed.members.iter().filter(|state| state.standing == MemberHealth::Healthy);
     let members: Vec<(&MemberState, Id)> =
         healthy.filter_map(|state| Some((state, state.member.as_ref()?.id))).collect();
+
     let outgoing = members.iter().map(async |&(source, own)| {
         let peers = || members.iter().filter(|(_, id)| *id != own);
         let metric = |peer: Id| is_active(evidence.metrics.get(&source.endpoint)?, source, own, peer);
@@ -86,6 +87,7 @@ pub async fn check_streams(
             Some(host) => query_host(host, SearchLog::PEER_STREAMS, transport, timeout).await.unwrap_or_default(),
             None => RecentLog::default(),
         };
+
         let streams = peers().map(|(target, peer)| Stream {
             from: host_or_endpoint(source),
             to: host_or_endpoint(target),

@@ -129,6 +129,7 @@ impl<'a> Survey<'a> {
         if self.depth == Depth::Thorough && !self.responses.endpoints.is_empty() {
             self.query_v2_keys(0);
         }
+
         while let Some(response) = self.next_response().await {
             // The metrics take long because of their size.
             if response.reply.is_ok() && response.query != EndpointQuery::Quota {
@@ -140,6 +141,7 @@ impl<'a> Survey<'a> {
                 break;
             }
         }
+
         self.wait_for_spare_hosts().await;
         while self.has_pending_split_brain_read()
             && let Some(response) = self.pending.next().await
@@ -184,6 +186,7 @@ impl<'a> Survey<'a> {
         if self.depth == Depth::Thorough || !self.only_unresponsive_remain() {
             return self.pending.next().await;
         }
+
         let elapsed = self.transport.now().duration_since(self.round_started).unsigned_abs();
         let silent_for = |(endpoint, _): &(usize, EndpointQuery)| {
             self.transport.silent_for(&self.responses.endpoints[*endpoint].url)
@@ -194,6 +197,7 @@ impl<'a> Survey<'a> {
         let min_wait = if were_silent { STILL_SILENT_WAIT } else { SILENT_WAIT.saturating_sub(silent_before) };
         let wait = min_wait.max(self.max_latency * LATENCY_FACTOR);
         let left = wait.saturating_sub(elapsed);
+
         if !left.is_zero()
             && let Either::Left((response, _)) = select(self.pending.next(), self.transport.pause(left)).await
         {
@@ -202,6 +206,7 @@ impl<'a> Survey<'a> {
         if Arc::strong_count(&self.proxied_queries) > 1 {
             return self.pending.next().await;
         }
+
         for (endpoint, query) in std::mem::take(&mut self.outstanding) {
             let entry = &mut self.responses.endpoints[endpoint];
             if query == EndpointQuery::Status && entry.status.is_none() {
@@ -260,12 +265,14 @@ impl<'a> Survey<'a> {
         let Some(to) = self.destination(endpoint, query) else {
             return;
         };
+
         // A read also hangs without a leader. It is retried with the whole timeout if there is one.
         let gets_whole_timeout = self.is_slow(endpoint) && query != EndpointQuery::Read;
         let timeout = if gets_whole_timeout { self.remaining() } else { timeout.min(self.remaining()) };
         if timeout.is_zero() || !self.outstanding.insert((endpoint, query)) {
             return;
         }
+
         let transport = self.transport;
         let login = transport.await_login(&to, self.remaining().saturating_sub(timeout + pause));
         let mut delayed = login.is_some().then(|| self.proxied_queries.clone());
@@ -278,6 +285,7 @@ impl<'a> Survey<'a> {
             if !pause.is_zero() {
                 transport.pause(pause).await;
             }
+
             let call = Call { to, timeout: Span(timeout) };
             let before = transport.now();
             let reply = transport.perform(&call, &NoProgress).await;

@@ -45,6 +45,7 @@ pub async fn find_content(sources: &V2Sources, transport: &dyn Transport) -> V2C
         content.disk.hidden.extend(disk.hidden);
         content.disk.has_traces |= disk.has_traces;
     }
+
     let mut readable = None;
     let mut has_all_visible_keys = false;
     for ((endpoint, kind), listing) in wanted.into_iter().zip(listings) {
@@ -55,10 +56,12 @@ pub async fn find_content(sources: &V2Sources, transport: &dyn Transport) -> V2C
             has_all_visible_keys |= serde_json::from_str::<serde::de::IgnoredAny>(&listing.body).is_ok();
         }
     }
+
     let is_ruled_out = |name: &V2Name| has_all_visible_keys && name.kind == V2Kind::Key && !name.is_hidden();
     let unlisted: Vec<V2Name> =
         content.disk.names.difference(&content.served).filter(|name| !is_ruled_out(name)).cloned().collect();
     content.unconfirmed = unlisted.iter().cloned().collect();
+
     let Some(endpoint) = readable else { return content };
     for names in unlisted.chunks(PARALLEL_REQUESTS) {
         let responses = join_all(names.iter().map(|name| get(endpoint, name))).await;

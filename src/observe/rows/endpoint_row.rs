@@ -17,15 +17,17 @@ pub(super) fn row_from_endpoint(endpoint: &EndpointResponses) -> MemberState {
     match &endpoint.status {
         Some(Ok((status, took_ms))) => {
             fill_status(&mut row, status, *took_ms);
+            row.db_quota = status.db_quota.or(endpoint.quota);
+
             let members = endpoint.member_list().unwrap_or_default();
             let is_removed = |id: Id| !members.is_empty() && members.iter().all(|member| member.id != id);
             // An alarm that names no member, or a removed one, applies to all members.
             let applies = |alarm: &&Alarm| alarm.raised_by.is_none_or(|id| id.0 == status.member_id || is_removed(id));
-            row.db_quota = status.db_quota.or(endpoint.quota);
             row.alarms = status.errors.as_ref().map(|errors| {
                 let raised: Vec<Alarm> = errors.iter().filter_map(|error| Alarm::parse(error)).collect();
                 distinct_alarm_kinds(raised.iter().filter(applies))
             });
+
             check_read(&mut row, endpoint);
         }
         Some(Err(_)) if is_not_ready(endpoint) => {
@@ -47,6 +49,7 @@ pub(super) fn row_from_endpoint(endpoint: &EndpointResponses) -> MemberState {
                 error.cause()
             });
             row.version = version_over_http(endpoint);
+
             let unreachable = matches!(
                 error.fault,
                 Fault::Dns | Fault::Connect | Fault::Timeout | Fault::NoResponse | Fault::ConnectionLost | Fault::Tls

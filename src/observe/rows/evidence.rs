@@ -17,6 +17,7 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
     // Exclude proxies. A proxy reports the status of an arbitrary member, and may expose only one namespace.
     let (proxies, endpoints): (Vec<_>, Vec<_>) = endpoints.into_iter().partition(EndpointResponses::is_proxy);
     let proxies = proxies.into_iter().map(|proxy| Proxy { serves: proxy.confirms_quorum(), url: proxy.url });
+
     let mut views = rank_member_lists(&endpoints).into_iter();
     let chosen = views.next();
     let other_member_lists = describe_other_member_lists(&endpoints, chosen.as_ref(), views);
@@ -28,6 +29,7 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
     members.sort_by(|left, right| {
         (left.name.is_empty(), &left.name, left.id).cmp(&(right.name.is_empty(), &right.name, right.id))
     });
+
     let separate = separate_clusters::find_separate_clusters(cluster, &endpoints, cluster_id, &members);
     if separate.values().any(|found| found.has_same_ids) {
         // Separate clusters with the same IDs can have different member names, so use the list from this cluster's
@@ -36,13 +38,15 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
         let list = own.find_map(|index| endpoints[index].member_list());
         members = list.map_or(members, <[_]>::to_vec);
     }
+
     let hosts = &identity::locate_members(cluster, cluster_id, &members, &endpoints, &services);
     let builder =
         RowBuilder { cluster, hosts, cluster_id, member_list_known, endpoints: &endpoints, separate: &separate };
     let rows = builder.rows(&members);
-    let urls = |is: fn(&EndpointResponses) -> bool| {
-        let those = endpoints.iter().filter(|endpoint| is(endpoint));
-        those.map(|endpoint| endpoint.url.clone()).collect()
+
+    let urls_where = |condition: fn(&EndpointResponses) -> bool| {
+        let matching = endpoints.iter().filter(|endpoint| condition(endpoint));
+        matching.map(|endpoint| endpoint.url.clone()).collect()
     };
     let counts = endpoints.iter().filter_map(|endpoint| Some((endpoint.url.clone(), endpoint.keys?)));
     let quorum_verified = endpoints.iter().any(|endpoint| {
@@ -72,10 +76,10 @@ pub fn build_evidence(cluster: &ClusterConfig, responses: Responses) -> Evidence
             }
             _ => false,
         }),
-        refused_writes: urls(|endpoint| endpoint.refused_writes),
-        stalled_endpoints: urls(is_stalled),
-        not_ready: urls(is_not_ready),
-        leaderless: urls(is_leaderless),
+        refused_writes: urls_where(|endpoint| endpoint.refused_writes),
+        stalled_endpoints: urls_where(is_stalled),
+        not_ready: urls_where(is_not_ready),
+        leaderless: urls_where(is_leaderless),
         read_denied: endpoints
             .iter()
             .any(|endpoint| matches!(&endpoint.read, Some(Err(error)) if error.fault == Fault::Auth)),

@@ -91,14 +91,7 @@ impl Survey<'_> {
         if entry.is_proxy() {
             return query != EndpointQuery::Read;
         }
-        // The member has responded at another endpoint.
-        let elsewhere = |has_response: fn(&EndpointResponses) -> bool| {
-            let same =
-                |other: &EndpointResponses, id: Id| other.status_ok().is_some_and(|status| status.member_id == id.0);
-            let mut others = self.responses.endpoints.iter();
-            !entry.configured
-                && entry.expected_member.is_some_and(|id| others.any(|other| same(other, id) && has_response(other)))
-        };
+
         // A host of the inventory without a member is not waited for.
         let is_non_member = self.depth == Depth::Brief
             && has_quorum
@@ -107,6 +100,7 @@ impl Survey<'_> {
         let spare = (!entry.configured && entry.expected_member.is_none() || is_non_member)
             && !self.known_members.is_empty()
             && !self.has_unverified_leader(entry);
+
         match query {
             EndpointQuery::Status if spare && self.hosts_are_known() => true,
             EndpointQuery::Members | EndpointQuery::Read if spare => true,
@@ -116,11 +110,14 @@ impl Survey<'_> {
                 enough && !matches!(entry.status_error(), Some(error) if error.fault == Fault::Auth)
                     || entry.status_error().is_some_and(|error| error.fault != Fault::Auth)
             }
-            EndpointQuery::Status => elsewhere(|_| true) || rows::is_stalled(entry) || rows::is_not_ready(entry),
+            EndpointQuery::Status => {
+                self.has_responded_elsewhere(entry, |_| true) || rows::is_stalled(entry) || rows::is_not_ready(entry)
+            }
             EndpointQuery::Members => {
                 let has_list = |other: &EndpointResponses| other.member_list().is_some();
                 // Wait for the lists of healthy members. They arrive quickly, and all lists are compared.
-                elsewhere(has_list) || entry.status_error().is_some() && self.responses.endpoints.iter().any(has_list)
+                self.has_responded_elsewhere(entry, has_list)
+                    || entry.status_error().is_some() && self.responses.endpoints.iter().any(has_list)
             }
             EndpointQuery::Live | EndpointQuery::Ready => rows::is_stalled(entry),
             EndpointQuery::Quota => entry.status_ok().is_none(),
@@ -128,5 +125,16 @@ impl Survey<'_> {
             EndpointQuery::V2Keys => entry.status_ok().and_then(|status| status.version) >= Some(Version::new(3, 6, 0)),
             _ => false,
         }
+    }
+
+    /// Whether the member expected at `entry` has responded at another endpoint. Never true of a configured endpoint.
+    fn has_responded_elsewhere(&self, entry: &EndpointResponses, has_response: fn(&EndpointResponses) -> bool) -> bool {
+        if entry.configured {
+            return false;
+        }
+        let Some(Id(expected)) = entry.expected_member else { return false };
+        let is_same_member =
+            |other: &EndpointResponses| other.status_ok().is_some_and(|status| status.member_id == expected);
+        self.responses.endpoints.iter().any(|other| is_same_member(other) && has_response(other))
     }
 }

@@ -14,6 +14,7 @@ impl<'a> Survey<'a> {
         let etcd = |op| Some(CallTarget::Etcd { endpoint: url.clone(), op });
         let client = |path: &str| Some(CallTarget::Http(HttpRequest::get(url, path)));
         let peer = |path: &str| Some(CallTarget::Http(HttpRequest::get(&self.peer_url(endpoint)?, path)));
+
         match query {
             EndpointQuery::Status => etcd(EtcdOp::Status),
             EndpointQuery::Members => etcd(EtcdOp::MemberList),

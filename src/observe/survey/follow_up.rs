@@ -27,6 +27,7 @@ impl Survey<'_> {
             self.retry_late_read(endpoint);
             return;
         }
+
         let entry = &self.responses.endpoints[endpoint];
         let Some(error) = entry.status_error() else {
             self.after_good_status(endpoint);
@@ -73,6 +74,7 @@ impl Survey<'_> {
         let has_v2_api = status.version.is_some_and(|version| version < Version::new(3, 6, 0));
         let has_leader = status.leader.is_some();
         let unhealthy = !has_leader || status.errors.as_ref().is_some_and(|errors| !errors.is_empty());
+
         let entries = &self.responses.endpoints;
         let mut outstanding = self.outstanding.iter();
         let is_first = outstanding.all(|(_, query)| *query != EndpointQuery::Quota)
@@ -84,10 +86,12 @@ impl Survey<'_> {
                 || status.errors.is_none()
                 || status.db_size > QUERY_ALL_QUOTAS_ABOVE
                 || is_first && status.db_size > QUERY_ONE_QUOTA_ABOVE);
+
         let is_small = status.db_size_in_use.unwrap_or(status.db_size) <= MAX_SMALL_DB_BYTES;
         let responding = entries.iter().filter(|entry| entry.status_ok().is_some());
         let counts_keys = is_small || responding.count() == 1;
         let counts_leases = has_leader && self.lease_queried_clusters.insert(status.cluster_id);
+
         if counts_keys || counts_leases {
             self.send(endpoint, EndpointQuery::Keys, self.short_timeout());
         }
