@@ -30,12 +30,13 @@ impl Condition for Bootstrap {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
+        let services = observations.query_hosts(&self.none_on, &op::InspectService);
+        let observed = observations.cluster();
+
         let mut found = Vec::new();
         let mut misplaced = Vec::new();
         let mut lost = false;
         let mut runs_on_lost_files = false;
-        let services = observations.query_hosts(&self.none_on, &op::InspectService);
-        let observed = observations.cluster();
         for (host, service) in services {
             let service = service?;
             if service.exists && service.data_dir.is_none() {
@@ -44,24 +45,25 @@ impl Condition for Bootstrap {
                 )));
             }
             let is_new = observed.is_ok_and(|observed| observed.is_new_on(host));
-            if let Some(directory) = missing_data_dir(service, is_new) {
-                lost |= !is_new;
-                let has = service.missing_data().unwrap_or("no data");
-                let has_wal =
-                    service.start_environment.needs.stored.as_ref().is_some_and(|files| !files.wal.is_empty());
-                let would = match (has_wal, is_set_to_join(service)) {
-                    (true, _) => "fail to start",
-                    (false, true) => "vote without any data",
-                    (false, false) => "bootstrap an empty cluster",
-                };
-                found.push(format!("{host} has {has} in {directory}: etcd there would {would}"));
-                runs_on_lost_files |= service.lost_files().is_some();
-                let others = service.start_environment.elsewhere.iter();
-                misplaced.extend(others.map(|there| {
-                    format!("on {host}, {there} holds a member's data: set data-dir back to it; otherwise ")
-                }));
+            let Some(directory) = missing_data_dir(service, is_new) else { continue };
+
+            let has = service.missing_data().unwrap_or("no data");
+            let has_wal = service.start_environment.needs.stored.as_ref().is_some_and(|files| !files.wal.is_empty());
+            let would = match (has_wal, is_set_to_join(service)) {
+                (true, _) => "fail to start",
+                (false, true) => "vote without any data",
+                (false, false) => "bootstrap an empty cluster",
+            };
+            found.push(format!("{host} has {has} in {directory}: etcd there would {would}"));
+
+            lost |= !is_new;
+            runs_on_lost_files |= service.lost_files().is_some();
+            for there in &service.start_environment.elsewhere {
+                misplaced
+                    .push(format!("on {host}, {there} holds a member's data: set data-dir back to it; otherwise "));
             }
         }
+
         if found.is_empty() {
             return Ok("data on each, or a new member that is set to join".to_owned());
         }

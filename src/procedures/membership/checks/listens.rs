@@ -55,6 +55,7 @@ impl Condition for Listens {
         let config = observations.query_host(self.host(context), op::ReadConfig)?;
         let called = self.called(context);
         let host = self.host(context);
+
         let (saw, lines): (Vec<String>, Vec<String>) =
             called.iter().filter_map(|one| one.connection_problem(config)).unzip();
         if !saw.is_empty() {
@@ -66,6 +67,7 @@ impl Condition for Listens {
                 ),
             );
         }
+
         let holds = called.iter().map(|one| match config.value(one.setting) {
             Some(set) => format!("{} is {set}", one.setting),
             None => format!("{} is not set yet", one.setting),

@@ -68,6 +68,7 @@ impl Members {
         if self.voters.is_some_and(|count| count != voters) {
             return Some(format!("there are {voters} voters"));
         }
+
         if let Some(name) = &self.no_name
             && members.iter().any(|member| member.name == *name)
         {
@@ -77,8 +78,8 @@ impl Members {
             let url = url.trim_end_matches('/');
             let has = |member: &&ModelMember| member.peer_urls.iter().any(|own| own.trim_end_matches('/') == url);
             if let Some(member) = members.iter().find(has) {
-                let word = member.id.map_or_else(|| member.name.clone(), |id| id.to_string());
-                return Some(format!("{word} has the peer URL {url} already"));
+                let label = member.id.map_or_else(|| member.name.clone(), |id| id.to_string());
+                return Some(format!("{label} has the peer URL {url} already"));
             }
         }
         if self.distinct {
@@ -88,13 +89,14 @@ impl Members {
                 return Some(format!("two members are called {}", member.name));
             }
         }
-        let is = |member: &ModelMember, word: &String| {
+
+        let is_named = |member: &ModelMember, word: &String| {
             member.name == *word
                 || member.host.as_ref() == Some(word)
                 || member.id.is_some_and(|id| id.to_string() == *word)
         };
         let mut included = self.include.iter().filter_map(Deferred::known);
-        let missing = included.find(|word| !members.iter().any(|member| is(member, word)))?;
+        let missing = included.find(|word| !members.iter().any(|member| is_named(member, word)))?;
         Some(format!("{missing} is not a member"))
     }
 }

@@ -36,26 +36,28 @@ impl Condition for MembersListen {
         observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        let mut deaf = Vec::new();
-        let mut on = Vec::new();
         let configs: Vec<_> =
             self.found.iter().map(|found| (found, observations.query_host(&found.host, op::ReadConfig))).collect();
+
+        let mut problems = Vec::new();
+        let mut hosts = Vec::new();
         for (found, config) in configs {
             let config = config?;
             let mut urls = found.as_member.split(',').filter_map(|part| part.split_once('='));
             if let Some((saw, _)) = urls.find_map(|(_, url)| AdvertisedUrl::by_peers(url).connection_problem(config)) {
-                on.push(found.host.as_str());
-                deaf.push(format!("{}: {saw}", found.host));
+                hosts.push(found.host.as_str());
+                problems.push(format!("{}: {saw}", found.host));
             }
         }
-        if deaf.is_empty() {
+
+        if problems.is_empty() {
             return Ok("they do".to_owned());
         }
         refuse(
-            deaf.join("; "),
+            problems.join("; "),
             format!(
                 "let `peer_url:` of {} in the inventory, or initial-advertise-peer-urls there, say where etcd listens; if the listener there forwards to it: --accept members_listen",
-                on.join(" and ")
+                hosts.join(" and ")
             ),
         )
     }

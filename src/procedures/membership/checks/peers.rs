@@ -92,6 +92,7 @@ impl Peers {
             })
         };
         let own = || self.at.clone().map_or_else(|| inventory(&self.and), Ok);
+
         let mut paths = Vec::new();
         let listed = self.urls.iter().map(Some).chain(std::iter::repeat(None));
         for (member, urls) in self.between.iter().zip(listed).filter(|(member, _)| **member != self.and) {
@@ -104,6 +105,7 @@ impl Peers {
             }
             paths.push(path(member, &self.and, &own()?, true)?);
         }
+
         for url in self.strangers.iter().flatten() {
             paths.push(path(&self.and, url, url, false)?);
         }
@@ -149,17 +151,23 @@ impl Peers {
                 .as_ref()
                 .is_some_and(|fault| fault.is_of_certificate() && !matches!(fault, LinkFault::SourceAddress(_)))
         });
+
         for (path, result) in reached {
             let from = path.from;
             let to = &path.to;
             let url = &path.url;
+
             if !has_error && let Some(LinkFault::SourceAddress(address)) = result.fault {
                 let saw =
                     format!("{from} cannot reach {to} at {url}. {}", describe_close_after_handshake(from, address));
                 return Some(refuse(saw.trim_end_matches('.'), source_address_hint(from)));
             }
+
             let remote = context.cluster.host(to).filter(|host| host.shell != Shell::Local && *to != self.and);
-            if let Some(host) = remote.filter(|_| result.fault.is_some() && is_loopback(url)) {
+            if let Some(host) = remote
+                && result.fault.is_some()
+                && is_loopback(url)
+            {
                 let in_inventory = host.peer_url.as_deref().filter(|url| !is_loopback(url));
                 let update = etcdops("update-member").args([to.as_str(), "--peer-url"]);
                 let update = match in_inventory.or_else(|| configured_url(observations.service(to).ok()?)) {
@@ -179,6 +187,7 @@ impl Peers {
         if self.unprepared {
             return format!("{all}; TCP only, until {} is set up", self.and);
         }
+
         let weak: Vec<&str> = reached
             .iter()
             .filter(|(_, state)| state.verification != PeerVerification::Tls)
@@ -196,6 +205,7 @@ impl Peers {
             }
             _ => String::new(),
         };
+
         let certificates = match (self.tls, weak.is_empty()) {
             (false, _) => String::new(),
             (true, true) => ", with the hosts' own peer certificates".to_owned(),
@@ -206,6 +216,7 @@ impl Peers {
                 format!("; TCP only from {} (auto-TLS, or no openssl and curl there)", hosts.join(", "))
             }
         };
+
         format!("{all}{certificates}{listens}")
     }
 }
@@ -246,7 +257,8 @@ impl Condition for Peers {
         if paths.is_empty() {
             return Ok("there are no other members to reach".to_owned());
         }
-        // Both sides are asked together: the listener is there only while the others connect.
+
+        // Both sides are queried together, because the listener exists only while the others connect.
         // An unused etcd or one in a restart loop would compete with it for the port, so then only the route is tested.
         let competes = |service: &ServiceState| {
             self.dialled && service.is_in_restart_loop() || self.unprepared && service.is_active()
@@ -257,14 +269,17 @@ impl Condition for Peers {
         let no_listener = PeerState { verification, ..PeerState::default() };
         let listener = self.listener(&paths).filter(|_| !loops);
         let listening = listener.map_or(Ok(&no_listener), |listener| observations.query_host(&self.and, listener));
+
         let reached: Vec<_> =
             paths.iter().map(|path| observations.query_host(path.from, path.attempt(loops))).collect();
+
         let errors = std::iter::once(&listening).chain(&reached).filter_map(|one| one.err());
-        let mut blind: Vec<String> = errors.map(ToString::to_string).collect();
-        let (Ok(listening), true) = (listening, blind.is_empty()) else {
-            blind.dedup();
-            return Err(Unmet::Unknown(blind.join("; ")));
+        let mut errors: Vec<String> = errors.map(ToString::to_string).collect();
+        let (Ok(listening), true) = (listening, errors.is_empty()) else {
+            errors.dedup();
+            return Err(Unmet::Unknown(errors.join("; ")));
         };
+
         // Without its certificate the new host cannot listen, so other failures are not reported.
         if let Some(reason) = &listening.error {
             return refuse(
@@ -272,6 +287,7 @@ impl Condition for Peers {
                 "put the peer certificate, its key and its CA at the paths that etcd's settings name",
             );
         }
+
         let reached: Vec<(&PeerPath<'_>, &PeerState)> = paths.iter().zip(reached.into_iter().flatten()).collect();
         let closed: Vec<String> =
             reached.iter().filter_map(|(path, state)| path.describe_fault(state, listening, self.silent)).collect();
@@ -285,9 +301,11 @@ impl Condition for Peers {
                 None => Ok(verification),
             };
         }
+
         if let Some(refusal) = self.known_cause(context, observations, &reached) {
             return refusal;
         }
+
         let faults = || reached.iter().filter_map(|(_, state)| state.fault.as_ref());
         let hint = if faults().any(|fault| matches!(fault, LinkFault::OtherMember(_))) {
             "the peer URL points to another member. Use the address at which the others reach this member"

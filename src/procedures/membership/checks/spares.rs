@@ -40,7 +40,9 @@ impl Condition for Spares {
         _observations: &Observations,
         _earlier: Option<&Observations>,
     ) -> Verdict {
-        if let Some(learner) = self.silent.first().filter(|_| self.needed > 0) {
+        if let Some(learner) = self.silent.first()
+            && self.needed > 0
+        {
             return refuse(
                 format!(
                     "{learner} is an unreachable learner. It cannot be promoted, and it blocks the addition of another learner"
@@ -50,9 +52,11 @@ impl Condition for Spares {
                 ),
             );
         }
+
         if self.free.len() >= self.needed {
             return Ok(format!("spare hosts: {}", self.free.len()));
         }
+
         let saw = format!("new members needed: {}; spare hosts in the inventory: {}", self.needed, self.free.len());
         let another = "install etcd on another host, and add it under `hosts:` with its `peer_url`";
         if self.unreachable.is_empty() {

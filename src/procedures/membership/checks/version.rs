@@ -79,6 +79,7 @@ impl Condition for VersionIs {
     ) -> Verdict {
         let service = observations.service(self.host(context));
         let observed = self.may_join.then(|| observations.cluster());
+
         let service = service?;
         let Some(version) = service.version else {
             let host = self.host(context);
@@ -101,6 +102,7 @@ impl Condition for VersionIs {
             }
             return refuse(format!("no etcd was found on {host}"), "install etcd there first");
         };
+
         if let Err(saw) = self.bounds(version) {
             return refuse_without_hint(saw);
         }

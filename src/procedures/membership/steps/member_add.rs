@@ -112,10 +112,12 @@ impl Action for MemberAdd {
         if model.members.iter().any(can_continue) {
             return Ok(());
         }
+
         membership::check_urls(&urls, None, model)?;
         if !name.is_empty() && model.members.iter().any(|member| member.name == name) {
             return Err(format!("another member is already called {name}, and names must be unique"));
         }
+
         let learners = model.members.iter().filter(|member| member.learner);
         let most = self.most_learners.unwrap_or(1);
         if self.learner
@@ -133,6 +135,7 @@ impl Action for MemberAdd {
             ));
         }
         membership::check_can_add(model)?;
+
         let host = context.host.or_else(|| context.cluster.host(name));
         let host = host.or_else(|| urls.iter().find_map(|url| context.cluster.host_of_url(url)));
         model.members.push(ModelMember {
@@ -156,31 +159,32 @@ impl Action for MemberAdd {
         let observed = membership::require_member_list(observations)?;
         let urls = self.urls();
         let members = || observation::members(observed);
+
         let Some(found) = members().find(|member| membership::same_urls(&member.peer_urls, &urls)) else {
             let other = members().find(|member| member.peer_urls.iter().any(|url| urls.contains(url)));
-            return match other {
-                Some(other) => conflict(format!(
+            if let Some(other) = other {
+                return conflict(format!(
                     "member {} ({}) has one of these peer URLs already: {}",
                     other.id,
                     other.name,
                     other.peer_urls.join(", ")
-                )),
-                None => {
-                    if let Some(majority) = Majority::from_observations(observations) {
-                        majority.check_new_voter()?;
-                        majority.check_leader(observed.leader)?;
-                    }
-                    not_yet(format!("no member has the peer URL {}", self.peer_url))
-                }
-            };
+                ));
+            }
+            if let Some(majority) = Majority::from_observations(observations) {
+                majority.check_new_voter()?;
+                majority.check_leader(observed.leader)?;
+            }
+            return not_yet(format!("no member has the peer URL {}", self.peer_url));
         };
-        // This step has not added a member that existed before its first attempt.
+
         let known: Option<BTreeSet<Id>> =
             before.and_then(|before| before.get("members")).and_then(|ids| serde_json::from_value(ids.clone()).ok());
-        let ours = known.is_some_and(|known| !known.contains(&found.id));
-        if ours || self.can_continue(found.learner, !found.started()) {
+        // This step has not added a member that existed before its first attempt.
+        let was_added_by_this_step = known.is_some_and(|known| !known.contains(&found.id));
+        if was_added_by_this_step || self.can_continue(found.learner, !found.started()) {
             return Ok(self.output(context, found, observed));
         }
+
         conflict(format!(
             "member {} with the peer URL {} already exists, as a {}",
             found.id,

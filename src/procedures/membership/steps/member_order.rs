@@ -70,17 +70,13 @@ impl MemberOrder {
             return Ok(Order { add_first: true, reason });
         };
         let name = if old.name.is_empty() { &self.member } else { &old.name };
-        let before = model.voter_count();
         if old.learner {
             let reason =
                 format!("{name} is removed first, because it is a learner and etcd allows one learner at a time");
             return Ok(Order { add_first: false, reason });
         }
-        let rest = without(model, old);
-        let [listed, voting] = after_adding(&rest);
-        let remove_first = tolerance(&[rest, listed, voting]);
-        let [listed, voting] = after_adding(model);
-        let add_first = tolerance(&[listed, voting.clone(), without(&voting, old)]);
+
+        let before = model.voter_count();
         let down = format!("{before}→{}→{before}", before.saturating_sub(1));
         let up = format!("{before}→{}→{before}", before + 1);
         if old.host.as_deref() == Some(&self.host) {
@@ -91,6 +87,14 @@ impl MemberOrder {
             let reason = format!("{name} is removed first ({down}): {cause}");
             return Ok(Order { add_first: false, reason });
         }
+
+        // Both orders are possible, so compare how many failures each one tolerates.
+        let rest = without(model, old);
+        let [listed, voting] = after_adding(&rest);
+        let remove_first = tolerance(&[rest, listed, voting]);
+        let [listed, voting] = after_adding(model);
+        let add_first = tolerance(&[listed, voting.clone(), without(&voting, old)]);
+
         let describe_tolerance = |tolerance: Option<usize>| match tolerance {
             None => "loses quorum".to_owned(),
             Some(0) => "tolerates no failure".to_owned(),
@@ -105,13 +109,14 @@ impl MemberOrder {
             );
             return Ok(Order { add_first: true, reason });
         }
-        let reason = if old.up { "is running" } else { "is down" };
-        let cause = format!(
-            "{name} {reason} and is removed first ({down}). This order {}, and the opposite order {}",
+
+        let state = if old.up { "is running" } else { "is down" };
+        let reason = format!(
+            "{name} {state} and is removed first ({down}). This order {}, and the opposite order {}",
             describe_tolerance(remove_first),
             describe_tolerance(add_first)
         );
-        Ok(Order { add_first: false, reason: cause })
+        Ok(Order { add_first: false, reason })
     }
 
     /// The initial cluster once the old member is removed and the new one is added.
@@ -136,6 +141,7 @@ impl MemberOrder {
         let is_outsider =
             |old: &&ModelMember| old.id.zip(majority).is_some_and(|(id, majority)| majority.outsiders().contains(&id));
         let outsider = model.find(&self.member)?.filter(is_outsider).zip(majority);
+
         let Order { add_first, reason } = match outsider {
             Some((old, majority)) => Order {
                 add_first: false,
@@ -147,6 +153,7 @@ impl MemberOrder {
             },
             None => self.order(&model)?,
         };
+
         let initial_cluster = self.initial_cluster(context, observed)?;
         let warning = match outsider {
             Some((old, _)) => format!("{} is removed first, so that its diverged data cannot be copied.", old.name),

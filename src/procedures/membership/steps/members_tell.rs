@@ -71,38 +71,43 @@ fn missing<'a>(from: &'a [String], of: &[String]) -> Vec<&'a String> {
 
 /// The necessary updates, grouped by the systems that need them.
 fn updates(before: &MembersTell, clients: &[String], peers: &[String], cluster: &ClusterConfig) -> String {
-    let discovery = cluster.discovery.as_ref();
-    let was = (sorted(before.client_urls.iter().cloned()), sorted(before.peer_urls.iter().cloned()));
-    if was.0 == clients && was.1 == peers {
+    let old_clients = sorted(before.client_urls.iter().cloned());
+    let old_peers = sorted(before.peer_urls.iter().cloned());
+    if old_clients == clients && old_peers == peers {
         return "all client and peer URLs are unchanged: nothing else needs an update".to_owned();
     }
+
     let diff = |was: &[String], is: &[String], show: &dyn Fn(&str) -> Option<String>| {
         let gone = missing(was, is).into_iter().map(|url| ('-', url));
         let new = missing(is, was).into_iter().map(|url| ('+', url));
         let lines = gone.chain(new).filter_map(|(sign, url)| Some(format!("  {sign} {}", show(url)?)));
         lines.collect::<Vec<String>>()
     };
+
     let mut lines = vec!["update elsewhere:".to_owned()];
-    if was.0 != clients {
+    if old_clients != clients {
         let all = UrlPolicy::of(cluster).to_contact(clients).join(",");
         lines.push(format!("clients, such as kube-apiserver: --etcd-servers={all}"));
         lines.push("  not needed if kube-apiserver uses only its local etcd, as with kubeadm".to_owned());
     }
+
+    let discovery = cluster.discovery.as_ref();
     let records = match discovery {
         Some(_) => "discovery records:",
         None => "discovery records, if you use them (with your DOMAIN, and -NAME after the service if yours have one):",
     };
     let discovery = discovery.cloned().unwrap_or_else(placeholder);
-    let mut changed_records = diff(&was.0, clients, &|url| record(&discovery, "client", url));
-    changed_records.extend(diff(&was.1, peers, &|url| record(&discovery, "server", url)));
+    let mut changed_records = diff(&old_clients, clients, &|url| record(&discovery, "client", url));
+    changed_records.extend(diff(&old_peers, peers, &|url| record(&discovery, "server", url)));
+
     for (readers, values) in [
         (
             "load balancers, and firewalls in front of the client ports:",
-            diff(&was.0, clients, &|url| Some(address(url))),
+            diff(&old_clients, clients, &|url| Some(address(url))),
         ),
         (
             "firewalls between the members (peer ports), and configuration management's list of members:",
-            diff(&was.1, peers, &|url| Some(address(url))),
+            diff(&old_peers, peers, &|url| Some(address(url))),
         ),
         (records, changed_records),
     ] {

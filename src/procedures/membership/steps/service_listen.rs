@@ -31,8 +31,10 @@ const OUTPUT: &[Output] = &[
     Output::text("after", "The value after the change."),
 ];
 
-/// The listen URLs for the time when both peer URLs must work, and those for afterwards; `None`: the present ones include the new peer URL.
-/// `own`: the addresses of the host, if they are known. `others`: etcd's listeners for others than peers, each with its setting.
+/// Returns the listen URLs for the time when both peer URLs must work, and those for afterwards. Returns `None` if the
+/// current ones already serve the new peer URL.
+///
+/// `own` has the addresses of the host, if they are known. `others` has etcd's other listeners, each with its setting.
 fn listen_urls(
     now: &str,
     peer_url: &str,
@@ -51,16 +53,18 @@ fn listen_urls(
         }
         places.push(place);
     }
+
     let mut after = places.first().cloned().ok_or_else(|| wrong(now))?;
     if places.iter().any(|place| hears(place, &wanted)) {
         return Ok(None);
     }
+
     after.port = wanted.port;
     // etcd listens on addresses, not on names. The present address stays if it can serve the new URL.
     if !reaches(&after, &wanted) || others.iter().any(|(_, other)| excludes(other, &after)) {
         after.host = match wanted.host.parse::<IpAddr>() {
             Ok(address) if own.is_none_or(|own| own.contains(&address)) => wanted.host.clone(),
-            // etcd does not start with an address that the host lacks. What calls it may be forwarded to the present one.
+            // etcd does not start with an address that the host lacks. Connections may be forwarded to the current one.
             Ok(_) if !after.is_loopback() => after.host,
             _ => "0.0.0.0".to_owned(),
         };
@@ -68,6 +72,7 @@ fn listen_urls(
     if places.contains(&after) {
         return Ok(None);
     }
+
     // A name may lead to any address of the host, also to that of the other listener.
     let may_lead_there = wanted.host != after.host;
     let conflicts = |other: &Address| other.port == after.port && (may_lead_there || excludes(other, &after));
@@ -78,6 +83,7 @@ fn listen_urls(
             other.url()
         ));
     }
+
     // A listener on all addresses of a port excludes one on a single address.
     let all = after.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified());
     let kept = places.iter().filter(|place| !(all && place.port == after.port));
