@@ -104,6 +104,7 @@ impl<'a> Actions<'a> {
                 None => Verdict::NoObject,
             });
         }
+
         // The deletion of the container may have begun in compacted history.
         if change.is_expected() && container.is_none() {
             return Ok(Verdict::Ignored);
@@ -111,8 +112,11 @@ impl<'a> Actions<'a> {
         if !change.is_object && container.is_none() {
             return Ok(Verdict::NoObject);
         }
-        let value = change.before.filter(|_| change.is_object).map(|before| self.values.at(before, &change.key));
-        let object = value.transpose()?.and_then(|value| Object::parse(&value));
+
+        let object = match change.before {
+            Some(before) if change.is_object => Object::parse(&self.values.at(before, &change.key)?),
+            _ => None,
+        };
         let cause = owners_of(&change.key, object.as_ref()).iter().find_map(|owner| self.cause(owner, change));
         let cause = cause.or(container);
         let row = match cause {
@@ -121,6 +125,7 @@ impl<'a> Actions<'a> {
             None => self.command_of(change, object.as_ref()),
         };
         let is_selected = cause.is_some_and(|cause| cause.is_selected) || self.selection.has(&change.key);
+
         // The garbage collector stops when the owner is back with the same UID.
         let until = change.next.filter(|_| change.is_undone).unwrap_or(u64::MAX);
         if let Some(object) = &object {
@@ -138,6 +143,7 @@ impl<'a> Actions<'a> {
             }
             _ => {}
         }
+
         Ok(Verdict::Row {
             place: Place { row, is_dependent: cause.is_some(), is_action: true, pattern: 0 },
             is_selected,

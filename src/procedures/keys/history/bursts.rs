@@ -59,25 +59,31 @@ impl Bursts {
         let [first, others @ ..] = transaction else { return Place::default() };
         let now = first.first;
         let group = Group::of(&first.key);
+
         let mut prefix = first.key.clone();
         for change in others {
             keep_common(&mut prefix, &change.key);
         }
         let bulk = (!others.is_empty()).then(|| directory(&prefix));
         let pattern = pattern(&first.key, transaction.len() > 1);
+
         let is_deletion = |change: &&Change| change.kind == ChangeKind::Deleted && !change.is_undone;
         let deleted = transaction.iter().filter(is_deletion).count() as u64;
         let burst = Burst { row: now, latest: now, bulk: bulk.map(<[u8]>::to_vec), pattern, deleted };
+
         if others.iter().any(|change| Group::of(&change.key) != group) {
             self.repetitions.add(&burst);
             return Place { row: now, pattern, ..Place::default() };
         }
+
         let is_routine = transaction.iter().all(|change| change.is_routine || change.kind == ChangeKind::Created);
         let class = Class { is_deletion: first.kind == ChangeKind::Deleted, is_routine, group };
         if let Some(open) = self.open.get_mut(&class).filter(|open| open.continues_with(transaction, bulk)) {
-            (open.latest, open.deleted) = (now, open.deleted + deleted);
+            open.latest = now;
+            open.deleted += deleted;
             return Place { row: open.row, pattern, ..Place::default() };
         }
+
         if let Some(ended) = self.open.insert(class, burst) {
             self.repetitions.add(&ended);
         }

@@ -85,6 +85,7 @@ impl Change {
             self.place.is_action,
         ];
         let flags = flags.iter().rev().fold(self.kind as u64, |bits, flag| bits << 1 | u64::from(*flag));
+
         let [before, restored, after] = [self.before, self.restored, self.after].map(Option::unwrap_or_default);
         let numbers: [u64; NUMBERS] = [
             self.first,
@@ -101,6 +102,7 @@ impl Change {
             self.place.pattern,
             flags,
         ];
+
         let mut record = [&rank.0.to_be_bytes()[..], &[rank.1], &self.key, &[0]].concat();
         record.extend(numbers.iter().flat_map(|number| number.to_be_bytes()));
         sorter.push(&record, Mark::default()).map_err(|error| sort_error(&error))

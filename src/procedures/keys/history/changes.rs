@@ -42,13 +42,16 @@ pub(super) fn read(
         } else if is_container {
             terminating.remove(stored.key);
         }
+
         let may_be_object = stored.key.starts_with(REGISTRY.as_bytes())
             && (stored.value.starts_with(b"k8s") || stored.value.starts_with(b"{"));
         let value = Edition::checksum(stored.value) | if may_be_object { MAY_BE_OBJECT } else { 0 };
         let mark = Mark { revision, deleted, leased: stored.lease != 0, bytes, value };
         by_key.push(stored.key, mark).map_err(|error| sort_error(&error))
     })?;
+
     let mut sorted = by_key.sorted().map_err(|error| sort_error(&error))?;
+
     let mut out = Output { sorter: Sorter::default(), revisions: (*query.revisions.start(), *query.revisions.end()) };
     let mut walk = None;
     while let Some((key, mark)) = sorted.next().transpose().map_err(|error| sort_error(&error))? {
@@ -57,6 +60,7 @@ pub(super) fn read(
             !terminating.is_empty() && containers_of(&key).iter().any(|outer| terminating.contains(outer.as_bytes()));
         // Most keys have one entry, whose value does not matter.
         let is_compared = walk.is_some() || !is_last || is_doomed;
+
         let current = walk.get_or_insert_with(|| KeyWalk { key, cut, ..KeyWalk::default() });
         if mark.deleted {
             current.delete(mark.revision, &mut out)?;
@@ -68,6 +72,7 @@ pub(super) fn read(
             ended.finish(is_doomed, &mut out)?;
         }
     }
+
     Ok((SortedChanges::of(out.sorter)?, times))
 }
 
@@ -174,13 +179,15 @@ impl KeyWalk {
         if self.previous.is_none() {
             self.created = at.main;
         }
+
         match (&mut self.pending, continued) {
             (Some(pending), _) if is_terminating && was_terminating => pending.change.after = Some(at),
             _ if is_terminating => {
                 // The value from before the deletion may be compacted.
                 self.previous.get_or_insert(entry);
                 let begun = self.begin(ChangeKind::Deleted, at, Some(&entry), out)?;
-                (begun.is_terminating, begun.is_uncertain) = (true, is_uncertain);
+                begun.is_terminating = true;
+                begun.is_uncertain = is_uncertain;
             }
             (Some(pending), Some(_)) if !was_terminating => pending.change.after = Some(at),
             (None, Some(previous)) if entry.edition.has_content_of(previous.edition) => {}
@@ -191,6 +198,7 @@ impl KeyWalk {
                 self.begin(kind, at, Some(&entry), out)?.change.is_routine |= continued.is_some();
             }
         }
+
         if self.cut.is_some_and(|cut| at.main < cut) {
             self.at_cut = Some(at);
         }
@@ -208,9 +216,11 @@ impl KeyWalk {
     ) -> Result<&mut Pending, Damage> {
         let is_undo = self.pending.as_ref().is_some_and(|pending| pending.is_undone_by(entry));
         if let Some(mut ended) = self.pending.take() {
-            (ended.change.next, ended.change.is_undone) = (Some(at.main), is_undo);
+            ended.change.next = Some(at.main);
+            ended.change.is_undone = is_undo;
             self.end(ended, out)?;
         }
+
         let previous = self.previous;
         let before = previous.map(|previous| previous.revision);
         let is_object = previous.is_some_and(|previous| previous.form != Form::Other);
@@ -229,6 +239,7 @@ impl KeyWalk {
             is_undo,
             ..Change::default()
         };
+
         let before = previous.map(|previous| previous.edition);
         Ok(self.pending.insert(Pending { change, before, is_terminating: false, is_uncertain: false }))
     }

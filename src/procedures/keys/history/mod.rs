@@ -57,7 +57,7 @@ pub fn search(
 ) -> Result<History, Damage> {
     let values = KeyValues::open(source)?;
     let (changes, times) = changes::read(source, &values, query, None)?;
-    let assigned = rows::assign(changes, (&values, &times), query, None)?;
+    let assigned = rows::assign(changes, &values, &times, query, None)?;
     let mut history = summary::rank(assigned, &values, listing)?;
     for row in &mut history.rows {
         row.time = times.at(row.first, taken);
@@ -73,6 +73,6 @@ pub fn find_row(
 ) -> Result<Option<(u64, Members)>, Damage> {
     let values = KeyValues::open(source)?;
     let (changes, times) = changes::read(source, &values, query, Some(revision))?;
-    let assigned = rows::assign(changes, (&values, &times), query, Some(revision))?;
+    let assigned = rows::assign(changes, &values, &times, query, Some(revision))?;
     Ok(assigned.members.only.map(|row| (row, assigned.members)))
 }

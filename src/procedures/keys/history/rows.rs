@@ -23,7 +23,8 @@ pub(super) struct Assigned {
 /// Keeps the selected changes. With `wanted`, only those in the row of that revision are returned.
 pub(super) fn assign(
     mut changes: SortedChanges,
-    (values, times): (&KeyValues<'_, DatabasePart>, &Times),
+    values: &KeyValues<'_, DatabasePart>,
+    times: &Times,
     query: &HistoryQuery<'_>,
     wanted: Option<u64>,
 ) -> Result<Assigned, Damage> {
@@ -31,11 +32,13 @@ pub(super) fn assign(
     let mut bursts = Bursts::default();
     let mut sorter = Sorter::default();
     let mut only = None;
+
     while let Some(first) = changes.next_if(|_| true)? {
         let revision = first.first;
         if wanted.is_some_and(|wanted| wanted < revision) && only.is_none() {
             break;
         }
+
         let is_same_transaction = |change: &Change| change.first == revision && !change.is_expected();
         let mut held = vec![first];
         while held.len() < MAX_HELD
@@ -49,6 +52,7 @@ pub(super) fn assign(
             change.is_routine &= !is_bulk || change.leased || change.kind != ChangeKind::Deleted;
         };
         held.iter_mut().for_each(adjust);
+
         let verdict = match held.as_slice() {
             [first, ..] if first.kind == ChangeKind::Created => Verdict::Ignored,
             [only] => actions.place(only)?,
@@ -60,11 +64,13 @@ pub(super) fn assign(
             Verdict::NoObject => (Some(Place { row: revision, ..Place::default() }), false),
             Verdict::Ignored => (None, false),
         };
+
         // Expected deletions of several rows share one revision.
         if wanted == Some(revision) && only.is_none() && (is_selected || !held[0].is_expected()) {
             only = place.map(|place| place.row);
         }
         let place = place.filter(|place| only.is_none_or(|row| row == place.row));
+
         let mut keep = |change: Change| match place {
             Some(place) if is_selected || query.selection.has(&change.key) => {
                 Change { place, ..change }.push_to(&mut sorter, (place.row, 0))
@@ -77,6 +83,7 @@ pub(super) fn assign(
             keep(change)?;
         }
     }
+
     let members = Members { changes: SortedChanges::of(sorter)?, only, transaction: None };
     Ok(Assigned { members, repetitions: bursts.finish(), oldest: *query.revisions.start() })
 }

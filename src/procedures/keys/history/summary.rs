@@ -186,6 +186,7 @@ impl Draft {
             of_new_keys.map(|fate| if self.has_undo { Fate { state: State::Undo, ..fate } } else { fate });
         let unusual = ordinary.into_iter().chain(of_new_keys).reduce(Fate::and);
         let fate = unusual.or(routine)?;
+
         let [deleted, overwritten, created] = self.counts;
         let keys = deleted + overwritten + created;
         let place = self.lead.place;
@@ -193,6 +194,7 @@ impl Draft {
         let dependents = if place.is_dependent { 0 } else { self.dependents };
         let others = keys - dependents - 1;
         let namespace = namespace_named(&self.lead.key).filter(|_| place.is_action && deleted > 0 && others == 0);
+
         let row = Row {
             deleted,
             overwritten,
@@ -223,7 +225,7 @@ struct Ranking {
 }
 
 impl Ranking {
-    fn add(&mut self, (row, lead): (Row, Change)) {
+    fn add(&mut self, row: Row, lead: Change) {
         if row.is_hidden() && !self.listing.all {
             self.hidden += 1;
             return;
@@ -232,6 +234,7 @@ impl Ranking {
         if row.deleted > 0 && !row.is_hidden() {
             self.newest_deletion = Some((row.clone(), lead.clone()));
         }
+
         let rank = |row: &Row| {
             let likelihood = (row.is_routine, row.state, row.kind(), u64::MAX - row.keys());
             (Some(likelihood).filter(|_| !self.listing.by_revision), u64::MAX - row.first)
@@ -256,10 +259,11 @@ pub(super) fn rank(
             draft.add(change);
             next = members.next_change()?;
         }
-        if let Some(found) = draft.finish(&repetitions, oldest) {
-            ranking.add(found);
+        if let Some((row, lead)) = draft.finish(&repetitions, oldest) {
+            ranking.add(row, lead);
         }
     }
+
     let newest = ranking.newest_deletion.filter(|newest| !ranking.best.contains(newest));
     let mut rows = Vec::new();
     for (mut row, lead) in ranking.best.into_iter().chain(newest) {

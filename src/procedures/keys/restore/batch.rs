@@ -52,12 +52,14 @@ pub(super) fn next(
     let mut writes = Vec::<ListedWrite>::new();
     let mut bytes = 0;
     let mut comparisons = 0;
+
     loop {
         let place = list.place();
         let Some(difference) = list.next_difference()? else {
             return Ok(writes);
         };
         let next = ListedWrite::read(difference, place, values)?;
+
         bytes += next.bytes();
         comparisons += next.write.comparisons();
         let is_full = bytes > BYTES_AT_ONCE || comparisons > MAX_TXN_OPS;
@@ -65,6 +67,7 @@ pub(super) fn next(
             writes.push(next);
             continue;
         }
+
         let group = writes.iter().rposition(|write| !write.object.joined);
         match group.filter(|start| *start > 0 && next.object.joined && next.object.wait.is_none()) {
             Some(start) => {

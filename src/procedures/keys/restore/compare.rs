@@ -38,13 +38,15 @@ impl KeyRestorer<'_> {
         member.watch.line("reads the backup");
         let kept = block_in_place(|| self.find_source(&compare.backup, compare.undo, WHAT))?;
         let (stored, _plain) = block_in_place(|| self.0.database(&kept, compare.revision))?;
+
         let among = if compare.change.is_some() { Among::History } else { Among::Present };
         let resolved = block_in_place(|| resolve(&compare.selection, compare.escaped, &[&stored], among));
         let Resolved { selection, warning } = resolved.map_err(|damage| refused(WHAT, damage))?;
         let compare = &CompareKeys { selection: selection.clone(), escaped: true, ..compare.clone() };
+
         let mut tries = 1;
         loop {
-            match Box::pin(self.make_list((&kept, &stored), compare, member)).await {
+            match Box::pin(self.make_list(&kept, &stored, compare, member)).await {
                 Err(error) if error.is(Rejection::Compacted) && tries < TRIES => tries += 1,
                 Err(error) => {
                     self.delete_list(&compare.run);
@@ -60,7 +62,8 @@ impl KeyRestorer<'_> {
 
     async fn make_list(
         self,
-        (backup, stored): (&StoredBackup, &DatabasePart),
+        backup: &StoredBackup,
+        stored: &DatabasePart,
         compare: &CompareKeys,
         member: MemberClient<'_>,
     ) -> Result<KeysCompared, CallError> {
@@ -74,6 +77,7 @@ impl KeyRestorer<'_> {
             };
             return Box::pin(objects::prepare(found, &dir, [stored, stored], compare, member)).await;
         };
+
         let damaged = |damage| refused(WHAT, damage);
         let query = HistoryQuery::for_backup(&backup.manifest, stored, &compare.selection).map_err(damaged)?;
         let Some((mut row, mut members)) = block_in_place(|| find_row(stored, &query, change)).map_err(damaged)? else {
@@ -83,6 +87,7 @@ impl KeyRestorer<'_> {
             members.keep_only_revision(change);
             row = change;
         }
+
         // The objects that the row needs are looked up as they were before it.
         let revision = Some(row.saturating_sub(1).max(*query.revisions.start()));
         let (earlier, _plain) = block_in_place(|| self.0.database(backup, revision))?;
@@ -109,13 +114,16 @@ async fn compare_all(
         hasher,
         tally: Tally::new(draft),
         waiting: Vec::new(),
-        open: (0, 0),
+        open_keys: 0,
+        open_bytes: 0,
         leased: LeasedKeys::new(stored, compare),
     };
+
     let mut next = || keys.next_present().map_err(|damage| refused(WHAT, damage));
     let mut wanted = next()?;
     let mut state = live.next().await?;
     comparison.tally.found.revision = live.revision;
+
     loop {
         let order = match (&wanted, &state) {
             (None, None) => break,
@@ -123,8 +131,10 @@ async fn compare_all(
             (None, Some(_)) => Ordering::Greater,
             (Some((key, _)), Some(state)) => key.cmp(&state.key),
         };
-        let pair = (if order.is_le() { wanted.take() } else { None }, if order.is_ge() { state.take() } else { None });
-        comparison.take(pair).await?;
+        let in_backup = if order.is_le() { wanted.take() } else { None };
+        let in_cluster = if order.is_ge() { state.take() } else { None };
+        comparison.take(in_backup, in_cluster).await?;
+
         if order.is_le() {
             wanted = next()?;
         }
@@ -132,6 +142,7 @@ async fn compare_all(
             state = live.next().await?;
         }
     }
+
     comparison.finish().await
 }
 
@@ -149,15 +160,15 @@ struct KeyComparison<'a> {
     tally: Tally,
     /// Possible differences. Those whose key is in the cluster are open: their value and lease are not read yet.
     waiting: Vec<(Difference, Mark)>,
-    /// The number of open keys, and the bytes of their values in the backup.
-    open: (usize, u64),
+    open_keys: usize,
+    /// The size of the open keys' values in the backup.
+    open_bytes: u64,
     leased: LeasedKeys<'a>,
 }
 
 impl KeyComparison<'_> {
     /// Takes a key of the backup, of the cluster, or of both.
-    async fn take(&mut self, pair: (Option<(Vec<u8>, Mark)>, Option<KeyState>)) -> Result<(), CallError> {
-        let (wanted, state) = pair;
+    async fn take(&mut self, wanted: Option<(Vec<u8>, Mark)>, state: Option<KeyState>) -> Result<(), CallError> {
         let modified = state.as_ref().map_or(0, |state| state.mod_revision);
         let (key, mark) = match (wanted, state) {
             (Some(wanted), _) => wanted,
@@ -166,6 +177,7 @@ impl KeyComparison<'_> {
         };
         let exists = mark != Mark::default();
         self.tally.found.in_backup += u64::from(exists);
+
         if self.leased.withholds(&key, mark.leased).map_err(|damage| refused(WHAT, damage))? {
             return Ok(());
         }
@@ -173,15 +185,17 @@ impl KeyComparison<'_> {
             self.tally.found.leased += 1;
             return Ok(());
         }
+
         let value = exists.then_some((mark.revision.main, mark.revision.sub));
         let despite_lease = self.compare.leased && exists;
         let difference = Difference { key, mod_revision: modified, value, despite_lease, object: Handling::default() };
         if difference.is_in_cluster() {
-            self.open.0 += 1;
-            self.open.1 += mark.bytes;
+            self.open_keys += 1;
+            self.open_bytes += mark.bytes;
         }
         self.waiting.push((difference, mark));
-        if self.open.0 == MAX_TXN_OPS || self.open.1 > VALUES_AT_ONCE || self.waiting.len() > MAX_WAITING {
+
+        if self.open_keys == MAX_TXN_OPS || self.open_bytes > VALUES_AT_ONCE || self.waiting.len() > MAX_WAITING {
             self.settle().await?;
         }
         Ok(())
@@ -190,7 +204,9 @@ impl KeyComparison<'_> {
     /// Checks the values and leases of open keys, and adds all differences to the list.
     async fn settle(&mut self) -> Result<(), CallError> {
         let waiting = std::mem::take(&mut self.waiting);
-        self.open = (0, 0);
+        self.open_keys = 0;
+        self.open_bytes = 0;
+
         let open = waiting.iter().filter(|(difference, _)| difference.is_in_cluster());
         let keys: Vec<Vec<u8>> = open.map(|(difference, _)| difference.key.clone()).collect();
         let mut live = HashMap::new();
@@ -202,6 +218,7 @@ impl KeyComparison<'_> {
                 live.insert(key, LiveValue { hash, leased: content.leased, object });
             })
             .await?;
+
         for (mut difference, mark) in waiting {
             let live = live.get(&difference.key);
             if live.is_some_and(|live| live.leased) && !difference.despite_lease {

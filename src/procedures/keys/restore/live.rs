@@ -35,6 +35,7 @@ impl<'a> LiveKeys<'a> {
             if !self.more {
                 return Ok(None);
             }
+
             let op = EtcdOp::ListKeys {
                 from: self.from.clone(),
                 below: self.below.clone(),
@@ -44,6 +45,7 @@ impl<'a> LiveKeys<'a> {
             let EtcdResponse::Keys { keys, more, revision } = self.member.request(&op).await? else {
                 return Err(self.member.unexpected_response("list keys"));
             };
+
             if self.revision == 0 {
                 self.revision = revision;
             }

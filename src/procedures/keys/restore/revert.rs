@@ -82,6 +82,7 @@ pub(super) async fn compare(
         leased: LeasedKeys::new(earlier, compare),
         written_since: Names::at_most(MAX_REPORTED_KEYS),
     };
+
     let mut transactions = Transactions::default();
     loop {
         let batch = std::iter::from_fn(|| members.next_change().transpose()).take(MAX_TXN_OPS);
@@ -95,6 +96,7 @@ pub(super) async fn compare(
             transactions.add(&change, reversal.add(&change, live)?);
         }
     }
+
     let Reversal { mut tally, leased, written_since, .. } = reversal;
     let keys = format_count(written_since.count, "key that was", "keys that were");
     let subject = format!("The undo {} {keys} written since", if compare.overwrite { "overwrites" } else { "skips" });
@@ -140,16 +142,18 @@ impl Reversal<'_> {
             self.tally.found.unchanged += 1;
             return Ok(KeyOutcome::Unchanged);
         }
+
         if self.leased.withholds(&change.key, change.leased).map_err(damaged)? {
             return Ok(KeyOutcome::Skipped);
         }
         // A lease that the change itself attached is reverted with it.
         let despite_lease = before.is_some() && (self.compare.leased || verdict == Verdict::Revert);
-        if (change.leased && !self.compare.leased) || (live.as_ref().is_some_and(|live| live.leased) && !despite_lease)
-        {
+        let is_leased_now = live.as_ref().is_some_and(|live| live.leased);
+        if (change.leased && !self.compare.leased) || (is_leased_now && !despite_lease) {
             self.tally.found.leased += 1;
             return Ok(KeyOutcome::Skipped);
         }
+
         if verdict == Verdict::WrittenSince {
             if !(change.is_object && is_replaceable(&change.key)) {
                 self.written_since.add(&change.key);
@@ -158,6 +162,7 @@ impl Reversal<'_> {
                 return Ok(KeyOutcome::Skipped);
             }
         }
+
         // Controllers may update the object again before it is written.
         let (mod_revision, object) = live.map_or_else(Default::default, |live| {
             let follow = live.object.uid.is_some();

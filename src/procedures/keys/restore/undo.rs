@@ -54,12 +54,14 @@ fn digest(value: &[u8]) -> String {
 pub(super) async fn save(
     backup_store: &BackupStore,
     run: &RunId,
-    (mut list, values): (KeyChangeList, &KeyValues<'_, DatabasePart>),
+    mut list: KeyChangeList,
+    values: &KeyValues<'_, DatabasePart>,
     member: MemberClient<'_>,
 ) -> Result<(), CallError> {
     let Some(draft) = backup_store.begin_undo_record(run)? else { return Ok(()) };
     let failed = |error: std::io::Error| draft.error(&error);
     let mut record = Record { writer: draft.new_file().and_then(Writer::new).map_err(failed)?, keys: 0 };
+
     loop {
         let batch = next_batch(&mut list)?;
         if batch.is_empty() {
@@ -73,6 +75,7 @@ pub(super) async fn save(
             record.add(difference, written.as_deref(), live.get(&difference.key)).map_err(failed)?;
         }
     }
+
     let file = block_in_place(|| record.finish()).map_err(failed)?;
     block_in_place(|| draft.finish(&file, member.watch))
 }
@@ -166,6 +169,7 @@ pub(super) async fn compare(
     let mut keys = block_in_place(|| Keys::read(stored, &Selection::default())).map_err(damaged)?;
     let values = KeyValues::open(stored).map_err(damaged)?;
     let mut undo = Undo { tally: Tally::new(draft), updated: 0, kept: Names::at_most(EXAMPLES) };
+
     loop {
         let mut batch = Vec::new();
         let mut names = Vec::new();
@@ -179,6 +183,7 @@ pub(super) async fn compare(
             let warnings = undo.warnings();
             return undo.tally.finish(member, Some(&Selection::default()), warnings).await;
         }
+
         let live = read_live(member, names).await?;
         for (key, revision) in batch {
             let live = live.get(&key);
@@ -205,7 +210,8 @@ impl Undo {
         let note: Note =
             serde_json::from_slice(&read(Revision::first_of(last.main))?).map_err(|error| refused(COMPARE, error))?;
         format::parse_format_version(Some(&note.schema), 1, None).map_err(|reason| refused(COMPARE, reason))?;
-        let previous = (last.sub > 0).then(|| read(last)).transpose()?;
+        let previous = if last.sub > 0 { Some(read(last)?) } else { None };
+
         let value = live.map(|(_, content)| content.value.expose().as_slice());
         let is_leased = live.is_some_and(|(_, content)| content.leased);
         let verdict = if is_leased { Verdict::Keep } else { judge(&note, previous.as_deref(), value) };
@@ -216,6 +222,7 @@ impl Undo {
             self.tally.found.unchanged += 1;
             return Ok(());
         }
+
         self.updated += u64::from(verdict == Verdict::RevertUpdated);
         let bytes = previous.as_ref().map_or(0, |value| value.len() as u64);
         let mut object = Handling::of_live(&key, value.unwrap_or_default());

@@ -25,6 +25,7 @@ pub(super) async fn deleted_again(
 ) -> Result<DeletedAgain, CallError> {
     member.watch.line("Waiting 10s to verify that Kubernetes keeps the objects");
     tokio::time::sleep(DELAY).await;
+
     let unwritten: HashSet<u64> = progress.unwritten.iter().copied().collect();
     let mut found = DeletedAgain::default();
     loop {
@@ -32,6 +33,7 @@ pub(super) async fn deleted_again(
         if expected.is_empty() {
             return Ok(found);
         }
+
         let keys: Vec<Vec<u8>> = expected.keys().cloned().collect();
         member
             .read(keys, 0, |key, _, content| {
@@ -40,14 +42,17 @@ pub(super) async fn deleted_again(
                 }
             })
             .await?;
+
         for (difference, _) in expected.into_values() {
             found.count += 1;
             if found.names.len() < MAX_REPORTED_KEYS {
                 found.names.push(escape_key(&difference.key));
             }
-            let owner = difference.object.missing_owner.filter(|owner| !found.missing_owners.contains(owner));
-            if found.missing_owners.len() < MAX_REPORTED_KEYS {
-                found.missing_owners.extend(owner);
+            if let Some(owner) = difference.object.missing_owner
+                && !found.missing_owners.contains(&owner)
+                && found.missing_owners.len() < MAX_REPORTED_KEYS
+            {
+                found.missing_owners.push(owner);
             }
         }
     }

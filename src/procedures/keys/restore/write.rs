@@ -30,11 +30,13 @@ impl KeyRestorer<'_> {
         if progress.complete {
             return Ok(BackupStoreResponse::KeysRestored(progress.restored));
         }
+
         let mut list = self.list_of(restore)?;
         if list.digest()? != restore.list_digest {
             let reason = "the list of its keys has changed since the plan; no key was written now: compare again with etcdops restore-keys";
             return Err(refused(WHAT, reason));
         }
+
         // The list has the revision of each value.
         let (stored, _plain) =
             block_in_place(|| self.0.database(&self.find_source(&restore.backup, restore.undo, WHAT)?, None))?;
@@ -43,8 +45,9 @@ impl KeyRestorer<'_> {
             list.go_to(progress.place)?;
         } else {
             let all = self.list_of(restore)?;
-            Box::pin(undo::save(self.0, &restore.run, (all, &values), member)).await?;
+            Box::pin(undo::save(self.0, &restore.run, all, &values, member)).await?;
         }
+
         while progress.restored.stopped_at.is_none() {
             let writes = batch::next(&mut list, &values)?;
             let Some(first) = writes.first() else { break };
@@ -54,16 +57,19 @@ impl KeyRestorer<'_> {
             let bytes: usize = writes.iter().map(ListedWrite::bytes).sum();
             progress.verify |= writes.iter().any(|write| write.object.verify);
             Box::pin(write(member, writes, Oversized::Fail, &mut progress)).await?;
+
             progress.place = list.place();
             progress.bytes = restore.bytes.min(progress.bytes + bytes as u64);
             KeyChangeList::keep(&dir, &progress)?;
             member.watch.bytes(progress.bytes, Some(restore.bytes));
         }
+
         if progress.verify && progress.restored.stopped_at.is_none() {
             let all = self.list_of(restore)?;
             let deleted = Box::pin(verify::deleted_again(all, &values, &progress, member)).await?;
             progress.restored.deleted_again = deleted;
         }
+
         progress.complete = true;
         KeyChangeList::keep(&dir, &progress)?;
         list.remove();
@@ -118,9 +124,14 @@ async fn write(
         if writes.is_empty() {
             continue;
         }
+
         let op = EtcdOp::WriteKeys(writes.iter().map(|listed| listed.write.clone()).collect());
         match member.request(&op).await {
-            Ok(EtcdResponse::Written(true)) => writes.iter().for_each(|write| count(write, &mut progress.restored)),
+            Ok(EtcdResponse::Written(true)) => {
+                for write in &writes {
+                    count(write, &mut progress.restored);
+                }
+            }
             Ok(EtcdResponse::Written(false)) => {
                 refusals += 1;
                 let current = current(member, &writes).await?;
@@ -204,11 +215,13 @@ fn outcome(listed: &ListedWrite, current: &CurrentKey, may_follow: bool) -> Outc
     if current.has_wanted_value {
         return Outcome::Done;
     }
+
     let is_unedited = object.edition.is_none_or(|observed| current.edition.follows_from(observed));
     let is_followed = object.follow && current.uid.is_some() && current.uid == object.uid && is_unedited;
     if may_follow && (is_followed || object.on_change == OnChange::Overwrite) {
         return Outcome::Retry;
     }
+
     // An interrupted attempt wrote the object, and a controller has updated it since.
     let value = write.value.as_ref().map(|value| value.expose().as_slice());
     let wanted = value.and_then(uid_of);

@@ -130,6 +130,7 @@ impl Action for KeysCompare {
                 "cannot restore keys: etcd refuses writes while a CORRUPT alarm is active. Next: etcdops alarms",
             );
         }
+
         let found: &KeysCompared = observations.read(&Query::BackupStore(BackupStoreOp::CompareKeys(CompareKeys {
             backup: self.backup.clone(),
             undo: self.undo,
@@ -148,6 +149,7 @@ impl Action for KeysCompare {
         if found.in_backup == 0 && !self.undo {
             return unknown(self.nothing_selected());
         }
+
         let flags =
             RevertFlags { leased: self.leased, overwrite: self.overwrite, single: self.single, partial: self.partial };
         let command = |flags| {
@@ -156,10 +158,15 @@ impl Action for KeysCompare {
                 .unwrap_or_default()
         };
         let overwrite = command(RevertFlags { overwrite: true, ..flags });
-        if let Some(revision) = found.split_transaction.filter(|_| !self.partial) {
+
+        if let Some(revision) = found.split_transaction
+            && !self.partial
+        {
             let mut lines = vec![format!("the undo would revert only part of the transaction at revision {revision}")];
             lines.extend(found.warnings.iter().cloned());
-            lines.extend((found.written_since > 0).then(|| format!("To discard the later writes: {overwrite}")));
+            if found.written_since > 0 {
+                lines.push(format!("To discard the later writes: {overwrite}"));
+            }
             lines.push(format!("To revert only the other keys: {}", command(RevertFlags { partial: true, ..flags })));
             return unknown(lines.join("\n"));
         }
@@ -169,6 +176,7 @@ impl Action for KeysCompare {
                 "cannot undo the change: all its keys were written since. {skipped} To discard those writes: {overwrite}"
             ));
         }
+
         Ok(output(found, &overwrite))
     }
 }

@@ -154,6 +154,7 @@ fn output(restored: &KeysRestored) -> Value {
             restored.names.join(", ")
         ));
     }
+
     json!({
         "written": restored.written,
         "deleted": restored.deleted,

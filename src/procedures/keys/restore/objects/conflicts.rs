@@ -32,6 +32,7 @@ pub(super) async fn find(survey: &Survey, member: MemberClient<'_>) -> Result<Ob
         warnings
             .push("For up to 3 minutes, the API server may assign a restored node port to a new service.".to_owned());
     }
+
     let terminating = terminating(survey, member, &mut warnings).await?;
     warnings.extend(erased_volumes(survey, member).await?);
     Ok(ObjectFindings {
@@ -168,6 +169,7 @@ pub(super) async fn occupied(
     if !survey.deleted.iter().any(|key| matches!(Role::of(key), Role::Namespace | Role::Definition)) {
         return Ok(found);
     }
+
     let selection = Selection { prefix: Some(REGISTRY.to_owned()), ..Selection::default() };
     let mut live = LiveKeys::new(member, &selection);
     let mut listed = list.next_difference()?;
@@ -175,12 +177,14 @@ pub(super) async fn occupied(
         while listed.as_ref().is_some_and(|listed| listed.key < state.key) {
             listed = list.next_difference()?;
         }
+
         let is_deleted = listed.as_ref().is_some_and(|listed| listed.key == state.key && listed.value.is_none());
         let mut containers: Vec<Vec<u8>> = containers_of(&state.key).into_iter().map(String::into_bytes).collect();
         containers.retain(|key| survey.deleted.contains(key) && !found.contains_key(key));
         if is_deleted || containers.is_empty() || is_default(&state.key) || is_derived(&state.key, false) {
             continue;
         }
+
         let mut stays = false;
         member
             .read(vec![state.key.clone()], 0, |_, _, content| {

@@ -105,6 +105,7 @@ pub(super) async fn prepare(
     if !comparison.kubernetes {
         return Ok(comparison);
     }
+
     let mut changes = Changes { dir, digest: comparison.list_digest.clone(), stored, additions: Vec::new() };
     let mut survey = Survey::default();
     changes.try_for_each(|difference, value| {
@@ -114,6 +115,7 @@ pub(super) async fn prepare(
     if !survey.has_objects {
         return Ok(comparison);
     }
+
     let needs = needs::find(&mut survey, earlier, compare, member).await?;
     changes.extend(needs.additions, &mut survey, &mut comparison)?;
     changes.try_for_each(|difference, value| {
@@ -147,6 +149,7 @@ pub(super) async fn prepare(
     }
     findings.warnings.splice(..0, warnings);
     comparison.objects = Some(findings);
+
     comparison.list_digest = write_in_order(&changes, &survey, compare.undo, |difference, value| {
         // Skip objects whose owner has been written since the change and has new pods.
         let is_orphan = compare.change.is_some()
@@ -173,6 +176,7 @@ fn write_in_order(
             Ok(())
         })?;
     }
+
     let failed = |error: std::io::Error| refused(OPERATION, sort_error(&error));
     let mut sorter = Sorter::default();
     changes.try_for_each(|difference, value| {
@@ -188,6 +192,7 @@ fn write_in_order(
         }
         Ok(())
     })?;
+
     let mut draft = ListDraft::begin_ordered(changes.dir)?;
     let mut previous = None;
     for entry in sorter.sorted().map_err(failed)? {

@@ -33,6 +33,7 @@ pub(super) async fn find(
 ) -> Result<Needs, CallError> {
     let mut absent: BTreeSet<Vec<u8>> = survey.definitions.iter().chain(survey.volumes.keys()).cloned().collect();
     absent.retain(|key| !survey.listed.contains(key));
+
     let mut taken = BTreeSet::new();
     let volumes = &survey.volumes;
     let keys: Vec<Vec<u8>> = absent.iter().cloned().collect();
@@ -72,6 +73,7 @@ pub(super) async fn find(
             restore_command(key, compare)
         ));
     }
+
     let addition = |(key, revision)| Difference { key, value: Some(revision), ..Difference::default() };
     Ok(Needs { additions: found.into_iter().map(addition).collect(), warnings })
 }
@@ -86,6 +88,7 @@ fn search_backup(
     if wanted.is_empty() && owners.all.is_empty() {
         return Ok(found);
     }
+
     let mut owner_keys = HashMap::new();
     for_each_entry(stored, |revision, deleted, entry, _| {
         if deleted {
@@ -102,6 +105,7 @@ fn search_backup(
         Ok(())
     })
     .map_err(|damage| refused(OPERATION, damage))?;
+
     for (key, index) in owner_keys {
         owners.all[index].key = Some(key);
     }
@@ -120,6 +124,7 @@ pub(super) async fn missing_owners(
             absent.insert(key.clone(), index);
         }
     }
+
     let all = &owners.all;
     let keys: Vec<Vec<u8>> = absent.keys().cloned().collect();
     member
@@ -130,6 +135,7 @@ pub(super) async fn missing_owners(
             }
         })
         .await?;
+
     let mut warnings = Vec::new();
     let absent: BTreeMap<Vec<u8>, usize> = absent.into_iter().collect();
     let mut count = 0;
@@ -140,8 +146,11 @@ pub(super) async fn missing_owners(
         if compare.change.is_some() && !owner.is_vital {
             continue;
         }
+
         count += 1;
-        if let Some(dependent) = owner.dependent.as_ref().filter(|_| warnings.len() < MAX_EXAMPLES) {
+        if let Some(dependent) = &owner.dependent
+            && warnings.len() < MAX_EXAMPLES
+        {
             warnings.push(format!(
                 "Kubernetes will delete {} because {} is missing or was recreated. Restore that object first: {}",
                 describe(dependent),

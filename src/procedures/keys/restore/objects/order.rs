@@ -125,17 +125,21 @@ impl Order<'_> {
             Some(parent) => Position { after: Some(parent.to_vec()), ..Position::at(OWNERS, 0) },
             None => self.independent(role, object),
         };
+
         let is_stable =
             !is_derived(&difference.key, depth > 0) || (built_in(&difference.key), depth) == ("replicasets", 1);
+
         let holds_data = (role == Role::Claim && parent.is_some()) || (role == Role::Data && depth > 1);
         let mut writes = Vec::new();
         if holds_data && difference.object.uid.as_ref() != Some(&object.metadata.uid) {
             let mut early = difference.clone();
             early.object.reserve = true;
             writes.push((Position::at(DATA, 1), early));
-            (difference.object.uid, difference.object.follow) = (Some(object.metadata.uid.clone()), true);
+            difference.object.uid = Some(object.metadata.uid.clone());
+            difference.object.follow = true;
             difference.object.edition = None;
         }
+
         let needed = object.reclaimed_without().map(|claim| claim.uid);
         let missing = parents.iter().chain(&needed).find_map(|uid| self.owners.key_if(uid, State::Missing));
         difference.object.missing_owner = missing.map(escape_key);

@@ -42,6 +42,7 @@ impl Survey {
     pub(super) fn add(&mut self, difference: &Difference, value: &Value) {
         let key = difference.key.as_slice();
         let role = Role::of(key);
+
         self.has_objects |= *value != Value::Other || !difference.object.is_default();
         if role == Role::Service && difference.is_in_cluster() {
             self.services.insert(key.to_vec());
@@ -53,6 +54,7 @@ impl Survey {
         if difference.value.is_none() && (is_container || matches!(role, Role::Volume | Role::Claim)) {
             self.deleted.insert(key.to_vec());
         }
+
         match value {
             Value::Other => return,
             Value::Object(object) => self.add_object(difference, object),
@@ -63,8 +65,11 @@ impl Survey {
                 self.has_encrypted_services |= role == Role::Service;
             }
         }
+
         self.containers.extend(containers_of(key).into_iter().map(String::into_bytes));
-        self.containers.extend(is_container.then(|| key.to_vec()));
+        if is_container {
+            self.containers.insert(key.to_vec());
+        }
         self.definitions.extend(definition_of(key).map(String::into_bytes));
         if role == Role::Definition && !difference.is_in_cluster() {
             self.added_definitions.insert(key.to_vec());
