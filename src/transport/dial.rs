@@ -134,6 +134,7 @@ impl Dialer {
         if !target.is_https {
             return Ok(Stream::new(Box::new(plain), notes.clone(), None));
         }
+
         let tls = self.tls_for(target);
         let config = tls
             .config(protocol)
@@ -144,6 +145,7 @@ impl Dialer {
             .connect(name, BufReader::with_capacity(TLS_READ_BYTES, plain))
             .await
             .map_err(|error| tls_failure(&error, target, notes, tls, forward.as_ref()))?;
+
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let certificate = chain.first().and_then(|leaf| Certificate::from_der(leaf));
         let trusted_ca = tls.trusted_ca(chain).map(Arc::new);
@@ -153,6 +155,7 @@ impl Dialer {
                 certificate.iter().chain(trusted_ca.as_deref()).map(|one| one.not_after).min();
             notes.trusted_ca = trusted_ca;
         });
+
         let tls = Some((target.host.clone(), tls.own()));
         Ok(Stream::new(Box::new(stream), notes.clone(), tls))
     }

@@ -52,6 +52,7 @@ impl Etcd {
         let what = op.description();
         let link = self.link(endpoint).await.map_err(|error| error.in_call(what, endpoint))?;
         let mut unanswered = Unanswered { links: &self.links, endpoint, armed: self.credentials.is_some() };
+
         let detector = StallDetector::new(watch);
         let call = Box::pin(async {
             let ended = match &self.credentials {
@@ -67,6 +68,7 @@ impl Etcd {
             }
             ended
         });
+
         let in_time = if matches!(op, EtcdOp::Snapshot { .. }) {
             let ended = detector.run_until_stalled(self.stall, call).await;
             ended.ok_or_else(|| detector.stall_error(&link.notes, self.stall))
@@ -99,6 +101,7 @@ impl Etcd {
         if credentials.for_url(&link.endpoint).is_none() {
             return carry_out(link, op, watch).await.map_err(errors::not_logged_in);
         }
+
         // A login goes through raft, so it fails without a quorum: requests that older versions answer without a login are sent without
         // one.
         if !link.logged_in().await && matches!(op, EtcdOp::Status | EtcdOp::MemberList) {
@@ -107,10 +110,12 @@ impl Etcd {
                 ended => return ended,
             }
         }
+
         let token = match link.log_in(credentials, op.description()).await {
             Err(error) if errors::of_learner(&error) => self.log_in_elsewhere(link, credentials, op, error).await?,
             ended => ended?,
         };
+
         // Authentication may have been enabled since.
         let has_no_token = link.is_auth_disabled().await;
         match carry_out(link, op, watch).await {

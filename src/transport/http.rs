@@ -129,6 +129,7 @@ impl SentRequest<'_> {
         if is_metrics {
             message = message.header(ACCEPT_ENCODING, "gzip");
         }
+
         // A password overrides guest access and the client certificate, and may be valid only for v3.
         let login = self
             .credentials
@@ -137,6 +138,7 @@ impl SentRequest<'_> {
         if let Some(login) = login.filter(|_| response.status() == StatusCode::UNAUTHORIZED) {
             response = login.send().await?;
         }
+
         let mut body = Vec::new();
         let longest = match self.request.kind {
             RequestKind::V2Data => LONGEST_V2_LISTING + 1,
@@ -148,6 +150,7 @@ impl SentRequest<'_> {
         {
             body.extend_from_slice(&more);
         }
+
         if response.headers().get(CONTENT_ENCODING).is_some_and(|encoding| encoding == "gzip") {
             body = Codec::Gzip.decompress(&body, longest as u64).unwrap_or(body);
         }

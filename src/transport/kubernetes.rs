@@ -54,6 +54,7 @@ impl Pods {
                 _ => Err(self.kubectl.error(Fault::Unsupported, NO_SHELL)),
             }
         };
+
         let response = self.kubectl.within(timeout, request).await;
         response.map_err(|error| CallError { operation: op.description(), target: name.clone(), ..error })
     }

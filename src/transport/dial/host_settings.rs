@@ -23,11 +23,13 @@ impl Dialer {
         let mut dialer = Self::new(Tls::load(&cluster.tls)?, cluster.route, hosts);
         dialer.forwards = Forwards::of_cluster(cluster);
         dialer.dial_timeout = dialer.dial_timeout.max(cluster.call_timeout.0);
+
         let of_hosts = cluster.hosts.iter().flat_map(|host| [&host.client_url, &host.peer_url]).flatten();
         for url in cluster.endpoints.iter().chain(of_hosts).collect::<BTreeSet<_>>() {
             let Ok(target) = target_of(url) else { continue };
             let host = cluster.host_of_url(url);
             let files = host.map_or(&cluster.tls, |host| cluster.tls_for(host));
+
             // The URLs that members advertise have their own names.
             let has_own_name = files.server_name != cluster.tls.server_name
                 && host.is_some_and(|host| host.client_url.as_ref() == Some(url));
@@ -44,6 +46,7 @@ impl Dialer {
             } else {
                 None
             };
+
             let route = host.and_then(|host| host.route);
             dialer.host_settings.insert(target.host_and_port(), HostSettings { tls, route });
         }

@@ -195,6 +195,7 @@ fn connection_error(text: &str, notes: &SharedNotes) -> DialError {
     if let Some(broke) = broke {
         return broke;
     }
+
     if text.contains("KeepAliveTimedOut") || text.contains("keep-alive timed out") {
         return DialError::new(Fault::Timeout, "server stopped responding");
     }

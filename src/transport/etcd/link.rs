@@ -61,14 +61,15 @@ impl Link {
     pub(super) async fn open(endpoint: &str, dialer: Arc<Dialer>) -> Result<Self, DialError> {
         let target = target_of(endpoint)?;
         let notes = SharedNotes::default();
-        let wrong = |error: &dyn std::fmt::Display| {
+        let invalid = |error: &dyn std::fmt::Display| {
             DialError::new(Fault::Refused, format!("`{endpoint}` is not an endpoint: {error}"))
         };
-        let origin: http::Uri = target.url().parse().map_err(|error| wrong(&error))?;
+        let origin: http::Uri = target.url().parse().map_err(|error| invalid(&error))?;
+
         // `dial` does TLS itself: tonic sees a plain connection, but must say https, or etcd ignores the user in the client
         // certificate.
         let channel = Endpoint::from_shared(format!("http://{}", target.host_and_port()))
-            .map_err(|error| wrong(&error))?
+            .map_err(|error| invalid(&error))?
             .origin(origin)
             .http2_keep_alive_interval(PING_EVERY)
             .keep_alive_timeout(PING_TIMEOUT)
@@ -79,6 +80,7 @@ impl Link {
                 notes: notes.clone(),
                 failed: Arc::default(),
             });
+
         let elsewhere = Elsewhere::default();
         let compresses_snapshot = Arc::default();
         let router = Router {
@@ -88,7 +90,8 @@ impl Link {
         };
         let client = Client::from_channel(Channel::Custom(BoxCloneSyncService::new(router)), None)
             .await
-            .map_err(|error| wrong(&error))?;
+            .map_err(|error| invalid(&error))?;
+
         Ok(Self {
             endpoint: endpoint.to_owned(),
             client,

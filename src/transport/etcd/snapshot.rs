@@ -28,17 +28,20 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn ProgressSink) -> 
         let fault = Fault::from_disk_error(&error);
         CallError::new(fault, WHAT, THIS_MACHINE, format!("{}: {error}", path.display()))
     };
+
     let mut writer = SnapshotWriter::create(path).map_err(on_disk)?;
     let mut client = link.client.clone();
     let (_, _, revision) = header(client.status().await.map_err(failed)?.header());
     let mut blobs = client.snapshot().await.map_err(failed)?;
+
     let mut throughput = Some(Throughput::default());
     let mut waiting_since = Instant::now();
     while let Some(mut blob) = blobs.message().await.map_err(failed)? {
         let waited = waiting_since.elapsed();
-        if throughput
+        let is_link_slow = throughput
             .take_if(|measured| measured.favors_compression(blob.blob(), blob.remaining_bytes(), waited))
-            .is_some()
+            .is_some();
+        if is_link_slow
             && let Ok(Some(compressed)) = tokio::time::timeout(RESTART_TIMEOUT, Box::pin(open_compressed(link))).await
         {
             watch.line("the link is slow: restarting the snapshot with compression");
@@ -46,10 +49,12 @@ pub(super) async fn take(link: &Link, path: &Path, watch: &dyn ProgressSink) -> 
             writer.wait_for_sync().await.map_err(on_disk)?;
             writer = SnapshotWriter::create(path).map_err(on_disk)?;
         }
+
         writer.write(blob.blob()).await.map_err(on_disk)?;
         watch.bytes(writer.digests.bytes, Some(writer.digests.bytes + blob.remaining_bytes()));
         waiting_since = Instant::now();
     }
+
     writer.wait_for_sync().await.map_err(on_disk)?;
     let bytes = writer.digests.bytes;
     let (sha256, blake3) = writer

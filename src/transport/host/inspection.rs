@@ -76,6 +76,7 @@ impl HostCall<'_> {
             inspect_service::IDENTIFY,
             boot::FUNCTIONS,
         ];
+
         let mut peer_links = Vec::new();
         let mut leftovers = None;
         loop {
@@ -93,12 +94,14 @@ impl HostCall<'_> {
                 Some(op) => op.extend(inspect, self.left()),
                 None => inspect,
             };
+
             let started = Instant::now();
             let frame = self.run_query(&inspect).await?;
             if !frame.is_yes("inspected") {
                 let reason = "the inspection returned no result. Check that the host has coreutils with dd and timeout";
                 return Err(self.error(Fault::Missing, reason));
             }
+
             *lock(&self.state.binary_versions) = BinaryVersions::read(&frame);
             let mut service = inspect::read(host, &frame);
             if let Some(listener) = *lock(&self.state.abandoned_listener) {
@@ -108,6 +111,7 @@ impl HostCall<'_> {
                 peer_links = op.parse_links(&frame, &service);
                 leftovers = op.leftovers.then(|| op::Leftovers::parse_from_inspection(&frame).map(Arc::new));
             }
+
             // A directory that the script could not guess is inspected in a second round.
             let missed: Vec<String> = inspect::find_uninspected_paths(host, &service, &frame, &dirs);
             if missed.is_empty() {

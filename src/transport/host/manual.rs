@@ -45,12 +45,14 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&S
         }
         return format!("{ssh} {put} <{} >/dev/null", quote(local));
     }
+
     if let HostOp::RelayFile(op::RelayFile { from, file, path, .. }) = op
         && let Some(source) = cluster.host(from)
     {
         let read = typed(source, vec![join(["cat", file])]);
         return format!("{read} | {}", typed(host, vec![format!("tee {} >/dev/null", quote(path))]));
     }
+
     if let HostOp::SendData(op::SendData { data_dir, wal_dir, to, path }) = op
         && let Some(goal) = cluster.host(to)
     {
@@ -58,6 +60,7 @@ fn on_host(host: &Host, cluster: &ClusterConfig, op: &HostOp, service: Option<&S
         let keep = format!("(umask 077; cat >{})", quote(path));
         return format!("{pack} | {}", typed(goal, vec![keep]));
     }
+
     let fence = format!("{}/{}.fenced", host.state_root(), cluster_word(&cluster.name));
     let lines = op.manual_commands(&ManualContext { host, fence: &fence, service });
     typed(host, lines.unwrap_or_else(|| vec![format!("# {}", op.description())]))

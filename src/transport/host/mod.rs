@@ -137,6 +137,7 @@ impl Hosts {
         let queued = AtomicU64::new(0);
         let request =
             HostCall { is_change: op.is_change(), ..self.new_call(&state, description, timeout, &queued, watch) };
+
         match op {
             HostOp::InspectService(_) => {
                 request.inspect().await.map(|service| HostResponse::Service(Box::new(service)))
@@ -160,6 +161,7 @@ impl Hosts {
                     description: request.description.clone(),
                     ..request
                 };
+
                 let read = async {
                     let service = first.inspect().await?;
                     if matches!(op, HostOp::ReadV2Names(_)) {
@@ -168,10 +170,8 @@ impl Hosts {
                     if matches!(op, HostOp::VerifyDataDir(_)) {
                         request.verify_database(&service).await?;
                     }
-                    request
-                        .read_data_dir(service, !matches!(op, HostOp::ReadCurrentData(_)))
-                        .await
-                        .map(HostResponse::from)
+                    let finds_old_data = !matches!(op, HostOp::ReadCurrentData(_));
+                    request.read_data_dir(service, finds_old_data).await.map(HostResponse::from)
                 };
                 Box::pin(read).await
             }
@@ -312,6 +312,7 @@ impl Hosts {
         if let Some(state) = states.get(name) {
             return Ok(state.clone());
         }
+
         let host = self.cluster.host(name);
         let unknown = || ssh::not_sent_error(Fault::Missing, what, name, "the inventory has no such host");
         let host = host.ok_or_else(unknown)?.clone();
@@ -329,6 +330,7 @@ impl Hosts {
                 Some(ssh::Connection::new(name, target, self.control.clone(), self.etcd_port(&host), call_timeout))
             }
         };
+
         let state = Arc::new(HostState {
             host,
             compresses_scripts: AtomicBool::new(ssh.is_some()),

@@ -12,6 +12,7 @@ use crate::op::host::{Command, HostOp, Tag, certificates};
 /// Reads the output as if it were the response to each operation.
 pub fn read_all(output: &[u8]) {
     let Ok(frame) = Frame::parse(output, "0") else { return };
+
     let path = || "/x".to_owned();
     let run = RunId::from_parts(jiff::Timestamp::UNIX_EPOCH, 0);
     let queries: [HostOp; _] = [
@@ -30,6 +31,7 @@ pub fn read_all(output: &[u8]) {
         // An error is a response, too.
         let _ = query.parse_response(&frame);
     }
+
     let mut host = Host::named("x");
     for (_, kind) in ServiceKind::NAMES {
         host.service.kind = kind;
@@ -42,6 +44,7 @@ pub fn read_all(output: &[u8]) {
         );
         let _ = inspect::read_config(&host, &frame);
     }
+
     let _ = BinaryVersions::read(&frame);
     let _ = Listing::read(&frame);
 }

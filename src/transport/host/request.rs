@@ -258,6 +258,7 @@ impl HostCall<'_> {
             limit: self.left().as_secs().max(1) + 1,
             sent,
         };
+
         loop {
             let shell = state.idle.take();
             let was_idle = shell.is_some();
@@ -271,6 +272,7 @@ impl HostCall<'_> {
                 }
                 (None, None) => local::open(name, &self.description, &exchange.command_line())?,
             };
+
             let (response, shell) = exchange.run(pipes).await;
             if may_compress && response.as_ref().is_ok_and(|frame| frame.bytes(NO_GZIP).is_some()) {
                 may_compress = false;
@@ -278,6 +280,7 @@ impl HostCall<'_> {
                 exchange.encoded = EncodedScript::new(&script.text, false);
                 continue;
             }
+
             state.idle.keep(shell);
             match response {
                 // The idle shell had ended, so another one is used.

@@ -35,6 +35,7 @@ pub(super) fn values(
 ) -> Result<ScriptVariables, String> {
     let version = service.version.ok_or("the version of etcd on this host is not known")?;
     let by_restart = version >= Version::new(3, 5, 0);
+
     let settings = &service.settings;
     let host = scripts.host;
     let own_client =
@@ -46,6 +47,7 @@ pub(super) fn values(
         None if by_restart => return Err("it is not known under which peer URL this member is reached".to_owned()),
         None => String::new(),
     };
+
     let method = if by_restart { "restart" } else { "put" };
     let by_key = known_by_key(settings, "") || by_restart && known_by_key(settings, "peer-");
     if by_key && !service.utilities.iter().any(|program| program == "curl") {
@@ -57,6 +59,7 @@ pub(super) fn values(
         (false, true) => "openssl",
         (false, false) => "bash",
     };
+
     let tls = |of, flags| tls_flags(settings, of, flags);
     let revert_timer = Script::new(&[manager(host).script(), REVERT_TIMER], "")
         .with("way", method)
@@ -73,6 +76,7 @@ pub(super) fn values(
         .with("openssl_peer_tls", tls("peer-", OPENSSL_FLAGS))
         // The configured level: the present level of a running member cannot be read.
         .with("level", to_set(service));
+
     let script = scripts.step(&revert_timer, Feed::Lifeline)?.text;
     Ok(vec![
         ("way", method.to_owned()),

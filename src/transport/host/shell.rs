@@ -89,6 +89,7 @@ impl Scripts<'_> {
         set(&mut text, "bound", &bound.to_string())?;
         set(&mut text, "body", &encode_base64(body.as_bytes()))?;
         append(&mut text, detached::FUNCTIONS);
+
         let feed = match op.stdin()? {
             Some(content) => {
                 text.push_str("umask 077; private_dir \"$root\"; try mkdir -p \"$dir\"; input=$dir/input\n");
@@ -103,6 +104,7 @@ impl Scripts<'_> {
                 None => Feed::Lifeline,
             },
         };
+
         text.push_str("begin\n");
         Ok(Payload { text, feed, is_repeatable: false })
     }

@@ -298,6 +298,7 @@ impl Connection {
         if let Some(message) = cached.just_failed(asked) {
             return Err(self.failed(what, message));
         }
+
         let settings = self.settings().await;
         let begun = Instant::now();
         self.availability().attempt_started();

@@ -148,6 +148,7 @@ impl Exchange<'_> {
         let mut message = Vec::new();
         let mut stdin = Some(pipes.stdin);
         let first = pipes.first.take();
+
         let result = {
             let send = self.send(&mut stdin, first.as_deref(), stage);
             let errors = self.read_errors(&mut pipes.stderr, &mut message, &stages);
@@ -156,6 +157,7 @@ impl Exchange<'_> {
             tokio::pin!(writing);
             let response = self.read_response(&mut pipes.stdout, &stages);
             tokio::pin!(response);
+
             let mut writing_done = false;
             loop {
                 tokio::select! {
@@ -177,6 +179,7 @@ impl Exchange<'_> {
                 }
             }
         };
+
         match (result, stdin) {
             (Ok((frame, true)), Some(stdin)) if !self.is_last() => {
                 let pipes = Pipes { first: first.or_else(|| Some(self.nonce.clone())), stdin, ..pipes };
@@ -216,6 +219,7 @@ impl Exchange<'_> {
         let Some(stdin) = open.as_mut() else {
             return Ok(());
         };
+
         let mut request = match first {
             Some(first) => format!("{first} {}\n", self.head().join(" ")).into_bytes(),
             None => format!("{}\n", self.nonce).into_bytes(),
@@ -230,6 +234,7 @@ impl Exchange<'_> {
         } else if let (None, Sudo::Password(password)) = (first, self.sudo) {
             send_password(stdin.as_mut(), password, &mut stage).await?;
         }
+
         self.sent.store(true, Ordering::Relaxed);
         // One write, because ssh may delay a second small packet until the first is acknowledged.
         request.extend_from_slice(&self.encoded.bytes);
@@ -241,6 +246,7 @@ impl Exchange<'_> {
         if is_gone || self.script.feed == Feed::Lifeline || !self.is_last() {
             return Ok(());
         }
+
         if let Flow::In(portions) | Flow::Both(portions, _) = self.flow {
             let mut portions = portions.lock().await;
             while let Some(portion) = portions.recv().await {
@@ -250,6 +256,7 @@ impl Exchange<'_> {
                 }
             }
         }
+
         let _ = stdin.flush().await;
         // The pipe is closed only when it is dropped.
         *open = None;
@@ -290,14 +297,17 @@ impl Exchange<'_> {
         let hello = format!("\nhello {}\n", self.nonce);
         let ready = format!("\nready {}\n", self.nonce);
         let end = format!("\nend {} ", self.nonce);
+
         let mut output: Vec<u8> = b"\n".to_vec();
         let mut begun = false;
         let mut start = None;
         let mut stream = Outflow::BeforeHeader;
         let mut buffer = vec![0; 64 * 1024];
+
         loop {
             let count = stdout.read(&mut buffer).await.unwrap_or(0);
             output.extend_from_slice(&buffer[..count]);
+
             if start.is_none() {
                 start = memmem::find(&output, ready.as_bytes()).map(|place| place + ready.len());
             }
@@ -305,6 +315,7 @@ impl Exchange<'_> {
                 begun = true;
                 stages.send_replace(WireStage::Begun);
             }
+
             if let (Flow::Out(to) | Flow::Both(_, to), Some(start)) = (self.flow, start) {
                 stream.extract(&mut output, start, to).await?;
             }
@@ -314,6 +325,7 @@ impl Exchange<'_> {
                 }
                 continue;
             }
+
             if let Some(start) = start {
                 let from = output.len().saturating_sub(count + end.len() + 8).max(start.saturating_sub(1));
                 let last =
@@ -332,6 +344,7 @@ impl Exchange<'_> {
                     };
                 }
             }
+
             if count == 0 {
                 let printed = String::from_utf8_lossy(&output);
                 let last_line = printed.trim().lines().last().unwrap_or_default().chars().take(200).collect();

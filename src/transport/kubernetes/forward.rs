@@ -141,16 +141,19 @@ async fn run_forward(kubectl: &Kubectl, pod: &Host, state: &watch::Sender<State>
     let mut arguments = vec!["port-forward", "--address=127.0.0.1", &target];
     arguments.extend(wanted.iter().map(String::as_str));
     let mut process = kubectl.spawn(&arguments, "").await?;
+
     let (Some(stdout), Some(stderr)) = (process.child.stdout.take(), process.child.stderr.take()) else {
         return Ok(());
     };
     let mut stdout = BufReader::new(stdout.take(MAX_OUTPUT)).lines();
     let mut stderr = BufReader::new(stderr.take(MAX_OUTPUT)).lines();
+
     let client_port = format!(":{}:", port_of(&pod.client_url).unwrap_or_default());
     let refused = |message: &str| kubectl.error(Fault::Connect, message).with_symptom(Symptom::ConnectionRefused);
     let mut ports = Vec::new();
     let mut messages = String::new();
     let deadline = tokio::time::Instant::now() + OPEN_TIMEOUT;
+
     loop {
         let is_open = ports.len() == wanted.len();
         if stdout.get_mut().get_ref().limit() == 0 || stderr.get_mut().get_ref().limit() == 0 {
@@ -178,6 +181,7 @@ async fn run_forward(kubectl: &Kubectl, pod: &Host, state: &watch::Sender<State>
             }
         }
     }
+
     let error = kubectl.classify_error(process.child.wait().await.ok().and_then(|status| status.code()), &messages);
     let is_stopped = error.fault == Fault::Missing || messages.contains("pod is not running");
     Err(if is_stopped { refused("the pod is not running") } else { error })

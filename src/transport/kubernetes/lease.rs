@@ -165,14 +165,12 @@ impl Lease {
             if after == before {
                 return Ok(HostResponse::Done);
             }
+
             after.encode(&mut lease).map_err(refused)?;
             let verb = if lease["metadata"]["resourceVersion"].is_string() { "replace" } else { "create" };
             *cached = None;
-            match self
-                .kubectl
-                .run(&[verb, "--validate=false", "--output=json", "--filename=-"], &lease.to_string())
-                .await
-            {
+            let arguments = [verb, "--validate=false", "--output=json", "--filename=-"];
+            match self.kubectl.run(&arguments, &lease.to_string()).await {
                 Ok(output) => {
                     *cached = Some((self.kubectl.parse_object(&output)?, Instant::now()));
                     return Ok(HostResponse::Done);

@@ -25,6 +25,7 @@ impl HostCall<'_> {
         {
             return Ok(());
         }
+
         let failed = |error: io::Error| {
             self.error(
                 Fault::Refused,
@@ -42,6 +43,7 @@ impl HostCall<'_> {
                 break;
             }
         }
+
         let source = FileSource::new(file).map_err(failed)?;
         let depth = ReadingDepth::All(self.deadline);
         let read =

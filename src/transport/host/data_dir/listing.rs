@@ -44,6 +44,7 @@ impl Listing {
             newest_snap: frame.all_bytes("newest_snap").first().cloned(),
             ..Self::default()
         };
+
         for (size, name) in files(frame, "log_files") {
             if let Ok(segment) = name.parse() {
                 found.segments.insert(segment, size);

@@ -63,17 +63,20 @@ impl HostCall<'_> {
         if let Some((fault, reason)) = service.unknown_data_reason() {
             return Err(self.error(fault, reason));
         }
+
         let mut data_dir = initial_state(&service);
         let Some(data) = service.data_dir.clone() else {
             return Ok(data_dir);
         };
+
         let log = service.wal_dir.clone().unwrap_or_else(|| format!("{data}/member/wal"));
         let member = format!("{data}/member");
         let listing = self.list_files(&member, &log).await?;
         data_dir.has_data &= !listing.is_nothing();
+
         let mut has_no_snapshot = false;
         if data_dir.has_data {
-            let dir = self.read_member_dir(&mut data_dir, (&member, &log), listing).await?;
+            let dir = self.read_member_dir(&mut data_dir, &member, &log, listing).await?;
             if let Some(other) = dir.listing.other_log.as_ref().filter(|_| !data_dir.damage.is_empty()) {
                 data_dir.notes.push(format!(
                     "the unit has its log in {log}, and there is another one in {other}, as a restore without --wal-dir leaves it"
@@ -85,6 +88,7 @@ impl HostCall<'_> {
                     None => data_dir.notes.extend(verdict::describe_exit(&dir.listing)),
                 }
             }
+
             has_no_snapshot = dir.snapshot_index() == 0;
             let is_behind = data_dir.consistent_index < data_dir.last_index || !data_dir.database_intact;
             // etcd replaces a missing database with an empty one before it fails.
@@ -94,10 +98,12 @@ impl HostCall<'_> {
             }
             data_dir.stale_peer_url = self.lost_address(&data_dir, &service).await?;
         }
+
         // If `data-dir` points to the wrong directory, etcd creates new data there and the old data still exists. A
         // restore that was abandoned before it started etcd also leaves old data.
         let is_new = has_no_snapshot || !data_dir.has_served();
-        if finds_old_data && (data_dir.is_intact() && is_new || !data_dir.is_intact() && !data_dir.running) {
+        let may_have_old_data = if data_dir.is_intact() { is_new } else { !data_dir.running };
+        if finds_old_data && may_have_old_data {
             self.put_aside(&mut data_dir, &data, &service).await?;
         }
         Ok(data_dir)
@@ -107,18 +113,21 @@ impl HostCall<'_> {
     async fn read_member_dir<'a>(
         &self,
         data_dir: &mut DataDirState,
-        (member, log): (&'a str, &'a str),
+        member: &'a str,
+        log: &'a str,
         listing: Listing,
     ) -> Result<MemberDir<'a>, CallError> {
         let (snap, notes) = self.newest_snap(&format!("{member}/snap"), &listing, MAX_SNAP_BYTES).await?;
         data_dir.notes.extend(notes);
         let dir = MemberDir { member, log, live: data_dir.running, listing, snap };
+
         let mut names: Vec<_> = dir.listing.segments.keys().copied().collect();
         if let Err(reason) = wal::needed(&mut names, dir.snapshot_index()) {
             data_dir.damage.push(reason);
             names.sort_unstable();
             names.drain(..names.len().saturating_sub(1));
         }
+
         let (mut judged, note) = self.check_files(&dir, &names).await?;
         data_dir.notes.extend(note);
         self.apply_download(&dir, &mut judged);
@@ -155,6 +164,7 @@ impl HostCall<'_> {
                     return data_dir.notes.push(format!("failed to read the older WAL entries: {}", error.message));
                 }
             };
+
             let Some(damaged) = judged.damaged_segment else {
                 if data_dir.running || judged.log.last.is_some_and(|last| last.index == data_dir.last_index) {
                     verdict::add_span(data_dir, judged.log);

@@ -43,6 +43,7 @@ impl HostCall<'_> {
         let Some(reader) = find_reader(&listing.machine) else {
             return Ok(None);
         };
+
         let state = format!("{} {} {} {names:?}", listing.database_state, dir.snapshot_index(), listing.log_state);
         let place = (dir.member.to_owned(), dir.log.to_owned());
         {
@@ -54,13 +55,14 @@ impl HostCall<'_> {
                 return Ok(Some(known.clone()));
             }
         }
-        let there = listing.database.is_some();
+
+        let has_database = listing.database.is_some();
         let seconds = self.left().as_secs();
         let task = Task {
             seconds: seconds.saturating_sub((seconds / REST.0).max(REST.1)).max(1),
             live: dir.live,
             covered: dir.snapshot_index(),
-            database: if there { format!("{}/snap/db", dir.member) } else { String::new() },
+            database: if has_database { format!("{}/snap/db", dir.member) } else { String::new() },
             log: dir.log.to_owned(),
             segments: names.iter().map(ToString::to_string).collect(),
         };
@@ -69,6 +71,7 @@ impl HostCall<'_> {
             lock(&self.state.data_dir_cache).unable = true;
             return Ok(None);
         };
+
         // Parts that were skipped for lack of time are read again.
         let is_intact =
             found.database.as_ref().map_or(found.database_damage.is_some(), |summary| summary.fully_verified);

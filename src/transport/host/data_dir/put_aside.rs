@@ -94,6 +94,7 @@ impl HostCall<'_> {
             .with("user", service.user.as_deref().unwrap_or_default());
         let frame = self.run_query(&query).await?;
         data_dir.notes.extend(ignored(&frame, data));
+
         let old_logs = frame.all_texts("old_log");
         for old in all(&frame) {
             let member = old.member();
@@ -102,38 +103,52 @@ impl HostCall<'_> {
                 (None, Some(log)) => std::iter::once(log).chain(&old_logs).cloned().collect(),
                 (None, None) => vec![format!("{member}/wal")],
             };
+
             for log in logs {
                 let listing = self.list_files(&member, &log).await?;
                 let mut other = DataDirState { has_data: true, ..DataDirState::default() };
-                self.read_member_dir(&mut other, (&member, &log), listing).await?;
-                // Only the revision of the database in use is compared: the log in use may not belong to it.
-                let older = other.cluster == data_dir.cluster && other.revision_after_replay() < data_dir.revision;
-                let further = !data_dir.is_intact()
-                    || other.cluster != data_dir.cluster && !data_dir.has_served()
-                    || other.cluster == data_dir.cluster
-                        && other.revision_after_replay() > data_dir.revision_after_replay();
-                let fits = other.is_intact() && other.role == MemberRole::Voter && !older && further;
-                if !fits || !(old.path.starts_with(data) || is_of_this_host(&other, service)) {
+                self.read_member_dir(&mut other, &member, &log, listing).await?;
+                if !can_replace(&other, data_dir) || !(old.path.starts_with(data) || is_of_this_host(&other, service)) {
                     continue;
                 }
+
                 if old.far {
                     data_dir.notes.push(format!(
                         "{} has intact data of this member, on another file system: copy it with its times (cp -a) to {data}.1 and it can be put back",
                         old.path
                     ));
                 } else {
-                    data_dir.set_aside.push(found(&old, other, separate.map(|own| (own, log))));
+                    data_dir.set_aside.push(describe_set_aside(&old, other, separate.map(|own| (own, log))));
                 }
                 break;
             }
         }
+
         SetAsideData::sort_newest_first(&mut data_dir.set_aside);
         Ok(())
     }
 }
 
+/// Whether `old` is the intact data of a voter, and has more to offer than the data in use.
+fn can_replace(old: &DataDirState, in_use: &DataDirState) -> bool {
+    if !old.is_intact() || old.role != MemberRole::Voter {
+        return false;
+    }
+
+    let is_same_cluster = old.cluster == in_use.cluster;
+    // Only the revision of the database in use is compared: the log in use may not belong to it.
+    if is_same_cluster && old.revision_after_replay() < in_use.revision {
+        return false;
+    }
+
+    if !in_use.is_intact() {
+        return true;
+    }
+    if is_same_cluster { old.revision_after_replay() > in_use.revision_after_replay() } else { !in_use.has_served() }
+}
+
 /// `logs`: the separate log that etcd uses, and the one that fits.
-fn found(old: &Old, data_dir: DataDirState, logs: Option<(&String, String)>) -> SetAsideData {
+fn describe_set_aside(old: &Old, data_dir: DataDirState, logs: Option<(&String, String)>) -> SetAsideData {
     let (uses_current_wal, wal_dir) = match logs {
         Some((own, fitting)) if *own == fitting => (true, None),
         Some((_, fitting)) => (false, Some(fitting)),

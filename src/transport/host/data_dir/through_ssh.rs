@@ -126,6 +126,7 @@ impl HostCall<'_> {
                 return Ok(Err("it ends before its pages do".to_owned()));
             }
             ranges.add(offset, bytes, size);
+
             let found = read(&ranges);
             let Some((wanted, least)) = ranges.wanted() else {
                 return Ok(found.map_err(|damage| damage.to_string()));
@@ -133,7 +134,8 @@ impl HostCall<'_> {
             if ranges.held() > MOST {
                 return Ok(Err("its tree refers to more pages than it should".to_owned()));
             }
-            (offset, length) = (wanted, least.max(PAGES));
+            offset = wanted;
+            length = least.max(PAGES);
         }
     }
 }

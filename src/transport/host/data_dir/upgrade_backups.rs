@@ -35,7 +35,7 @@ impl HostCall<'_> {
             let log = format!("{member}/wal");
             let listing = self.list_files(&member, &log).await?;
             let mut data_dir = DataDirState { has_data: true, ..DataDirState::default() };
-            self.read_member_dir(&mut data_dir, (&member, &log), listing).await?;
+            self.read_member_dir(&mut data_dir, &member, &log, listing).await?;
             let backup = UpgradeBackup { path, database: format!("{member}/snap/db"), taken, data_dir };
             let is_usable = backup.is_usable();
             found.push(backup);

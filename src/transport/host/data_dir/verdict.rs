@@ -15,13 +15,16 @@ use crate::op::data_dir::{DataDirState, MemberRole, WalEnd};
 /// Adds everything that was read to `data_dir`.
 pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Judged) {
     let log = &judged.log;
-    data_dir.damage.extend(judged.log_damage.as_ref().map(|reason| format!("log: {reason}")));
+    if let Some(reason) = &judged.log_damage {
+        data_dir.damage.push(format!("log: {reason}"));
+    }
     if let Some((member, cluster)) = log.identity {
         data_dir.member = Some(Id(member));
         data_dir.cluster = Some(Id(cluster));
     } else if data_dir.damage.is_empty() {
         data_dir.damage.push("the log does not say whose it is".to_owned());
     }
+
     // A leader is first elected in a later term, so only a restore writes such a snapshot.
     data_dir.restored = dir.listing.snaps.keys().any(|name| name.term == FIRST_TERM);
     data_dir.term = log.state.term;
@@ -35,6 +38,7 @@ pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Ju
         vote: log.state.vote,
         request: log.last_request,
     };
+
     let base = dir.snap.as_ref().map(|snap| snap.at);
     let last = log.last.max(base.filter(|at| log.last.is_none_or(|last| last.index < at.index)));
     data_dir.last_term = last.unwrap_or_default().term;
@@ -44,18 +48,17 @@ pub(super) fn fill(data_dir: &mut DataDirState, dir: &MemberDir<'_>, judged: &Ju
     if let Some((segment, offset)) = &log.torn {
         data_dir.notes.push(format!("the log ends torn in {segment}, byte {offset}: normal after a crash"));
     }
+
     data_dir.db_size = dir.listing.database.unwrap_or_default();
-    match (&judged.database, &judged.database_damage) {
-        (Some(summary), _) => database(data_dir, dir, log, summary),
-        (None, reason) => {
-            data_dir.damage.push(
-                reason
-                    .as_ref()
-                    .map_or_else(|| "the database is missing".to_owned(), |reason| format!("database: {reason}")),
-            );
-            parts(data_dir, dir, log, AppliedMembers::default(), &[]);
-        }
+    if let Some(summary) = &judged.database {
+        fill_from_database(data_dir, dir, log, summary);
+        return;
     }
+    data_dir.damage.push(match &judged.database_damage {
+        Some(reason) => format!("database: {reason}"),
+        None => "the database is missing".to_owned(),
+    });
+    fill_membership(data_dir, dir, log, AppliedMembers::default(), &[]);
 }
 
 /// Adds what the whole WAL has, including the entries before the raft snapshot.
@@ -76,7 +79,7 @@ pub(super) fn add_span(data_dir: &mut DataDirState, log: ReplayedLog) {
     }
 }
 
-fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog, summary: &Summary) {
+fn fill_from_database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog, summary: &Summary) {
     data_dir.db_size = summary.size;
     data_dir.consistent_index = summary.applied_index;
     data_dir.revision = summary.revision;
@@ -85,12 +88,14 @@ fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog,
     data_dir.kubernetes = summary.kubernetes;
     data_dir.leased.clone_from(&summary.leased);
     data_dir.leased.add_unapplied(&log.leased);
+    data_dir.samples = summary.sample.iter().cloned().collect();
     data_dir.database_intact = summary.fully_verified;
     if !summary.fully_verified {
         let reason =
             "only part of the database was read, because the reader could not run on the host or ran out of time";
         data_dir.unread_reason = Some(reason.to_owned());
     }
+
     let mut members: Vec<Member> = Vec::new();
     for text in &summary.members {
         match Member::from_json(text.as_bytes()) {
@@ -98,14 +103,15 @@ fn database(data_dir: &mut DataDirState, dir: &MemberDir<'_>, log: &ReplayedLog,
             Err(error) => data_dir.damage.push(format!("database: a member cannot be read: {error}")),
         }
     }
+
     // From 3.5.26 on etcd lists existing members as removed, too, if their log begins with entries of 3.4.
     let present = |id: &u64| members.iter().any(|member| member.id.0 == *id);
     let (wrong, removed): (Vec<u64>, Vec<u64>) = summary.removed.iter().partition(|id| present(id));
     data_dir.removed = removed.iter().copied().map(Id).collect();
-    data_dir.samples = summary.sample.iter().cloned().collect();
     data_dir.wrongly_removed = wrong.into_iter().map(Id).collect();
+
     let applied = AppliedMembers { index: summary.applied_index, members: &members, removed: &removed };
-    parts(data_dir, dir, log, applied, &members);
+    fill_membership(data_dir, dir, log, applied, &members);
     if data_dir.member.is_some_and(|id| removed.contains(&id.0)) {
         data_dir.role = MemberRole::Removed;
     }
@@ -130,7 +136,7 @@ fn between(data_dir: &DataDirState, dir: &MemberDir<'_>, applied: u64) -> Option
 }
 
 /// Finds the voters, and the role of this member.
-fn parts(
+fn fill_membership(
     data_dir: &mut DataDirState,
     dir: &MemberDir<'_>,
     log: &ReplayedLog,
@@ -141,6 +147,7 @@ fn parts(
         Some(snap) => (snap.members.clone(), snap.at.index),
         None => (Voters::default(), 0),
     };
+
     // etcd writes a commit index to its log only with the next entry: entries that the database has are committed, too.
     let commit = log.state.commit.max(applied.index);
     // A log that ends before the database lacks the later changes of the membership.
@@ -154,16 +161,18 @@ fn parts(
             _ => MemberRole::Unknown,
         };
     }
+
     // Up to 3.4 a restore leaves former members in the database: the voters that raft knows decide.
-    let part: BTreeSet<Id> = data_dir.voters.iter().copied().collect();
+    let voters: BTreeSet<Id> = data_dir.voters.iter().copied().collect();
     let is_superseded = |former: &Member| {
-        members.iter().any(|member| part.contains(&member.id) && member.peer_urls == former.peer_urls)
+        members.iter().any(|member| voters.contains(&member.id) && member.peer_urls == former.peer_urls)
     };
     let takes_part = |member: &&Member| {
-        let is_known = part.is_empty() || part.contains(&member.id) || Some(member.id) == data_dir.member;
+        let is_known = voters.is_empty() || voters.contains(&member.id) || Some(member.id) == data_dir.member;
         member.learner || is_known || is_outdated && !is_superseded(member)
     };
     data_dir.members = members.iter().filter(takes_part).cloned().collect();
+
     if data_dir.voters.is_empty() || is_outdated && !data_dir.members.is_empty() {
         let voters = data_dir.members.iter().filter(|member| !member.learner);
         data_dir.voters = voters.map(|member| member.id).collect();

@@ -49,6 +49,7 @@ pub(super) fn apart(op: &HostOp, host: &Host) -> Result<Option<String>, String> 
                     names.push(name);
                 }
             }
+
             if !names.is_empty() {
                 set(&mut text, "veiled", &names.join(" "))?;
                 text.push_str(&format!("export veiled {}\n", names.join(" ")));

@@ -75,11 +75,13 @@ impl Connection {
             self.forget(&session).await;
             session = self.session(&what, timeout).await?;
         }
+
         let open = forwards.through(&session);
         let place = (host.to_owned(), port);
         if let Some(here) = open.get(&place) {
             return Ok(Forward::new(here.clone(), host, port));
         }
+
         // Next to the connection's own socket, and removed with it.
         let here = session.control_socket().with_file_name(open.len().to_string());
         let there = openssh::Socket::new(host.trim_matches(['[', ']']).to_owned(), port);

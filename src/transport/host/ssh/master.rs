@@ -58,6 +58,7 @@ async fn attempt(
     // The `openssh` crate expects the socket `master` in this directory, and removes the directory when the session ends.
     let dir = tempfile::Builder::new().prefix("").tempdir_in(control).map_err(failed)?;
     let [socket, log] = ["master", LOG].map(|name| dir.path().join(name).to_string_lossy().into_owned());
+
     let mut argv: Vec<String> = ["ssh", "-E", &log, "-S", &socket, "-M", "-f", "-N"].map(str::to_owned).to_vec();
     let options = [
         format!("ControlPersist={IDLE}s"),
@@ -74,6 +75,7 @@ async fn attempt(
         argv.extend(["-o".to_owned(), option]);
     }
     argv.extend(target.arguments());
+
     let argv: Vec<&str> = argv.iter().map(String::as_str).collect();
     let status = process::launch(&argv).await.map_err(failed)?;
     if status.success() {

@@ -40,6 +40,7 @@ impl Connection {
                 self.add_connection().await;
                 return self.pause_for_a_session(what, timeout).await;
             };
+
             match start(slot, command_line).await {
                 Ok(pipes) => {
                     lock(&self.sessions).opened();
@@ -89,6 +90,7 @@ async fn start(slot: Slot<Session>, command_line: &str) -> Result<Pipes, (openss
         Ok(child) => child,
         Err(error) => return Err((error, slot)),
     };
+
     let (Some(stdin), Some(stdout), Some(stderr)) =
         (child.stdin().take(), child.stdout().take(), child.stderr().take())
     else {
@@ -96,6 +98,7 @@ async fn start(slot: Slot<Session>, command_line: &str) -> Result<Pipes, (openss
     };
     #[cfg(target_os = "linux")]
     let _ = rustix::pipe::fcntl_setpipe_size(&stdin, PIPE_SIZE);
+
     Ok(Pipes {
         first: None,
         stdin: Box::new(stdin),

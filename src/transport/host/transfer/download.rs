@@ -28,6 +28,7 @@ impl HostCall<'_> {
             let size = frame.number::<u64>("size")?;
             (bytes.len() as u64 == length.min(size.saturating_sub(offset))).then_some((bytes, size))
         };
+
         if length >= MIN_COMPRESSED_LENGTH
             && let codec @ (Codec::Zstd | Codec::Gzip) = choose_codec(&[self], TYPICAL_PERCENT).await?
             && let Some(part) = parse(self.run_query(&script(codec)).await?, codec)

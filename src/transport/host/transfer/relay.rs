@@ -49,9 +49,11 @@ pub(in super::super) async fn stream(
     let codec = choose_codec(&[from, to], TYPICAL_PERCENT).await?;
     let read = with_codec(read, codec);
     let receive = with_codec(receive, codec);
+
     let (out, portions) = mpsc::channel(AHEAD);
     let (hand_on, handed) = mpsc::channel(AHEAD);
     let (announce_size, expected_size) = oneshot::channel();
+
     let reading = async {
         let flow = Flow::Out(out);
         let frame = from.exchange_with(from.scripts().step(&read, Feed::Lifeline), &flow).await?;
@@ -70,6 +72,7 @@ pub(in super::super) async fn stream(
         }
         Ok((hex(&digest.sha256.finish()), digest.size))
     });
+
     let receiving = pin!(async {
         let Ok(size) = expected_size.await else {
             return Ok(());
@@ -78,6 +81,7 @@ pub(in super::super) async fn stream(
         let script = to.scripts().step(&receive.with("size", size), Feed::Bytes(Vec::new()));
         to.check(&to.exchange_with(script, &flow).await?)
     });
+
     match select(sending, receiving).await {
         Either::Left((Ok(sent), receiving)) => receiving.await.map(|()| sent),
         Either::Left((Err(cause), receiving)) => {

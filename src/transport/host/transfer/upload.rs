@@ -147,15 +147,18 @@ impl HostCall<'_> {
             let file = directory::open(&put.local).map_err(|error| unreadable(Fault::Missing, error))?;
             ChunkedFile::for_host(file, self, |error| unreadable(Fault::Missing, error)).await
         };
+
         let (is_needed, file) = tokio::join!(self.is_not_started(tag), open);
         if !is_needed? {
             return Ok(());
         }
+
         let file = uploads.share(&put.local, file?);
         let receive = Script::new(&[FILE, RECEIVE], "receive").with("path", &put.path).with("sha256", &put.sha256);
         let receive = with_codec(receive.with("size", file.size), file.codec);
         let (sender, receiver) = mpsc::channel(1);
         let flow = Flow::In(receiver.into());
+
         let receiving = pin!(self.exchange_with(self.scripts().step(&receive, Feed::Bytes(Vec::new())), &flow));
         let (sent, response) = match select(pin!(file.send(sender, self.watch)), receiving).await {
             // After a read error, the host removes the partial file.

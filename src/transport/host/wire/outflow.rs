@@ -37,6 +37,7 @@ impl Outflow {
                 output.drain(start..=start + end);
             }
         }
+
         let Self::Open { size, boundary } = self else { return Ok(()) };
         let size = *size;
         let end = memmem::find(&output[start..], boundary.as_bytes());
@@ -47,6 +48,7 @@ impl Outflow {
             output.drain(start..start + boundary.len());
             *self = Self::Closed;
         }
+
         // A receiver that stops reading has given the reason.
         to.send((portion, size)).await.map_err(|_| ExchangeError::Disconnected)
     }
