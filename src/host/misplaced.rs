@@ -135,6 +135,7 @@ impl<'a> Homes<'a> {
         if owner.name == host.name {
             return None;
         }
+
         let there = units(&owner.name);
         let owner_there = there.and_then(|there| self.owner(owner, there)).map(|(host, _)| host.name.as_str());
         let is_same_unit = there.is_some_and(|there| is_same_unit((host, service), (owner, there)));
@@ -146,6 +147,7 @@ impl<'a> Homes<'a> {
         if !service.is_active() && !has_data && self.member_on(&host.name).is_none() {
             return None;
         }
+
         let right = match &owner.shell {
             Shell::Ssh { destination, .. } if owner_there == Some(host.name.as_str()) => destination.clone(),
             _ => self.machine_of(host),
@@ -182,6 +184,7 @@ impl<'a> Homes<'a> {
         let at = parse_url(url).filter(|at| !at.is_loopback())?;
         let is_it = |known: &String| known.trim_end_matches('/') == url;
         let has_url = |member: &Member| member.peer_urls.iter().chain(&member.client_urls).any(is_it);
+
         let mut members = self.members.iter().filter(|(member, _)| has_url(member));
         if let Some((_, home)) = members.next() {
             if members.next().is_some() {
@@ -194,11 +197,13 @@ impl<'a> Homes<'a> {
                 return self.cluster.host(home);
             }
         }
+
         let is_written = |host: &&Host| [&host.peer_url, &host.client_url].into_iter().flatten().any(is_it);
         let mut written = self.cluster.hosts.iter().filter(is_written);
         if let Some(host) = written.next() {
             return written.next().is_none().then_some(host);
         }
+
         // Several units on one machine share its name, and another cluster may have an etcd there.
         let named = self.cluster.host(&at.host)?;
         let ports = self.ports(named);

@@ -31,6 +31,7 @@ pub fn split_words(text: &str) -> Option<Vec<Word>> {
             found.extend(word.take().map(|word| Word { end: place, ..word }));
             continue;
         }
+
         let current = word.get_or_insert_with(|| Word { text: String::new(), start: place, end: text.len() });
         if escaped {
             current.text.push(c);
@@ -45,6 +46,7 @@ pub fn split_words(text: &str) -> Option<Vec<Word>> {
             current.text.push(c);
         }
     }
+
     found.extend(word);
     (quote.is_none() && !escaped).then_some(found)
 }

@@ -50,18 +50,20 @@ impl Homes<'_> {
     /// member's process, and so cannot name the right unit.
     pub(super) fn in_another_unit(&self, host: &Host, service: &ServiceState) -> Option<Misplaced> {
         let ports = self.ports(host);
-        let responses =
+        let responds =
             || self.observed.on_host(&host.name).is_some_and(|state| state.standing != MemberHealth::Unreachable);
         let is_stopped = service.main_pid.is_none() && matches!(service.active.as_str(), "inactive" | "failed");
         // A member that was stopped a moment ago may have responded before.
         let is_elsewhere = || !service.ports_open.is_empty() || has_other_ports(service, &ports);
+
         let does = if runs_another(service, &ports) {
             format!("has port {}", listed(&ports_of(service)))
-        } else if service.exists && is_stopped && responses() && is_elsewhere() && !service.has_foreign_listener() {
+        } else if service.exists && is_stopped && responds() && is_elsewhere() && !service.has_foreign_listener() {
             format!("is {}", service.active)
         } else {
             return None;
         };
+
         let name = &host.name;
         let unit = &host.service.unit;
         Some(Misplaced {

@@ -24,11 +24,13 @@ impl<'a> Homes<'a> {
         if let Some(server) = service.server_at(&self.urls(host)) {
             return self.running_elsewhere(host, service, server, units);
         }
+
         let identity = &service.identity;
         let is_neighbor = runs_another(service, &self.ports(host));
         if identity.servers.iter().any(|server| server.is_own) && !is_neighbor {
             return None;
         }
+
         let (text, right) = if let Some(last) = identity.last_seen.get(&host.name) {
             from_record(host, service, last)?
         } else {
@@ -38,7 +40,7 @@ impl<'a> Homes<'a> {
             let others = self.services_of_others(host, service, is_doubtful.then_some(units));
             if others.is_empty() { from_candidates(host, service)? } else { from_other_hosts(host, service, &others)? }
         };
-        Some(self.correction(host, text, (Wrong::ServiceOfStopped, &right), (service, units)))
+        Some(self.correction(host, text, Wrong::ServiceOfStopped, &right, service, units))
     }
 
     fn running_elsewhere(
@@ -51,14 +53,19 @@ impl<'a> Homes<'a> {
         if service.runs(&host.service, server) {
             return None;
         }
+
         let name = &host.name;
         let listed = ServiceName::of(&host.service, service.kind);
         if let Some(right) = &server.service {
             let text = format!("etcd on {name} runs in {right}, not in {listed}");
-            return Some(self.correction(host, text, (Wrong::Service, right), (service, units)));
+            return Some(self.correction(host, text, Wrong::Service, right, service, units));
         }
+
         // A service that does not exist is refused as such, and pods are not matched by their control group.
-        (service.exists && !matches!(listed, ServiceName::StaticPod | ServiceName::K3s)).then(|| Misplaced {
+        if !service.exists || matches!(listed, ServiceName::StaticPod | ServiceName::K3s) {
+            return None;
+        }
+        Some(Misplaced {
             host: name.clone(),
             text: format!("etcd on {name} (pid {}) runs outside {listed}", server.pid),
             line: String::new(),
@@ -73,8 +80,10 @@ impl<'a> Homes<'a> {
         &self,
         host: &Host,
         text: String,
-        (wrong, right): (Wrong, &ServiceName),
-        (service_state, units): (&ServiceState, Units<'_, '_>),
+        wrong: Wrong,
+        right: &ServiceName,
+        service_state: &ServiceState,
+        units: Units<'_, '_>,
     ) -> Misplaced {
         let keys = service_keys(host, right);
         let is_shared = self.cluster.hosts.iter().all(|other| other.service.assumed)

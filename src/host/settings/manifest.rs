@@ -125,6 +125,7 @@ pub fn read(
         config.doubts.push(Doubt::about_all_settings(format!("{path} does not start etcd itself")));
         return config;
     };
+
     let mut environment = Variables::new();
     for (name, value, at) in container.variables() {
         match value {
@@ -138,6 +139,7 @@ pub fn read(
             }),
         }
     }
+
     let arguments: Vec<Argument> = container.argv.iter().map(|word| literal_argument(&word.text)).collect();
     let pod = container.volumes.container();
     let mut unread = Vec::new();
@@ -154,6 +156,7 @@ pub fn read(
             container.volumes.check(&directory.value, &path, &mut config);
         }
     }
+
     config.pod = Some(pod);
     finish(config, &environment, &arguments, version, file)
 }
@@ -190,6 +193,7 @@ pub(super) fn edits(
     let path = &manifest.path;
     let before = manifest.text.clone().ok_or_else(|| format!("{path} is not a text file"))?;
     let unclear = |key: &str| unsupported_syntax_error(format!("{key} in {path}"));
+
     let mut after = before.clone();
     let mut message = Vec::new();
     for key in without {
@@ -205,6 +209,7 @@ pub(super) fn edits(
         after = set_start_limit(&after, within).ok_or_else(|| unclear("failureThreshold"))?;
         message.push("failureThreshold".to_owned());
     }
+
     Ok(vec![Edit { path: manifest.target.clone(), before, after, message: message.join(", ") }])
 }
 

@@ -247,16 +247,19 @@ impl ConfigState {
     pub fn locate_setting(&self, key: &str) -> Option<FileLocation> {
         let in_file = |path: &str, line| Some(FileLocation::new(path, line));
         let from = &self.settings.get(key)?.from;
+
         let wrapper = self.container.as_ref().and_then(Container::wrapper);
         if let Some(place) = wrapper.and_then(|wrapper| wrapper.fixed.get(&env_var_name(key))?.clone()) {
             return Some(place);
         }
+
         if let Some(manifest) = self.manifest()
             && matches!(from, SettingFrom::Flag | SettingFrom::UnitEnvironment)
         {
             let line = manifest::line_of(manifest.text.as_deref()?, key);
             return in_file(&manifest.target, line);
         }
+
         match from {
             SettingFrom::EnvFile(path) => in_file(path, env_file::line_of(self.text(path)?, &env_var_name(key))),
             SettingFrom::ArgsVariable { variable, file: Some(path) } => {

@@ -177,6 +177,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
         faults.push(fault);
         return NextStart { outcome: StartOutcome::Fails, faults };
     }
+
     if let Some(blocked) = &config.blocked {
         faults.push(StartFault::fatal(None, blocked.message.clone(), &blocked.remedy));
     }
@@ -184,6 +185,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
     faults.extend(other_data_dir(config, ground));
     faults.extend(older_than_data(ground, around));
     faults.extend(skips_version(start));
+
     if let Some(request) = &ground.v2_request {
         let message = format!(
             "the log holds a request of the v2 API ({request}) after its last raft snapshot: etcd {} does not start with it",
@@ -197,11 +199,13 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
         let message = format!("{path} is missing: the unit needs it and does not start without it");
         faults.push(StartFault::fatal(None, message, format!("put {path} back")));
     }
+
     faults.extend(unusable_flags(config, ground));
     faults.extend(listen::faults(config, ground));
     faults.extend(access::data(start));
     faults.extend(access::unit(start));
     faults.extend(files::faults(start));
+
     // A second fault with the same line of a file would mostly repeat the first.
     let settings = [reachable::faults(start), values::faults(start)];
     for fault in settings.into_iter().flatten().filter(|_| config.missing_files.is_empty()) {
@@ -209,6 +213,7 @@ pub fn judge_start(start: &Start<'_>) -> NextStart {
             faults.push(fault);
         }
     }
+
     let has = |outcome: StartOutcome| faults.iter().any(|fault| fault.outcome == outcome);
     let has_data = ground.data.as_ref().is_none_or(|data| data.filled);
     let outcome = match config.value("initial-cluster-state") {
@@ -257,15 +262,12 @@ fn join_names(names: &[String]) -> String {
 
 /// The next start reads data or write-ahead log from another directory than the one that has them.
 fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
-    let begins = match config.value("initial-cluster-state") {
-        Some("existing") => "with an empty log, it would vote and know nothing",
-        _ => "it would found a new, empty cluster",
-    };
     if let Some(now) = &ground.runs_on {
         let next = ground.data.as_ref();
         if next.is_some_and(|next| next.path == *now) {
             return other_wal_dir(config, ground);
         }
+
         let to = next.map_or("a directory named after the member", |next| next.path.as_str());
         let holds = match next {
             Some(next) if next.filled => "holds other data",
@@ -283,9 +285,14 @@ fn other_data_dir(config: &ConfigState, ground: &Ground) -> Option<StartFault> {
             StartFault::fatal(config.locate_setting(DATA), message, remedy).with_outcome(StartOutcome::Founds),
         );
     }
+
     let next = ground.data.as_ref().filter(|next| !next.filled)?;
     let [there] = ground.elsewhere.as_slice() else {
         return None;
+    };
+    let begins = match config.value("initial-cluster-state") {
+        Some("existing") => "with an empty log, it would vote and know nothing",
+        _ => "it would found a new, empty cluster",
     };
     let message = format!(
         "{}={}, which holds nothing, and {there} holds a member's data: {begins}",

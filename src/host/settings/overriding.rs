@@ -114,6 +114,7 @@ pub fn attempt(
     if let Some(doubt) = settings.keys().find_map(|key| config.doubt_about(key)) {
         return Err(doubt.to_string());
     }
+
     let mut draft = Override::default();
     if let Some(manifest) = config.manifest()
         && !config.settings.contains_key("config-file")
@@ -122,6 +123,7 @@ pub fn attempt(
         draft.config = edit.map(|edit| (manifest.path.clone(), edit.after));
         return Ok(draft);
     }
+
     // With a config file, etcd silently ignores flags and environment.
     let Some(file) = config.value("config-file") else {
         draft.set_all(config, to, settings, None)?;
@@ -130,6 +132,7 @@ pub fn attempt(
     if to.process {
         return Err("etcd is started with a config file".to_owned());
     }
+
     let mut text = config.text(file).ok_or_else(|| format!("{file} cannot be read"))?.to_owned();
     for (key, value) in settings {
         text = set_in_config(&text, key, value).ok_or_else(|| format!("{file} is not simple YAML"))?;
@@ -213,6 +216,7 @@ impl Override {
                 .edit_command(config, |command| container.set(command, key, value, from.is_some()))
                 .ok_or_else(unclear);
         }
+
         match from {
             Some(SettingFrom::Flag) if to.process => self.flags.push(format!("--{key}={value}")),
             Some(SettingFrom::Flag) => {

@@ -61,11 +61,12 @@ pub fn read(sources: &Sources<'_>) -> ConfigState {
         },
         environment: Variables::new(),
     };
+
     reading.unit_environment(&systemd::list(&lines, "Environment"));
     for named in systemd::list(&lines, "EnvironmentFile") {
         let (path, _) = reading.specifiers().expand(named.trim_start_matches('-'));
-        let there = reading.env_file(&path);
-        if !there && !named.starts_with('-') {
+        let exists = reading.env_file(&path);
+        if !exists && !named.starts_with('-') {
             reading.config.missing_files.push(path);
         }
     }
@@ -74,6 +75,7 @@ pub fn read(sources: &Sources<'_>) -> ConfigState {
             reading.environment.remove(&word.text);
         }
     }
+
     let arguments = reading.arguments();
     let arguments = reading.through_script(&arguments).unwrap_or_else(|| {
         let arguments = reading.through_shell(arguments);
@@ -148,6 +150,7 @@ impl UnitReading<'_> {
         let Some(program) = arguments.first().map(|program| program.text.clone()) else {
             return arguments;
         };
+
         let script = (self.sources.file)(&program, ConfigKind::Script);
         let env_files = self.config.files.iter().filter(|file| file.kind == ConfigKind::EnvFile);
         let env_files: Vec<String> = env_files.map(|file| file.path.clone()).collect();
@@ -160,15 +163,18 @@ impl UnitReading<'_> {
         let Some(started) = shell::started(&arguments, &around) else {
             return arguments;
         };
+
         for (name, value) in started.environment {
             self.environment.insert(name, (value, SettingFrom::Flag));
         }
         let line =
             self.config.locate_in_unit(|text| Some(unit_file::last(text, "ExecStart")?.line_with(text, &program)));
-        self.config.doubts.extend(
-            started.doubts.into_iter().map(|doubt| Doubt { place: doubt.place.or_else(|| line.clone()), ..doubt }),
-        );
-        self.config.files.extend(Some(script).filter(|script| script.exists));
+        for doubt in started.doubts {
+            self.config.doubts.push(Doubt { place: doubt.place.or_else(|| line.clone()), ..doubt });
+        }
+        if script.exists {
+            self.config.files.push(script);
+        }
         self.config.launcher = Some(program);
         started.arguments
     }
@@ -203,9 +209,11 @@ pub fn read_process(
             environment.insert(name.to_owned(), value);
         }
     }
+
     let text = argv.as_ref().and_then(|argv| argv.text.clone()).unwrap_or_default();
     let lines = text.lines().chain(added.lines()).filter(|line| !line.is_empty());
     let arguments: Vec<Argument> = lines.map(literal_argument).collect();
+
     let config = ConfigState {
         exists: argv.as_ref().is_some_and(|argv| argv.exists),
         files: argv.into_iter().chain(env_files).collect(),
@@ -259,6 +267,7 @@ pub(super) fn settings(
     if version.is_some_and(|version| version < READS_CONFIG_VARIABLE) {
         found.remove("config-file");
     }
+
     // Not so in `--name=${NODE}`: there the flag itself is on the command line.
     let holds_flags = |name: &String| {
         let value = environment.get(name).map_or("", |(value, _)| value.trim_start_matches([' ', '"', '\'']));
@@ -277,12 +286,14 @@ pub(super) fn settings(
         };
         found.insert(flag.key.to_owned(), Setting { value: flag.value.to_owned(), from });
     }
+
     let Some(mut config) = found.get("config-file").cloned() else {
         return (found, None);
     };
     if let Some(outside) = container.and_then(|container| container.outside(&config.value)) {
         config.value = outside;
     }
+
     let own = file(&config.value, ConfigKind::EtcdFile);
     match own.text.as_deref().map(config_values) {
         None => doubts.push(config_file_doubt(&config.value, "the config file cannot be read")),

@@ -88,6 +88,7 @@ fn replacement(flag: &str, setting: &Setting, to: Version) -> Option<Replacement
     if is_removed(flag, setting.value.trim(), to) {
         return Some(Replacement::Nothing);
     }
+
     let renamed = |new: &str| Some(Replacement::Renamed(new.to_owned()));
     // 3.4 still has this key, but requires a list where 3.3 requires a string.
     let is_in_file = matches!(setting.from, SettingFrom::ConfigFile(_));
@@ -155,6 +156,7 @@ pub fn for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, 
         let value = setting.value.trim();
         let is_on = is_true(&setting.value, &setting.from);
         wanted.without.push(key.clone());
+
         let mut set_if_absent = |new: &str, value: &str| {
             if config.setting_for(new).is_none() {
                 wanted.set.insert(new.to_owned(), value.to_owned());
@@ -184,6 +186,7 @@ pub fn for_version(config: &ConfigState, to: Version) -> Result<WantedSettings, 
             Replacement::TrustedCa(prefix) => wanted.set.extend(trusted_ca(config, key, prefix, to)?),
         }
     }
+
     if to >= V3_6 {
         update_gates(config, to, new_gates, &mut wanted);
     }

@@ -20,6 +20,7 @@ pub fn read(
     let environment: Variables =
         pairs.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::Process))).collect();
     let arguments: Vec<Argument> = command.iter().map(literal_argument).collect();
+
     // Doubts about the process also concern the next start, and are reported there.
     let container = next.mounts();
     let (mut found, _) = settings(&environment, &arguments, version, container, file, &mut Vec::new());
@@ -27,6 +28,7 @@ pub fn read(
         container.resolve_data_dir(&mut found);
         to_outside(container, &mut found);
     }
+
     for (key, setting) in &mut found {
         if setting.from == SettingFrom::Flag {
             setting.from = SettingFrom::Process;

@@ -48,6 +48,7 @@ pub(super) fn started(line: &[Argument], context: &ShellContext<'_>) -> Option<S
     if (name.starts_with("etcd") && context.script.is_none()) || is_engine(name) {
         return None;
     }
+
     if SHELLS.contains(&name) {
         let flag =
             |word: &Argument| word.text.starts_with('-') && !word.text.starts_with("--") && word.text.ends_with('c');
@@ -58,6 +59,7 @@ pub(super) fn started(line: &[Argument], context: &ShellContext<'_>) -> Option<S
             None => unknown(&program.text),
         });
     }
+
     if PREFIXES.contains(&name) {
         return Some(after_prefixes(line, context).unwrap_or_else(|| unknown(&program.text)));
     }
@@ -143,6 +145,7 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &She
         for (name, value) in assigned.iter().filter_map(|word| assignment(word)) {
             found.assign(name, &expand(value, context), place.clone());
         }
+
         match rest.first().map(|program| file_name(program)) {
             Some("export" | "declare" | "typeset" | "readonly") => {
                 for (name, value) in rest[1..].iter().filter_map(|word| assignment(word)) {
@@ -164,11 +167,11 @@ fn from_script(text: &str, given: &[Argument], path: Option<&str>, context: &She
             _ => {}
         }
     }
+
     if found.arguments.is_empty() {
         let reason = "no command that starts etcd was found in what the unit starts";
-        found
-            .doubts
-            .push(Doubt { place: path.map(|path| FileLocation::new(path, None)), ..Doubt::about_all_settings(reason) });
+        let place = path.map(|path| FileLocation::new(path, None));
+        found.doubts.push(Doubt { place, ..Doubt::about_all_settings(reason) });
     }
     found
 }
@@ -193,9 +196,9 @@ impl StartLine {
                 Some("@" | "*") => self.arguments.extend(given.iter().cloned()),
                 Some(name) if context.environment.contains_key(name) => {
                     let parts = split_words(&context.environment[name]).unwrap_or_default();
-                    self.arguments.extend(
-                        parts.into_iter().map(|part| Argument { text: part.text, variable: Some(name.to_owned()) }),
-                    );
+                    for part in parts {
+                        self.arguments.push(Argument { text: part.text, variable: Some(name.to_owned()) });
+                    }
                 }
                 _ => {
                     if let Some(flag) = word.strip_prefix('-') {

@@ -36,6 +36,7 @@ impl UnitPaths {
         let parts = config.files.iter().filter(|file| matches!(file.kind, ConfigKind::Unit | ConfigKind::DropIn));
         let texts: Vec<&str> = parts.filter_map(|file| file.text.as_deref()).collect();
         let lines = systemd::section(&texts.join("\n"), "Service");
+
         let expand = |text: &str| {
             let (text, unknown) = specifiers.expand(text);
             unknown.is_empty().then_some(text)
@@ -46,6 +47,7 @@ impl UnitPaths {
             let words = values.iter().flat_map(|value| systemd::split_words(value).unwrap_or_default());
             words.filter_map(|word| expand(&word.text)).collect()
         };
+
         let writable = [words("ReadWritePaths"), words("ReadWriteDirectories")].concat();
         let writable = writable.iter().filter_map(|word| {
             let path = resolve(None, word.trim_start_matches(['-', '+']))?;
@@ -56,6 +58,7 @@ impl UnitPaths {
             words(key).into_iter().filter_map(move |word| resolve(Some(base), word.split(':').next()?))
         });
         let working = last("WorkingDirectory").unwrap_or_else(|| "/".to_owned());
+
         Self {
             working: expand(working.trim_start_matches('-')).and_then(|path| resolve(None, &path)),
             writable: writable.collect(),

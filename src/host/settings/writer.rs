@@ -58,6 +58,7 @@ pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Resul
     if differing.is_empty() && unwanted.is_empty() && within.is_none() {
         return Ok(Vec::new());
     }
+
     let refuse = |reason: String| Refused { reason, lines: by_hand(config, &differing, &unwanted) };
     if let Some(standalone) = config.container.as_ref().and_then(Container::standalone) {
         let reason = match config.value("config-file") {
@@ -74,6 +75,7 @@ pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Resul
     if let Some(doubt) = keys.find_map(|key| config.doubt_about(key)) {
         return Err(refuse(doubt.to_string()));
     }
+
     if let Some(manifest) = config.manifest()
         && !config.settings.contains_key("config-file")
     {
@@ -84,6 +86,7 @@ pub fn edits(unit: &str, config: &ConfigState, wanted: &WantedSettings) -> Resul
         }
         return manifest::edits(manifest, &differing, &unwanted, within).map_err(refuse);
     }
+
     let mut draft = SettingsDraft::new(unit, config);
     // A key in a section is removed last, because an empty section has no place for new keys.
     let (in_section, others): (Vec<&String>, Vec<&String>) = unwanted.iter().partition(|key| key.contains('.'));

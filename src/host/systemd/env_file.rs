@@ -126,6 +126,7 @@ pub fn read(text: &str) -> EnvFile {
     let mut line = 0;
     let mut escape = 0;
     let mut state = In::PreKey;
+
     for (at, c) in text.char_indices().chain([(text.len(), '\n')]) {
         let newline = c == '\n' || c == '\r';
         let blank = c == ' ' || c == '\t';
@@ -225,6 +226,7 @@ pub fn read(text: &str) -> EnvFile {
             In::Comment | In::CommentEscape => In::Comment,
         };
     }
+
     match state {
         In::Single | In::Double | In::DoubleEscape => {
             let reason = format!("the quote after `{}=` never ends", open.name.trim());

@@ -23,6 +23,7 @@ impl Specifiers<'_> {
                 out.push('%');
                 break;
             };
+
             if name == 'n' {
                 out.push_str(self.unit);
                 out.push_str(".service");

@@ -47,6 +47,7 @@ pub fn read(text: &str) -> Vec<Directive> {
         if line.trim_start().starts_with(['#', ';']) {
             continue;
         }
+
         let current = open.get_or_insert_with(|| OpenLine { begin: start, ..OpenLine::default() });
         let (body, goes_on) = line.strip_suffix('\\').map_or((line, false), |body| (body, true));
         for (offset, letter) in body.char_indices() {
@@ -61,6 +62,7 @@ pub fn read(text: &str) -> Vec<Directive> {
             close(&open, end, &mut section, &mut found);
         }
     }
+
     if let Some(open) = open.take() {
         close(&open, text.len(), &mut section, &mut found);
     }

@@ -61,6 +61,7 @@ fn option<'w>(word: &'w str, next: Option<&'w str>) -> (&'w str, Option<&'w str>
             None => (long, next, 2),
         };
     }
+
     let letters = &word[1..];
     let Some(at) = letters.find(|letter| !LETTERS.contains(letter)) else {
         return (letters, None, 1);
@@ -128,11 +129,14 @@ impl ContainerLine {
             } else {
                 volume(source).or_else(|| default_volume(&container.engine, source))
             };
-            container.mounts.extend(outside.map(|outside| Mount {
-                inside: without_end_slash(inside).to_owned(),
-                outside: without_end_slash(&outside).to_owned(),
-            }));
+            if let Some(outside) = outside {
+                container.mounts.push(Mount {
+                    inside: without_end_slash(inside).to_owned(),
+                    outside: without_end_slash(&outside).to_owned(),
+                });
+            }
         }
+
         match (key, value.split_once('=')) {
             ("restart", _) => {
                 container.restarts = value != "no";

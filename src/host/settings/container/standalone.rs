@@ -109,9 +109,11 @@ pub fn read(
         launcher: Launcher::Engine(standalone),
         ..Container::default()
     };
+
     let variables = items(found, "/Config/Env").filter_map(|pair| pair.as_str()?.split_once('='));
     let environment: Variables =
         variables.map(|(name, value)| (name.to_owned(), (value.to_owned(), SettingFrom::UnitEnvironment))).collect();
+
     let program = text(found, "/Path");
     let mut argv: Vec<&str> = items(found, "/Args").filter_map(Value::as_str).collect();
     // podman repeats a command that has no arguments, and lists its init process.
@@ -122,10 +124,12 @@ pub fn read(
         argv.insert(0, program);
     }
     let arguments: Vec<Argument> = argv.iter().copied().map(literal_argument).collect();
+
     let other = argv.first().filter(|program| !program.ends_with("etcd"));
     let doubt = other.map(|other| {
         Doubt::about_all_settings(format!("the container starts {other}, and what that starts etcd with is not known"))
     });
+
     let user = text(found, "/Config/User").split(':').next().filter(|user| user.parse().is_ok_and(|uid: u32| uid != 0));
     let version = version.or_else(|| container.version());
     let config = ConfigState {

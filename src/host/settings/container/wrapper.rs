@@ -63,6 +63,7 @@ impl Wrapper {
             return Ok(Channel::Flag);
         }
         self.refuse_fixed(key)?;
+
         let in_env_file = |key: &str| match from(key) {
             Some(SettingFrom::EnvFile(path)) if container.env_files.contains(path) => Some(Channel::EnvFile(path)),
             _ => None,
@@ -70,13 +71,20 @@ impl Wrapper {
         if from(key).is_some() {
             return Ok(in_env_file(key).unwrap_or(Channel::Unit));
         }
-        let is_passed = self.passes_environment || container.passed.contains(&env_var_name(key));
-        let channel = in_env_file("initial-cluster")
-            .or_else(|| in_env_file("name"))
-            .or(self.takes_flags.then_some(Channel::Flag))
-            .or_else(|| container.env_files.last().map(|path| Channel::EnvFile(path)))
-            .or(is_passed.then_some(Channel::Unit));
-        channel.ok_or_else(|| format!("{} passes neither \"$@\" nor an environment file to etcd", self.name()))
+
+        if let Some(channel) = in_env_file("initial-cluster").or_else(|| in_env_file("name")) {
+            return Ok(channel);
+        }
+        if self.takes_flags {
+            return Ok(Channel::Flag);
+        }
+        if let Some(path) = container.env_files.last() {
+            return Ok(Channel::EnvFile(path));
+        }
+        if self.passes_environment || container.passed.contains(&env_var_name(key)) {
+            return Ok(Channel::Unit);
+        }
+        Err(format!("{} passes neither \"$@\" nor an environment file to etcd", self.name()))
     }
 
     /// The script with these settings and engine options. An option overrides environment files, and a later flag an earlier one.
@@ -96,9 +104,13 @@ impl Wrapper {
                 _ => options.push(format!("--env={}={value}", env_var_name(key))),
             }
         }
+
         // After a power failure, the engine must not start the container with temporary settings.
-        options.extend(self.has_restart_policy.then(|| "--restart=no".to_owned()));
+        if self.has_restart_policy {
+            options.push("--restart=no".to_owned());
+        }
         let options: String = options.iter().map(|option| quote(option) + " ").collect();
+
         let image = self.before_image?;
         let head = self.text.get(..image)?;
         let middle = self.text.get(image..self.end)?;

@@ -42,6 +42,7 @@ impl Volumes {
         let member = format!("{}/member", clean(path));
         let nested = self.mounts.iter().find(|(inside, _)| is_within(inside, &member));
         let is_literal = clean(path) == path.trim_end_matches('/') && !path.contains("$(") && !path.contains("/..");
+
         let remedy = format!("in {manifest}, give etcd an absolute path on a single hostPath volume");
         let message = match (storage, nested) {
             _ if !is_literal => format!("the pod's directory {path} is not a plain absolute path"),

@@ -72,6 +72,7 @@ pub(super) fn no_settings(start: &Start<'_>) -> Option<StartFault> {
     if !start.runs() {
         return None;
     }
+
     let fatal = |message: String, remedy: String| Some(StartFault::fatal(None, message, remedy));
     match &start.ground.needs.unit {
         Some(UnitFault::Masked(unit)) => {
@@ -83,10 +84,12 @@ pub(super) fn no_settings(start: &Start<'_>) -> Option<StartFault> {
         }
         Some(UnitFault::NoAccount(_)) | None => {}
     }
+
     let path = start.config.value("config-file").filter(|path| start.is_on_host(path))?;
     if let Some(one) = start.unusable(Purpose::ConfigFile).find(|one| one.path == path) {
         return Some(start.cannot_use("the config file", one));
     }
+
     let file = start.config.files.iter().find(|file| file.kind == ConfigKind::EtcdFile)?;
     // Unlike a `Value`, this accepts duplicate keys, as etcd does.
     let error = IgnoredAny::deserialize(serde_yaml::Deserializer::from_str(file.text.as_deref()?).next()?).err()?;
@@ -143,22 +146,26 @@ pub(super) fn unit(start: &Start<'_>) -> Vec<StartFault> {
     if !start.runs() {
         return Vec::new();
     }
+
     let needs = &start.ground.needs;
     let mut found = Vec::new();
     if let Some(UnitFault::NoAccount(account)) = &needs.unit {
         let message = format!("the unit's {account} does not exist");
         found.push(StartFault::fatal(None, message, format!("create the {account} again, with its previous ID")));
     }
+
     found.extend(start.unusable(Purpose::Execute).map(|one| start.cannot_use("the binary", one)));
     if let Some(binary) = needs.broken_binary.as_ref().filter(|_| found.is_empty()) {
         let message = format!("`{binary} --version` fails");
         found.push(StartFault::fatal(None, message, "reinstall the version of etcd that is running"));
     }
+
     let is_data = |one: &&Unusable| start.config.value("data-dir").is_some_and(|set| is_within(set, &one.path));
     let entered = start.unusable(Purpose::Enter).filter(|one| !is_data(one));
     found.extend(entered.map(|one| start.cannot_use("the working directory", one)));
     let logs = start.unusable(Purpose::Log).filter(|one| logs_to(start, &one.path));
     found.extend(logs.chain(start.unusable(Purpose::UnitOutput)).map(|one| start.cannot_use("the log file", one)));
+
     if let Some(directory) = &needs.full {
         let message = format!("the file system of {directory} is full");
         found.push(StartFault::fatal(None, message, "free disk space").of(Check::DiskSpace));

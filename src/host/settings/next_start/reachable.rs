@@ -56,12 +56,14 @@ fn cuts_off(start: &Start<'_>, (key, default): (&str, &str), urls: &[String]) ->
     if start.running_settings().is_some_and(|running| running.get(key) == start.config.settings.get(key)) {
         return false;
     }
+
     let urls: Vec<Address> = urls.iter().filter_map(|url| parse_url(url)).collect();
     let set = start.config.value(key).unwrap_or(default);
     let next = addresses(set);
     if urls.is_empty() || next.is_empty() || set.contains('$') || start.config.doubt_about(key).is_some() {
         return false;
     }
+
     let is_serving = |listener: &Address| urls.iter().any(|url| serves(listener, url));
     let Some(running) = start.running_settings() else {
         // The config file no longer says what etcd started with, but its sockets do.
@@ -69,6 +71,7 @@ fn cuts_off(start: &Start<'_>, (key, default): (&str, &str), urls: &[String]) ->
         let stays = |listener: &Address| has_scheme(listener) && is_open(start, listener) != Some(false);
         return !next.iter().any(|listener| is_serving(listener) || stays(listener));
     };
+
     let now = addresses(running.get(key).map_or(default, |set| set.value.as_str()));
     let keeps = |old: &Address| {
         let same_port = |new: &&Address| (new.is_https, new.port) == (old.is_https, old.port);
@@ -79,6 +82,7 @@ fn cuts_off(start: &Start<'_>, (key, default): (&str, &str), urls: &[String]) ->
         // A proxy or a port mapping is in between, so only the present listeners are known to work.
         return !next.iter().any(is_serving) && !now.is_empty() && !now.iter().any(keeps);
     }
+
     // Behind a name is the address that etcd listens on now, unless the host has lost that address.
     let is_present =
         |old: &&Address| start.ground.addresses.as_ref().is_some_and(|own| ip(old).is_some_and(|ip| own.contains(&ip)));
@@ -94,6 +98,7 @@ fn find_fault(start: &Start<'_>, (key, default): (&str, &str), consequence: &str
     let before = start.running_settings().and_then(|running| running.get(key));
     let restore =
         before.map_or_else(|| "restore the previous URLs".to_owned(), |set| format!("set {name}={} again", set.value));
+
     let (message, remedy) = match (config.value(key), lost_file) {
         (Some(urls), _) => (format!("{name}={urls}, but {consequence}"), format!("{restore}. {planned}")),
         (None, Some(file)) => (

@@ -17,12 +17,14 @@ pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
     if start.running.is_none() {
         return Vec::new();
     }
+
     let config = start.config;
     let mut next = invalid(&config.settings);
     // etcd ignores the variables and file keys of other versions.
     next.retain(|(key, _)| {
         catalog::find(key).zip(start.ground.version).is_none_or(|(known, version)| known.is_in(version))
     });
+
     let accepted = start.running_settings().filter(|_| !next.is_empty()).map(invalid).unwrap_or_default();
     let is_new = |(key, cause): &Invalid<'_>| {
         !accepted.iter().any(|(other, reason)| other == key && reason == cause) && config.doubt_about(key).is_none()
@@ -33,10 +35,13 @@ pub(super) fn faults(start: &Start<'_>) -> Vec<StartFault> {
         StartFault::fatal(config.locate_setting(key), message, "correct the setting")
     };
     let mut found: Vec<StartFault> = next.into_iter().filter(is_new).map(fault).collect();
-    found.extend(start.ground.needs.rejected_flags.iter().map(|(flag, message)| {
+
+    for (flag, message) in &start.ground.needs.rejected_flags {
         let text = format!("{flag}, which etcd rejects ({message})");
-        StartFault::fatal(config.locate_setting(flag.trim_start_matches('-')), text, "remove or correct the flag")
-    }));
+        let place = config.locate_setting(flag.trim_start_matches('-'));
+        found.push(StartFault::fatal(place, text, "remove or correct the flag"));
+    }
+
     for pair in config.arguments.windows(2).filter(|pair| matches!(pair[1].as_str(), "true" | "false")) {
         if let Some(key) = pair[0].strip_prefix("--").filter(|key| catalog::kind_of(key) == Kind::Bool) {
             let message = format!("`--{key} {}`, but a boolean flag takes its value after `=`", pair[1]);
@@ -58,6 +63,7 @@ fn invalid(settings: &Settings) -> Vec<Invalid<'_>> {
 fn conflicts(settings: &Settings) -> Vec<Invalid<'static>> {
     let value = |key: &str| settings.get(key).map(|set| set.value.as_str()).filter(|value| !value.is_empty());
     let mut found = Vec::new();
+
     let number = |key: &str, default: u64| value(key).map_or(Some(default), |value| value.parse().ok());
     if let (Some(heartbeat), Some(election)) = (number("heartbeat-interval", 100), number("election-timeout", 1000))
         && (election < heartbeat.saturating_mul(5) || election > 50_000)
@@ -65,6 +71,7 @@ fn conflicts(settings: &Settings) -> Vec<Invalid<'static>> {
         let key = if value("election-timeout").is_some() { "election-timeout" } else { "heartbeat-interval" };
         found.push((key, "the election timeout must be at least 5 heartbeat intervals and at most 50000".to_owned()));
     }
+
     for (key, of) in [("listen-peer-urls", "peer-"), ("listen-client-urls", "")] {
         let is_set = |file: &str| tls_file(settings, of, file).is_some();
         let is_automatic = tls_file(settings, of, "auto-tls").is_some_and(|set| !matches!(set, "false" | "0"));
@@ -73,6 +80,7 @@ fn conflicts(settings: &Settings) -> Vec<Invalid<'static>> {
             found.push((key, format!("https needs both {of}cert-file and {of}key-file")));
         }
     }
+
     if value("config-file").is_none() {
         if value("listen-client-urls").is_some() && value("advertise-client-urls").is_none() {
             found.push(("listen-client-urls", "advertise-client-urls is not set".to_owned()));

@@ -17,10 +17,12 @@ impl UnitReading<'_> {
             }
             return arguments;
         };
+
         let mut container = line.container;
         if let Some(written) = self.word_for(&container.image) {
             container.image_word = written;
         }
+
         let mut own = Variables::new();
         for path in &container.env_files {
             let file = (self.sources.file)(path, ConfigKind::EnvFile);
@@ -33,6 +35,7 @@ impl UnitReading<'_> {
         own.extend(passed.filter_map(|name| Some((name.clone(), self.environment.get(name)?.clone()))));
         let given = line.variables.into_iter();
         own.extend(given.map(|(name, value)| (name, (value, SettingFrom::UnitEnvironment))));
+
         // A variable with flags for the command line may have any name.
         self.environment.retain(|name, (value, _)| !name.starts_with("ETCD_") || value.starts_with('-'));
         let mut rest = arguments.split_off(line.rest);
@@ -40,6 +43,7 @@ impl UnitReading<'_> {
             argument.variable = argument.variable.take().filter(|name| self.environment.contains_key(name));
         }
         self.environment.extend(own);
+
         let is_flag = rest.first().is_none_or(|first| first.text.starts_with('-'));
         if is_flag {
             rest.insert(0, literal_argument("etcd"));
@@ -97,6 +101,7 @@ pub(super) fn unmapped_data(container: &Container, data: &str) -> Option<Blocked
             remedy: format!("write the data directory and its volume as absolute paths in {script}"),
         });
     }
+
     if outside.is_some() {
         return None;
     }

@@ -25,6 +25,7 @@ impl UnitReading<'_> {
             &script,
             &ScriptContext { environment: &self.environment, env_files: &env_files, machine, file },
         )?;
+
         let words: Vec<&str> = run.words.iter().map(|word| word.argument.text.as_str()).collect();
         let line = container::read(&words, self.sources.volume)?;
         self.config.doubts.extend(run.doubts.iter().cloned());
@@ -51,6 +52,7 @@ impl UnitReading<'_> {
             }
             self.note_computed(&name, flag.value, run.place.as_ref());
         }
+
         for (name, (value, _)) in own.iter().filter(|(name, _)| name.starts_with("ETCD_")) {
             self.note_computed(name, value, fixed.get(name).and_then(Option::as_ref));
         }
@@ -88,6 +90,7 @@ impl UnitReading<'_> {
                 fixed.insert(name.clone(), place.clone());
             }
         };
+
         for name in run.inherited.keys().chain(run.assigned.keys()).filter(|_| line.passes_environment) {
             pass(&mut own, &mut fixed, name);
         }
@@ -108,6 +111,7 @@ impl UnitReading<'_> {
                 self.config.files.push(file);
             }
         }
+
         for name in &line.container.passed {
             pass(&mut own, &mut fixed, name);
         }

@@ -106,10 +106,12 @@ pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &Script
         place: None,
     };
     let mut reading = Reading { context, scope, maybe_unset: Vec::new(), doubts: Vec::new() };
+
     let commands = text::commands(&script.text);
     // A function has its own arguments, unless its caller passes those of the script.
     let passes_on = |command: &ShellCommand| command.words.len() == 2 && command.words[1] == "$@";
     let may_lose_arguments = script.text.contains("()") && !commands.iter().any(passes_on);
+
     let mut found: Option<RunCommand> = None;
     let mut written = Vec::new();
     for command in &commands {
@@ -119,6 +121,7 @@ pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &Script
             reading.command(command, &script.text, true);
             continue;
         }
+
         if command.is_conditional && may_lose_arguments {
             reading.scope.arguments = None;
         }
@@ -129,6 +132,7 @@ pub(in crate::host::settings) fn read(script: &StartScript<'_>, context: &Script
         }
         found = Some(run);
     }
+
     let uses_own_path = |command: &ShellCommand| {
         let is_message = command.words.first().is_some_and(|word| word == "echo" || word == "printf");
         !is_message
@@ -234,6 +238,7 @@ impl Reading<'_> {
         if matches!(*written.first()?, "echo" | "printf" | "logger") {
             return None;
         }
+
         let mut words = Vec::new();
         for (word, span) in written.iter().zip(&command.spans) {
             self.expand_into(&mut words, word, span.start, script);
@@ -243,10 +248,12 @@ impl Reading<'_> {
         if words[engine..run].iter().any(|word| matches!(word.argument.text.as_str(), "compose" | "exec")) {
             return None;
         }
+
         for (name, value) in words[..engine].iter().filter_map(|word| assignment(&word.argument.text)) {
             let origin = Origin::Script(self.scope.place.clone());
             self.scope.variables.insert(name.to_owned(), Variable { value: value.to_owned(), origin, exported: true });
         }
+
         let mut inherited = Variables::new();
         let mut assigned = BTreeMap::new();
         for (name, known) in self.scope.variables.iter().filter(|(_, known)| known.exported) {
@@ -255,6 +262,7 @@ impl Reading<'_> {
                 Origin::Script(place) => drop(assigned.insert(name.clone(), (known.value.clone(), place))),
             }
         }
+
         Some(RunCommand {
             words: words.split_off(engine),
             place: self.scope.place.clone(),

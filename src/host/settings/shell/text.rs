@@ -64,12 +64,14 @@ pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
     // Inside `$(…)`, and inside backquotes.
     let mut depth = 0_u32;
     let mut in_backquotes = false;
+
     let mut letters = text.char_indices().peekable();
     while let Some((at, letter)) = letters.next() {
         reader.at = at;
         if reader.word.is_none() {
             reader.word_start = at;
         }
+
         let next = letters.peek().map(|(_, next)| *next);
         let inside = quote.is_some() || depth > 0 || in_backquotes;
         match letter {
@@ -111,6 +113,7 @@ pub(super) fn commands(text: &str) -> Vec<ShellCommand> {
             reader.line += 1;
         }
     }
+
     reader.at = text.len();
     reader.end_command();
     strip_keywords(&mut reader.found);

@@ -51,12 +51,14 @@ impl<'a> SettingsDraft<'a> {
             None if path == self.own_drop_in() || path == self.own_env_file() => (path.to_owned(), String::new()),
             None => return Err(format!("{path} was not read")),
         };
+
         let file = self.edits.entry(target.clone()).or_insert_with(|| Edit {
             path: target,
             before: before.clone(),
             after: before,
             message: String::new(),
         });
+
         let after = edit(&file.after).ok_or_else(|| unsupported_syntax_error(path))?;
         if after != file.after {
             file.after = after;
@@ -104,6 +106,7 @@ impl<'a> SettingsDraft<'a> {
         if !self.is_shared(path) {
             return Ok(path.to_owned());
         }
+
         let config = self.config;
         let later = config.files.iter().filter(|file| file.kind == ConfigKind::EnvFile).rev();
         let mut later = later.take_while(|file| file.path != path);
@@ -118,6 +121,7 @@ impl<'a> SettingsDraft<'a> {
             })?;
             own
         };
+
         if let Some(value) = config.text(path).and_then(|text| env_file::value(text, variable)) {
             self.change(&own, message, |text| match env_file::value(text, variable) {
                 Some(_) => Some(text.to_owned()),
@@ -151,16 +155,16 @@ impl<'a> SettingsDraft<'a> {
         if value.contains(['\n', '\r', '\0']) || !key.chars().all(is_valid) {
             return Err(format!("`{key}` cannot be set to `{value}`"));
         }
+
         let container = self.config.container.as_ref();
         let inside = self.config.mounts().map(|container| container.value_inside(key, value)).transpose()?;
         let value = inside.as_deref().unwrap_or(value);
         if let Some(path) = self.config_file() {
             return self.change(&path, key, |text| set_in_config(text, key, value));
         }
-        match container
-            .and_then(|container| Some(container.wrapper()?.channel(container, self.config, key)))
-            .transpose()?
-        {
+
+        let channel = container.and_then(|container| Some(container.wrapper()?.channel(container, self.config, key)));
+        match channel.transpose()? {
             Some(Channel::EnvFile(path)) => {
                 return self.change(path, key, |text| container::set_variable(text, &env_var_name(key), value));
             }
@@ -174,6 +178,7 @@ impl<'a> SettingsDraft<'a> {
             }
             Some(Channel::Unit) | None => {}
         }
+
         let from = self.config.settings.get(key).map(|setting| setting.from.clone());
         if let Some(container) = container.filter(|container| container.decides(key, from.as_ref())) {
             return match from {
@@ -231,6 +236,7 @@ impl<'a> SettingsDraft<'a> {
             None if flags::places(now, key)?.is_empty() => Some((now.len()..now.len(), flags::add(now, key, value)?)),
             None => None,
         };
+
         if let Some(path) = file {
             let path = self.unshared(path, variable, key)?;
             return self.change(&path, key, |text| {
@@ -238,6 +244,7 @@ impl<'a> SettingsDraft<'a> {
                 env_file::replace(text, variable, place, &shown)
             });
         }
+
         let (path, text) = self.unit_file_of(variable)?;
         let specified = value.replace('%', "%%");
         if self.is_editable(&path) {
@@ -247,6 +254,7 @@ impl<'a> SettingsDraft<'a> {
                 unit_file::replace_in_variable(text, variable, place, &shown)
             });
         }
+
         let unclear = || unsupported_syntax_error(format!("{variable} in {path}"));
         let (_, word) = unit_file::variable(&text, variable).ok_or_else(unclear)?;
         let mut now = unit_file::assigned(&word, variable).ok_or_else(unclear)?.to_owned();
@@ -315,6 +323,7 @@ impl<'a> SettingsDraft<'a> {
                 SettingFrom::Flag | SettingFrom::Process | SettingFrom::ConfigFile(_) => {}
             }
         }
+
         if let Some(sibling) = in_unit {
             let (path, _) = self.unit_file_of(&sibling)?;
             if self.is_editable(&path) {
@@ -338,10 +347,12 @@ impl<'a> SettingsDraft<'a> {
         let mut texts = self.unit_texts().into_iter();
         let found = texts.find_map(|(path, text)| Some((path, unit_file::last(&text, "ExecStart")?)));
         let (path, entry) = found.ok_or("the unit has no ExecStart=")?;
+
         let (command, _) = command_of(&entry.value);
         let marks = entry.value.len() - command.len();
         let unclear = || unsupported_syntax_error(format!("ExecStart= in {path}"));
         let places = edit(command).ok_or_else(unclear)?;
+
         // Units that quadlet generates are overridden like a package's.
         if path.starts_with("/run/") && !path.starts_with("/run/systemd/generator") {
             return Err(format!("ExecStart= is overruled for a while by {path}"));
@@ -356,6 +367,7 @@ impl<'a> SettingsDraft<'a> {
                 Some(text)
             });
         }
+
         let mut whole = entry.value.clone();
         for (place, shown) in &places {
             whole.replace_range(place.start + marks..place.end + marks, shown);

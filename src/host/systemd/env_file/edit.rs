@@ -32,6 +32,7 @@ pub fn replace(text: &str, name: &str, part: Range<usize>, with: &str) -> Option
     let mut wanted = old.value.clone();
     wanted.get(part.clone())?;
     wanted.replace_range(part.clone(), with);
+
     let count = |end: usize| old.value.get(..end).map(|before| before.chars().count());
     let first = count(part.start)?;
     let end = count(part.end)?;
@@ -46,6 +47,7 @@ pub fn replace(text: &str, name: &str, part: Range<usize>, with: &str) -> Option
             alike.then_some((one.place.start..last.place.end, one.inside))
         }
     };
+
     let in_place = place.and_then(|(place, inside)| {
         let shown = match inside {
             Quote::Double => escaped(with),

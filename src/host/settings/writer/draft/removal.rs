@@ -14,6 +14,7 @@ impl SettingsDraft<'_> {
             return self
                 .change(&path, &message, |text| yaml::edit::comment_out(text, &yaml::edit::pointer(key.split('.'))));
         }
+
         let name = env_var_name(key);
         let from = self.config.settings.get(key).map(|setting| setting.from.clone());
         let container = self.config.container.as_ref();
@@ -31,6 +32,7 @@ impl SettingsDraft<'_> {
                 }),
             };
         }
+
         match from {
             Some(SettingFrom::ArgsVariable { variable, file: Some(path) }) => {
                 let path = self.unshared(&path, &variable, &message)?;
@@ -45,6 +47,7 @@ impl SettingsDraft<'_> {
             })?,
             _ => {}
         }
+
         if self.config.variables.contains_key(&name) {
             self.remove_variable(&message, &name)?;
         }
@@ -58,6 +61,7 @@ impl SettingsDraft<'_> {
         for path in own {
             self.change(&path, message, |text| env_file::comment_out(text, name))?;
         }
+
         let is_set_in =
             |path: &&String| self.config.text(path).is_some_and(|text| env_file::value(text, name).is_some());
         if let Some(path) = shared.iter().rfind(is_set_in) {
@@ -65,6 +69,7 @@ impl SettingsDraft<'_> {
             let path = self.unshared(path, name, message)?;
             self.change(&path, message, |text| env_file::set(text, name, ""))?;
         }
+
         for (path, text) in self.unit_texts() {
             if unit_file::variable(&text, name).is_none() {
                 continue;
