@@ -142,8 +142,13 @@ impl Peer<'_> {
                 chains.push((if key.starts_with("peer-") { "peer-" } else { "" }, path, pem));
             }
         }
-        let of_api_server = self.service.client_certificates().into_iter().filter(|one| one.is_of_api_server);
-        chains.extend(of_api_server.map(|one| ("", one.path, one.file.certificates.as_str())));
+
+        for client in self.service.client_certificates() {
+            if client.is_of_api_server {
+                chains.push(("", client.path, client.file.certificates.as_str()));
+            }
+        }
+
         for (prefix, path, pem) in chains {
             let bundle_path = tls_file(&self.service.config.settings, prefix, "trusted-ca-file").unwrap_or_default();
             let bundle = self.certificates(bundle_path).unwrap_or_default();
@@ -152,6 +157,7 @@ impl Peer<'_> {
                 ends.push((ca.not_after, path, Some(ca.subject)));
             }
         }
+
         ends
     }
 

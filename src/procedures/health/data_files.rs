@@ -57,6 +57,7 @@ fn problem(lost: &[Lost<'_>], observed: &Observed) -> Problem {
     let state = if displaced.len() == lost.len() { "moved or hidden" } else { "deleted" };
     let text =
         format!("{} {runs} on {state} files: {causes}. Take a backup now, and do not restart {it}.", and_list(&hosts));
+
     let mut hint = Hint::from(etcdops("backup"));
     if observed.members.iter().filter(|state| state.member.is_some()).count() == 1 {
         hint = hint.line(Hint::when("Then restore that backup", etcdops("recover").arg("--from-backup")));
@@ -69,5 +70,6 @@ fn problem(lost: &[Lost<'_>], observed: &Observed) -> Problem {
         hint =
             hint.line(format!("Or revert the move, mount or data-dir change on {host}. etcd has {} open.", file.path));
     }
+
     critical(Code::DataFilesLost, text, hint)
 }

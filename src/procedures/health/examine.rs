@@ -153,9 +153,11 @@ pub fn examine<'a>(
     Box::pin(async move {
         let began = transport.now();
         let mut inspection = Inspection::new(cluster, transport, request);
+
         let (tap, first_list) = MemberListTap::new(cluster, transport);
         let mut etcd = Box::pin(query_etcd(cluster, &tap, request));
         let last_known = || request.before.map(|record| record.members.clone()).unwrap_or_default();
+
         let mut finished = None;
         let members = tokio::select! {
             biased;
@@ -166,6 +168,7 @@ pub fn examine<'a>(
             Ok(members) = first_list => members,
             () = transport.pause(MEMBER_LIST_WAIT.min(request.limit.0 / 5)) => last_known(),
         };
+
         let mut state = if let Some(state) = finished {
             state
         } else if request.depth == Depth::Brief {
@@ -175,12 +178,14 @@ pub fn examine<'a>(
             inspection.start(&members);
             inspection.during(etcd).await
         };
+
         // The first list may have been outdated, or that of a separate cluster.
         let listed: Vec<Member> =
             responsive_members(&state.evidence.observed).filter_map(|state| state.member.clone()).collect();
         let members = if listed.is_empty() { members } else { listed };
         inspection.start(&members);
         inspection.retry_abandoned(&members, &state.evidence);
+
         loop {
             if let Some(progress) = request.progress {
                 let responses = inspection.responses();
@@ -192,6 +197,7 @@ pub fn examine<'a>(
                 break;
             }
         }
+
         let hosts = inspection.responses();
         let left = request.limit.0.saturating_sub(transport.now().duration_since(began).unsigned_abs());
         let has_links =
@@ -208,12 +214,14 @@ pub fn examine<'a>(
         } else {
             Vec::new()
         };
+
         if let Some(recent) = request.v2 {
             *state.evidence.v2 = recent.clone();
         } else if request.depth != Depth::Brief {
             let left = request.limit.0.saturating_sub(transport.now().duration_since(began).unsigned_abs());
             Box::pin(v2_store::complete_content(&mut state.evidence, &hosts, transport, Span(left))).await;
         }
+
         let runs = state.explain(cluster, request, &hosts);
         let (evidence, health) = judge(cluster, &state, &hosts, &streams);
         Examined { evidence, health, hosts, record: state.record, runs }
@@ -226,6 +234,7 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
     // A silent member uses up the time of the queries, and the write must not time out because of that.
     let limit = if request.try_write { Span(request.limit.0 / 2) } else { request.limit };
     let mut evidence = observe_with_metrics(cluster, transport, limit, request.depth, request.metrics).await;
+
     if request.try_write {
         trial_write::run(&mut evidence, transport, remaining()).await;
     }
@@ -242,6 +251,7 @@ async fn query_etcd(cluster: &ClusterConfig, transport: &dyn Transport, request:
     } else {
         runs.updated_record(request.before, &current, request.is_explained)
     };
+
     compare_members(&mut evidence, &mut record, cluster, transport, (remaining(), request.hashing)).await;
     let around = Circumstances { now: transport.now(), inventory: request.inventory, voters };
     EtcdState { evidence, record, around }
@@ -258,12 +268,14 @@ fn judge(
         responses.iter().filter_map(|(host, response)| Some((host.clone(), response.as_ref().ok()?.clone())));
     let mut hosts: Vec<(String, ServiceState)> = inspected_services.collect();
     peer_links::overrule_probes(&state.evidence.observed, &mut hosts, streams);
+
     let gaps = responses.iter().filter_map(|(host, response)| Some((host.as_str(), response.as_ref().err()?)));
     let gaps: Vec<(&str, &Gap)> = gaps.collect();
     let (mut links, results) = peer_links::check(cluster, &state.evidence.observed, &hosts);
     peer_links::add_host_errors(&mut links, &gaps);
     let spares = spares(cluster, &state.evidence.observed, &hosts);
     let evidence = Evidence { links: links.clone(), spares, ..with_services(state.evidence.clone(), &hosts) };
+
     let observed = &evidence.observed;
     let mut health = verdict(&evidence, cluster, state.around);
     health.report.add(requirements::check(&hosts));
@@ -277,6 +289,7 @@ fn judge(
     health.report.add(results);
     health.report.add(package_defaults::check(&evidence, &hosts));
     health.report.add(compaction::check(&evidence, &hosts));
+
     peer_links::drop_symptoms(observed, &mut health.report);
     coverage::complete(&mut health, &evidence, &hosts, &gaps);
     risk::apply(&mut health, observed);

@@ -108,6 +108,7 @@ fn on_host(left: &LeftoversState, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Left
     let run_hint_or = |otherwise: Hint| run.map_or(otherwise, commands);
     let mut all = Vec::new();
     let mut add = |code: Code, text: String, hint: Hint| all.push(Leftover { code, text, hint });
+
     if left.fenced && !left.departed {
         let by = run.map_or_else(
             || Hint::when("If a recovery was abandoned", etcdops("recover").arg("--start")),
@@ -119,6 +120,7 @@ fn on_host(left: &LeftoversState, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Left
             by.line(Hint::when("If the host has left the cluster", etcdops("add-member").arg(ONE))),
         );
     }
+
     if left.frozen == Some(true) {
         let after_stop = Hint::when(Hint::text("If `") + etcdops("stop") + "` froze it", etcdops("start").arg(ALL));
         add(
@@ -127,6 +129,7 @@ fn on_host(left: &LeftoversState, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Left
             run_hint_or(after_stop.line("If another tool froze it, unfreeze it with that tool.")),
         );
     }
+
     let revert = |name: &str| match name {
         "debug-log" => etcdops("debug-log off").arg(ALL).into(),
         SNAPSHOT_OVERRIDE => run_hint_or(etcdops("restart").arg(ALL).into()),
@@ -143,6 +146,7 @@ fn on_host(left: &LeftoversState, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Left
         };
         add(Code::OverrideActive, text, revert(name));
     }
+
     // An active run needs it.
     if left.no_start_limit && left.marker.is_none() {
         add(
@@ -151,12 +155,14 @@ fn on_host(left: &LeftoversState, commands: &dyn Fn(&RunId) -> Hint) -> Vec<Left
             Hint::when("To restore the timeout without a restart", etcdops("start").arg(ALL)),
         );
     }
+
     for (name, since) in &left.abandoned_revert_timers {
         let due = left.revert_timers.get(name).map_or("", String::as_str);
         let text =
             format!("The {name} override on {ALL} was not reverted at {due}. The host stopped retrying at {since}.");
         add(Code::OverrideRevertFailed, text, revert(name));
     }
+
     all
 }
 

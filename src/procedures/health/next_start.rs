@@ -36,24 +36,28 @@ fn collect_units(responses: Vec<(String, Result<ServiceState, CallError>)>) -> V
 /// Checks the configuration on each host.
 pub fn check(cluster: &ClusterConfig, observed: &Observed, hosts: &[UnitOnHost]) -> Vec<CheckResult> {
     let units = own_units(cluster, observed, hosts);
-    let mut found: Vec<CheckResult> = misplaced(cluster, observed, hosts)
-        .into_iter()
-        .map(|wrong| {
-            let code = if wrong.stop_outside.is_some() { Code::MemberOutsideUnit } else { Code::InventoryMismatch };
-            CheckResult::failed(vec![wrong.host.clone()], warning(code, &wrong.text, wrong.hint(&cluster.name)))
-        })
-        .collect();
+
+    let mut found = Vec::new();
+    for wrong in misplaced(cluster, observed, hosts) {
+        let code = if wrong.stop_outside.is_some() { Code::MemberOutsideUnit } else { Code::InventoryMismatch };
+        let problem = warning(code, &wrong.text, wrong.hint(&cluster.name));
+        found.push(CheckResult::failed(vec![wrong.host.clone()], problem));
+    }
     for (host, _) in hosts.iter().filter(|(host, _)| units.iter().all(|(own, _)| own != host)) {
         let gap = Outcome::NotChecked(Gap::Unavailable("the member does not run in its unit".to_owned()));
         found.push(CheckResult::of_host(Check::DataFiles, host, gap));
     }
+
     found.extend(results(Check::Configuration, observed, &units));
     for (host, service) in &units {
-        let moved = listens_elsewhere(host, service, observed);
-        found.extend(moved.map(|problem| CheckResult::failed(vec![host.clone()], problem)));
-        let gap = unread(service).map(Outcome::NotChecked);
-        found.extend(gap.map(|gap| CheckResult::of_host(Check::Configuration, host, gap)));
+        if let Some(problem) = listens_elsewhere(host, service, observed) {
+            found.push(CheckResult::failed(vec![host.clone()], problem));
+        }
+        if let Some(gap) = unread(service) {
+            found.push(CheckResult::of_host(Check::Configuration, host, Outcome::NotChecked(gap)));
+        }
     }
+
     found.extend(settings_drift::check(observed, &units));
     found.extend(next_boot::check(observed, &units));
     found.extend(before_upgrade(&units));
@@ -101,6 +105,7 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
             (fault.check, fault.code) == (check, Code::NextStartUnsafe)
                 && (runs || fault.outcome == StartOutcome::Forces && !is_abandoned)
         };
+
         let around = known_cluster(Some(observed), host);
         // Without the names of the other members, which differ from host to host.
         let alone = KnownCluster { others: Vec::new(), ..around.clone() };
@@ -114,10 +119,12 @@ pub(super) fn results(check: Check, observed: &Observed, units: &[&UnitOnHost]) 
                 None => shared.push(SharedFault { hosts: vec![host], fault, shared_text }),
             }
         }
+
         let gap = service.start_environment.needs.unchecked.iter().find(|(of, _)| *of == check && service.is_active());
         let outcome = gap.map_or(Outcome::Passed, |(_, gap)| Outcome::NotChecked(gap.clone()));
         others.push(CheckResult::of_host(check, host, outcome));
     }
+
     let failed = |shared: SharedFault<'_>| {
         let hosts = shared.hosts.iter().map(|host| (*host).to_owned()).collect();
         CheckResult { check, hosts, outcome: Outcome::Failed(shared.problem()) }

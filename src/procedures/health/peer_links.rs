@@ -64,6 +64,7 @@ pub fn check(
             && tested.service(member_label(state)).is_some_and(|service| service.main_pid.is_none())
     };
     let members: Vec<&MemberState> = responsive_members(observed).filter(|state| !has_stopped(state)).collect();
+
     let mut links = Links::default();
     let mut broken = Vec::new();
     let mut results = Vec::new();
@@ -90,8 +91,10 @@ pub fn check(
             links.tested.insert((member_label(from).to_owned(), member_label(to).to_owned()), outcome);
         }
     }
+
     let survey = Survey { observed, links: &links, broken: &broken };
     results.extend(by_cause(&broken).iter().map(|group| survey.result(group)));
+
     let is_reported = |host: &String| results.iter().any(|result: &CheckResult| result.hosts.contains(host));
     let passed: Vec<String> = hosts.iter().map(|(host, _)| host.clone()).filter(|host| !is_reported(host)).collect();
     if !passed.is_empty() {
@@ -236,6 +239,7 @@ impl Survey<'_> {
         let isolated: Vec<&str> = rows().filter(|state| self.cannot_rejoin(state)).map(member_label).collect();
         let leaderless: Vec<&str> =
             rows().filter(|state| is_cut_off(self.observed, self.links, state)).map(member_label).collect();
+
         let (cause, hint) = diagnose(group);
         let mut sentences = vec![headline(group)];
         sentences.extend(cause);
@@ -251,6 +255,7 @@ impl Survey<'_> {
             sentences.push("Elections and snapshots can fail even if the opposite direction works.".to_owned());
         }
         sentences.extend(self.quorum_risk());
+
         let (code, hosts) = match group.first().map(|link| family(link)) {
             _ if !isolated.is_empty() => (Code::MemberIsolated, isolated),
             Some(Family::Listener(member)) => (Code::PeerLinkDown, vec![member]),

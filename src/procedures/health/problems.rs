@@ -79,7 +79,8 @@ pub fn of_alarms(evidence: &Evidence) -> Vec<Problem> {
 pub(super) fn all(
     evidence: &Evidence,
     cluster: &ClusterConfig,
-    (verdict, quorum): (ClusterVerdict, Quorum),
+    verdict: ClusterVerdict,
+    quorum: Quorum,
     around: Circumstances,
 ) -> Vec<CheckResult> {
     let members = &evidence.observed.members;
@@ -87,19 +88,22 @@ pub(super) fn all(
     if let Some(proxy) = proxy::hides_members(evidence) {
         return vec![placed(proxy)];
     }
+
     let unhealthy = members
         .iter()
         .filter(|state| !separate::is_reported(evidence, state) && !losses::is_reported(evidence, state))
         .filter(|state| !chains::prevents_connection(state))
-        .filter_map(|state| Some((state, member(evidence, cluster, state, (verdict, quorum), around)?)));
+        .filter_map(|state| Some((state, member(evidence, cluster, state, verdict, quorum, around)?)));
     let mut unhealthy = groups(evidence, unhealthy);
+
     let mut first = alarms::all(evidence);
     // A reason that refuses all writes comes first, unless there is no quorum: then only that counts.
-    first.splice(..0, find_cluster_problem(evidence, cluster, (verdict, quorum), &mut unhealthy));
+    first.splice(..0, find_cluster_problem(evidence, cluster, verdict, quorum, &mut unhealthy));
     first.extend(losses::all(evidence, cluster));
     first.extend(separate::all(evidence, cluster));
     let mut found: Vec<CheckResult> = first.into_iter().map(placed).collect();
     found.extend(chains::all(members, around.now));
+
     // A plugin's line has room for one problem: the reason for the verdict comes before a warning about the coming weeks.
     found.extend(unhealthy.iter().map(UnhealthyGroup::result));
     let strays = members.iter().filter_map(|state| Some((state, stray(evidence, cluster, state)?)));
@@ -109,6 +113,7 @@ pub(super) fn all(
     let unreachable = members.iter().filter_map(|state| Some((state, advertised(cluster, state)?)));
     found.extend(groups(evidence, unreachable).iter().map(UnhealthyGroup::result));
     found.extend(certificates(members, around.now));
+
     let mut last: Vec<Problem> = auth_disabled(evidence, cluster).into_iter().collect();
     if around.inventory && cluster.statefulset.is_none() {
         last.extend(unknown_to_inventory(cluster, members));
@@ -118,15 +123,21 @@ pub(super) fn all(
     }
     last.extend(versions(evidence));
     last.extend(stale_store(evidence));
+
     let has_quorum = verdict != ClusterVerdict::NoQuorum;
     // An estimated number of voters is not a reason to change it.
     let is_settled =
         evidence.observed.member_list_known && evidence.state_before_loss.is_none() && !evidence.observed.is_forked();
-    last.extend(even(quorum).filter(|_| has_quorum && is_settled && !pods::has_pod_without_member(evidence, cluster)));
-    last.extend(learners(members).into_iter().filter(|_| has_quorum));
+    if has_quorum && is_settled && !pods::has_pod_without_member(evidence, cluster) {
+        last.extend(even(quorum));
+    }
+    if has_quorum {
+        last.extend(learners(members));
+    }
     last.extend(old_data(evidence));
     last.extend(views(evidence));
     last.extend(proxy::ignored(evidence));
+
     found.extend(last.into_iter().map(placed));
     found
 }

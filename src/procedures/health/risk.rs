@@ -39,14 +39,17 @@ pub(super) fn apply(health: &mut Health, observed: &Observed) {
         let by_links = health.report.links.tolerance(&up, needed).at_most;
         health.quorum.tolerates = health.quorum.tolerates.min(by_restart).min(by_links);
     }
+
     let loses_data = results.iter().any(|result| effect(result) == Effect::StopLosesData);
     if loses_data && health.verdict == ClusterVerdict::Healthy {
         health.verdict = ClusterVerdict::Degraded;
     }
+
     if health.has(Code::CertificateChainInvalid) && health.verdict == ClusterVerdict::Healthy {
         health.verdict = ClusterVerdict::Degraded;
         health.alert.get_or_insert(Alert::ChainRejected);
     }
+
     // etcd serves, but the API server cannot connect to it.
     let locks_out =
         |problem: &Problem| (problem.code, problem.severity) == (Code::ClientCertificateExpired, Severity::Critical);

@@ -6,6 +6,7 @@ use super::next_start::UnitOnHost;
 use crate::base::hint::{Hint, etcdops};
 use crate::base::humanize::and_list;
 use crate::cluster::observed::Observed;
+use crate::cluster::version::Version;
 use crate::findings::CheckResult;
 use crate::findings::problem::{Code, warning};
 use crate::host::service::ServiceState;
@@ -38,31 +39,40 @@ pub(super) fn check(observed: &Observed, units: &[&UnitOnHost]) -> Vec<CheckResu
         is_known(service).then_some(Inspected { host, service, version })
     });
     let members: Vec<_> = members.collect();
+
     // An upgrade changes settings and defaults one member at a time.
     let mut versions = members.iter().filter_map(|member| member.version);
     let Some(version) = versions.next() else { return Vec::new() };
     if versions.any(|other| other.series() != version.series()) {
         return Vec::new();
     }
+
     let db_size = observed.members.iter().filter_map(|state| state.db_size).max().unwrap_or(0);
-    let differs = |name: &str| {
-        let known = catalog::find(name).filter(|known| known.is_in(version))?;
-        let setting = Some(effective::setting(name.to_owned(), &members)).filter(|setting| setting.differs)?;
-        let mut hosts_by_value: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-        for member in &setting.members {
-            hosts_by_value.entry(member.canonical.as_deref()?).or_default().push(&member.host);
-        }
-        let values =
-            hosts_by_value.iter().map(|(value, hosts)| format!("{} on {}", known.kind.display(value), and_list(hosts)));
-        let problem = warning(
-            Code::SettingsDiffer,
-            format!("The setting {name} differs between members: {}.", values.collect::<Vec<_>>().join(", ")),
-            advice(name, &members, db_size)
-                .unwrap_or_else(|| Hint::when("To compare the values", etcdops("settings").arg(name))),
-        );
-        Some(CheckResult::failed(members.iter().map(|member| member.host.to_owned()).collect(), problem))
-    };
-    COMPARED.into_iter().filter_map(differs).collect()
+    COMPARED.into_iter().filter_map(|name| check_setting(name, &members, version, db_size)).collect()
+}
+
+/// Returns a failed result if the setting differs between the members.
+fn check_setting(name: &str, members: &[Inspected<'_>], version: Version, db_size: u64) -> Option<CheckResult> {
+    let known = catalog::find(name).filter(|known| known.is_in(version))?;
+    let setting = effective::setting(name.to_owned(), members);
+    if !setting.differs {
+        return None;
+    }
+
+    let mut hosts_by_value: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for member in &setting.members {
+        hosts_by_value.entry(member.canonical.as_deref()?).or_default().push(&member.host);
+    }
+
+    let values =
+        hosts_by_value.iter().map(|(value, hosts)| format!("{} on {}", known.kind.display(value), and_list(hosts)));
+    let problem = warning(
+        Code::SettingsDiffer,
+        format!("The setting {name} differs between members: {}.", values.collect::<Vec<_>>().join(", ")),
+        advice(name, members, db_size)
+            .unwrap_or_else(|| Hint::when("To compare the values", etcdops("settings").arg(name))),
+    );
+    Some(CheckResult::failed(members.iter().map(|member| member.host.to_owned()).collect(), problem))
 }
 
 /// The command that gives all members the preferred value.

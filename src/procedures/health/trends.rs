@@ -103,29 +103,36 @@ pub fn compare(reading: &Reading<'_>, before: Option<&Checkpoint>) -> Trends {
         next: before.cloned().unwrap_or(Checkpoint { cluster_id, ..Checkpoint::default() }),
         ..Trends::default()
     };
+
     for (id, state) in reading.members() {
         if let Some(disk) = disk(reading, state, trends.next.disks.get(&id)) {
-            trends.fsync_ms.extend(disk.recent.mean_ms().map(|mean| (id, mean)));
+            if let Some(mean) = disk.recent.mean_ms() {
+                trends.fsync_ms.insert(id, mean);
+            }
             trends.problems.extend(slow_disk(state, &disk, reading.now));
             trends.next.disks.insert(id, disk);
         }
         trends.problems.extend(few_files(reading, state));
     }
+
     // During an outage, elections and restarts are symptoms. They are reported once it is over.
-    if reading.is_healthy {
-        trends.next.disks.retain(|id, _| reading.members().any(|(member, _)| member == *id));
-        if trends.problems.is_empty() {
-            trends.problems.extend(slow_member(reading));
-        }
-        trends.next.at = reading.now;
-        trends.next.term = reading.members().filter_map(|(_, state)| state.raft_term).max();
-        trends.next.processes = reading.members().map(|(id, state)| (id, process(reading, state))).collect();
-        if let Some(before) = before {
-            let (problems, notes) = changes(reading, before, &trends.next);
-            if (!problems.is_empty() || !notes.is_empty()) && !(reading.was_planned)(before.at) {
-                trends.problems.extend(problems);
-                trends.notes = notes;
-            }
+    if !reading.is_healthy {
+        return trends;
+    }
+
+    trends.next.disks.retain(|id, _| reading.members().any(|(member, _)| member == *id));
+    if trends.problems.is_empty() {
+        trends.problems.extend(slow_member(reading));
+    }
+    trends.next.at = reading.now;
+    trends.next.term = reading.members().filter_map(|(_, state)| state.raft_term).max();
+    trends.next.processes = reading.members().map(|(id, state)| (id, process(reading, state))).collect();
+
+    if let Some(before) = before {
+        let (problems, notes) = changes(reading, before, &trends.next);
+        if (!problems.is_empty() || !notes.is_empty()) && !(reading.was_planned)(before.at) {
+            trends.problems.extend(problems);
+            trends.notes = notes;
         }
     }
     trends
@@ -215,6 +222,7 @@ fn changes(reading: &Reading<'_>, before: &Checkpoint, now: &Checkpoint) -> (Vec
     } else {
         etcdops("diagnose")
     });
+
     let mut problems = Vec::new();
     let mut restarted = Vec::new();
     for (id, state) in reading.members() {
@@ -232,6 +240,7 @@ fn changes(reading: &Reading<'_>, before: &Checkpoint, now: &Checkpoint) -> (Vec
             restarted.push(name(state));
         }
     }
+
     let elections = now.term.zip(before.term).map_or(0, |(now, before)| now.saturating_sub(before));
     let held = format!("The cluster held {} {since}.", format_count(elections, "election", "elections"));
     if elections >= MANY_ELECTIONS.max(hours) {
@@ -239,11 +248,14 @@ fn changes(reading: &Reading<'_>, before: &Checkpoint, now: &Checkpoint) -> (Vec
         let lacks_pre_vote = |state: &MemberState| {
             is_34(state) && reading.service(state).is_none_or(|service| service.setting("pre-vote").is_none())
         };
-        let pre_vote = reading.members().any(|(_, state)| lacks_pre_vote(state));
-        let advice = pre_vote
-            .then(|| Hint::text("On etcd 3.4, enable pre-vote, so that a member with a bad link forces no elections."));
-        problems.push(notice(Code::FrequentElections, held.clone(), hint.clone().line(advice.unwrap_or_default())));
+        let advice = if reading.members().any(|(_, state)| lacks_pre_vote(state)) {
+            Hint::text("On etcd 3.4, enable pre-vote, so that a member with a bad link forces no elections.")
+        } else {
+            Hint::default()
+        };
+        problems.push(notice(Code::FrequentElections, held.clone(), hint.clone().line(advice)));
     }
+
     let text = match (restarted.is_empty(), elections) {
         (false, _) => Some(format!("{} restarted {since}.", and_list(&restarted))),
         (true, 1..) if problems.is_empty() => Some(held),

@@ -113,12 +113,14 @@ pub fn add(
 ) {
     let mut open = recorded(runs);
     open.retain(|open| cluster.host(open.host()).is_some() && !open.is_settled(observed, left));
+
     // The warning about a dead host covers its endpoint.
     let is_dead = |host: &String| open.iter().any(|open| open.host() == host && !open.entry.removed);
     health.report.results.retain(|result| {
         let is_stray = matches!(&result.outcome, Outcome::Failed(problem) if problem.code == Code::StrayEndpoint);
         !(is_stray && result.hosts.iter().all(is_dead))
     });
+
     let (back, away): (Vec<_>, Vec<_>) = open.iter().partition(|open| open.stale_side(observed).is_some());
     if let Some(problem) = serving(&back, observed) {
         // Other advice may take the stale side for the cluster.

@@ -162,7 +162,7 @@ pub fn verdict(evidence: &Evidence, cluster: &ClusterConfig, around: Circumstanc
     let quorum = count(evidence, cluster, around);
     let verdict = decide(evidence, cluster, quorum);
     let mut report = Report::default();
-    report.add(problems::all(evidence, cluster, (verdict, quorum), around));
+    report.add(problems::all(evidence, cluster, verdict, quorum, around));
     if let Some(reason) = &evidence.login_failure {
         report_failed_login(&mut report, reason);
     }

@@ -41,6 +41,7 @@ pub(super) fn complete(
                 cluster_result(Outcome::NotChecked(Gap::NotRequested("needs the records of this machine".to_owned())))
             }
         };
+
         health.report.add(results);
         if health.report.of(check).next().is_none() {
             health.report.add(cluster_result(Outcome::NotChecked(Gap::NotRequested("nothing to check".to_owned()))));

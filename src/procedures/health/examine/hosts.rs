@@ -51,7 +51,8 @@ async fn inspect(
     cluster: &ClusterConfig,
     members: &[Member],
     transport: &dyn Transport,
-    (timeout, leftovers): (Span, bool),
+    timeout: Span,
+    leftovers: bool,
 ) -> Result<ServiceState, CallError> {
     let peer_urls = urls_to_test(cluster, members, host);
     query_host(host, op::InspectWithLinks { peer_urls, for_upgrade: true, leftovers }, transport, timeout).await
@@ -76,18 +77,32 @@ pub(super) struct Inspection<'a> {
 impl<'a> Inspection<'a> {
     /// Opens the SSH connections, but sends nothing yet.
     pub(super) fn new(cluster: &'a ClusterConfig, transport: &'a dyn Transport, request: Request<'a>) -> Self {
-        let no_hosts =
-            (!request.inventory).then_some("no inventory").or(cluster.statefulset.as_ref().map(|_| NO_SHELL));
-        let no_hosts = no_hosts.or(request.no_hosts).or((!transport.can_reach_hosts()).then_some("--no-ssh"));
+        let reason_to_skip_all = if !request.inventory {
+            Some("no inventory")
+        } else if cluster.statefulset.is_some() {
+            Some(NO_SHELL)
+        } else if request.no_hosts.is_some() {
+            request.no_hosts
+        } else if !transport.can_reach_hosts() {
+            Some("--no-ssh")
+        } else {
+            None
+        };
+
         let mut responses: BTreeMap<_, _> = request.inspected.iter().cloned().collect();
         for host in &cluster.hosts {
-            if let Some(reason) = no_hosts.or(request.dead.contains(&host.name).then_some("declared dead")) {
-                responses.insert(host.name.clone(), Err(Gap::Unavailable(reason.to_owned())));
-            }
+            let reason = match reason_to_skip_all {
+                Some(reason) => reason,
+                None if request.dead.contains(&host.name) => "declared dead",
+                None => continue,
+            };
+            responses.insert(host.name.clone(), Err(Gap::Unavailable(reason.to_owned())));
         }
+
         let names = cluster.hosts.iter().map(|host| host.name.as_str());
         let wanted: Vec<&str> = names.filter(|host| !responses.contains_key(*host)).collect();
         transport.preconnect(&wanted);
+
         let pending = FuturesUnordered::new();
         Self {
             cluster,
@@ -142,7 +157,7 @@ impl<'a> Inspection<'a> {
 
         self.responses.remove(host);
         self.pending.push(Box::pin(async move {
-            (host, inspect(host, cluster, &members, transport, (timeout, leftovers)).await)
+            (host, inspect(host, cluster, &members, transport, timeout, leftovers).await)
         }));
     }
 

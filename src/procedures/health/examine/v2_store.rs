@@ -32,12 +32,14 @@ pub(super) async fn complete_content(
     if left.0.is_zero() || traces != Some(true) && !evidence.v2.api.is_enabled() {
         return;
     }
+
     let sources = V2Sources {
         endpoints: members.map(|state| state.endpoint.clone()).collect(),
         hosts: member.host.clone().filter(|_| traces.is_some()).into_iter().collect(),
         timeout: left.min(WARNING_TIMEOUT),
     };
     let mut content = find_content(&sources, transport).await;
+
     content.disk_error = content.disk_error.filter(|_| traces == Some(true));
     content.api = content.api.max(evidence.v2.api);
     content.served.append(&mut evidence.v2.served);

@@ -18,6 +18,7 @@ pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option
     let working_url = parse_url(&state.endpoint)?;
     let host = state.host.as_ref().and_then(|name| cluster.host(name));
     let urls: Vec<Address> = member.client_urls.iter().filter_map(|url| parse_url(url)).collect();
+
     // One port speaks either with TLS or without.
     let has_other_scheme = |url: &Address| {
         url.is_https != working_url.is_https && (&url.host, url.port) == (&working_url.host, working_url.port)
@@ -35,12 +36,14 @@ pub(super) fn advertised(cluster: &ClusterConfig, state: &MemberState) -> Option
     } else {
         return None;
     };
+
     let right = if only_local { vec![own_url(host, state)] } else { corrected(&urls, &working_url, has_other_scheme) };
     // Members whose line differs only in their own URL share one problem.
     let right = match right.as_slice() {
         [one] if *one == state.endpoint => ENDPOINT.to_owned(),
         all => all.join(","),
     };
+
     Some(Fault {
         reason: None,
         severity: Severity::Warning,

@@ -19,7 +19,8 @@ use crate::step::explain::Reason;
 pub(super) fn find_cluster_problem(
     evidence: &Evidence,
     cluster: &ClusterConfig,
-    (verdict, quorum): (ClusterVerdict, Quorum),
+    verdict: ClusterVerdict,
+    quorum: Quorum,
     unhealthy: &mut Vec<UnhealthyGroup>,
 ) -> Option<Problem> {
     let members = &evidence.observed.members;
@@ -76,6 +77,7 @@ fn unknown(evidence: &Evidence, cluster: &ClusterConfig, unhealthy: &mut Vec<Unh
             etcdops("certs renew").args(hosts),
         );
     }
+
     let stopped = count_stopped_voters(evidence);
     let mut text = "Cannot get a status from any endpoint.".to_owned();
     if stopped > 0 {

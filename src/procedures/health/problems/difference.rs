@@ -97,6 +97,7 @@ fn current(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
             )
         });
     };
+
     let found = with_names(evidence, found);
     if !found.differs() {
         let missing: Vec<&str> = found.unknown.iter().map(|(place, _)| place.as_str()).collect();
@@ -121,6 +122,7 @@ fn current(evidence: &Evidence, raised_by: Option<&str>) -> Option<Problem> {
             )
         });
     }
+
     let before = alarm.map_or_else(String::new, |alarm| format!("{alarm}. "));
     let (text, mut hint) = difference(&found);
     // Without a majority, the alarm cannot be disarmed until a person has chosen the correct data.
@@ -154,6 +156,7 @@ fn difference(found: &Comparison) -> (String, Hint) {
     let restore = etcdops("recover").arg("--from-backup");
     let at = point(found);
     let held = |group: &EqualMembers| held(found, group);
+
     let Some((most, others)) = found.majority() else {
         let all: Vec<String> = found.groups.iter().map(held).collect();
         let places = found.groups.iter().flat_map(|group| &group.names);
@@ -165,6 +168,7 @@ fn difference(found: &Comparison) -> (String, Hint) {
                 .line(Hint::when("Restore that backup", restore.placeholder("NAME"))),
         );
     };
+
     let odd: Vec<String> = others.iter().map(held).collect();
     let places = others.iter().flat_map(|group| &group.names);
     let text =
@@ -174,6 +178,7 @@ fn difference(found: &Comparison) -> (String, Hint) {
     if more.is_empty() {
         return (text, replace);
     }
+
     // A backup of the minority is suspect, so a recovery does not select it by default.
     let restore = etcdops("recover").arg("--from-copy").args(more.first());
     (

@@ -25,6 +25,7 @@ pub(super) fn certificates(members: &[MemberState], now: Timestamp) -> Vec<Check
     let Ok(soon) = now.checked_add((24 * CERTIFICATE_DAYS).hours()) else {
         return Vec::new();
     };
+
     let mut by_day: BTreeMap<_, Vec<(&MemberState, Timestamp)>> = BTreeMap::new();
     for state in members {
         let Some(end) = state.certificate_not_after.filter(|end| *end <= soon) else { continue };
@@ -35,33 +36,36 @@ pub(super) fn certificates(members: &[MemberState], now: Timestamp) -> Vec<Check
             by_day.entry((days, ca)).or_default().push((state, end));
         }
     }
-    let warnings = by_day.into_iter().map(|((_, ca), ending)| {
-        let names: Vec<String> = ending.iter().map(|(state, _)| name(state)).collect();
-        let hosts: Vec<String> = ending.iter().map(|(state, _)| host_or_name(state)).collect();
-        let first = ending.iter().map(|(_, end)| *end).min().unwrap_or(now);
-        let whose = if names.len() == 1 { "certificate" } else { "certificates" };
-        let verb = match names.len() {
-            _ if first < now => "expired",
-            1 => "expires",
-            _ => "expire",
-        };
-        let left = format_days_left(first, now);
-        let code = if first < now { Code::CertificateExpired } else { Code::CertificateExpiring };
-        let names = and_list(&names);
-        let date = rfc3339(first);
-        let problem = match ca.map(|subject| subject.escape_debug()) {
-            Some(ca) => {
-                warning(code, format!("The CA `{ca}` of {names} expires {left} ({date})."), replace_ca_command())
-            }
-            None => warning(
-                code,
-                format!("The server {whose} of {names} {verb} {left} ({date})."),
-                etcdops("certs renew").args(hosts),
-            ),
-        };
-        CheckResult::failed(ending.iter().map(|(state, _)| host_or_endpoint(state)).collect(), problem)
-    });
-    warnings.collect()
+
+    by_day.into_iter().map(|((_, ca), expiring)| report_expiry(&expiring, ca.map(String::as_str), now)).collect()
+}
+
+/// One warning for the members whose certificates expire on the same day. `ca` is set if that CA is the cause.
+fn report_expiry(expiring: &[(&MemberState, Timestamp)], ca: Option<&str>, now: Timestamp) -> CheckResult {
+    let names: Vec<String> = expiring.iter().map(|(state, _)| name(state)).collect();
+    let hosts: Vec<String> = expiring.iter().map(|(state, _)| host_or_name(state)).collect();
+    let first = expiring.iter().map(|(_, end)| *end).min().unwrap_or(now);
+    let code = if first < now { Code::CertificateExpired } else { Code::CertificateExpiring };
+
+    let noun = if names.len() == 1 { "certificate" } else { "certificates" };
+    let verb = match names.len() {
+        _ if first < now => "expired",
+        1 => "expires",
+        _ => "expire",
+    };
+    let left = format_days_left(first, now);
+    let names = and_list(&names);
+    let date = rfc3339(first);
+
+    let problem = match ca.map(str::escape_debug) {
+        Some(ca) => warning(code, format!("The CA `{ca}` of {names} expires {left} ({date})."), replace_ca_command()),
+        None => warning(
+            code,
+            format!("The server {noun} of {names} {verb} {left} ({date})."),
+            etcdops("certs renew").args(hosts),
+        ),
+    };
+    CheckResult::failed(expiring.iter().map(|(state, _)| host_or_endpoint(state)).collect(), problem)
 }
 
 /// Whether the member's certificate has expired: clients and the other members refuse it.

@@ -62,6 +62,7 @@ fn problem(evidence: &Evidence, cluster: &ClusterConfig, record: &LastKnown, fin
     let revision = record.revision.unwrap_or_default();
     let keys = record.keys.map(|keys| format!(" with {}", format_count(keys, "key", "keys")));
     let keys = keys.unwrap_or_default();
+
     match &finding.lost {
         LossKind::Revision { to } if may_be_back(evidence, record) => warning(
             Code::RevisionRecovered,

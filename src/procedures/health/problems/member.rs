@@ -51,13 +51,15 @@ pub(super) fn member(
     evidence: &Evidence,
     cluster: &ClusterConfig,
     member_state: &MemberState,
-    (verdict, quorum): (ClusterVerdict, Quorum),
+    verdict: ClusterVerdict,
+    quorum: Quorum,
     around: Circumstances,
 ) -> Option<Fault> {
     let cause = member_state.cause.as_ref().filter(|_| !is_stray(evidence, member_state))?;
     if verdict == ClusterVerdict::Unknown && (cause.kind == CauseKind::Auth || has_no_names(evidence)) {
         return None;
     }
+
     let service = member_state.host.as_ref().and_then(|host| evidence.services.get(host));
     // etcd reads its certificate and key for every connection, so a handshake fails as soon as it cannot.
     if let Some(Ok(service)) = service
@@ -74,6 +76,7 @@ pub(super) fn member(
             hint: Hint::text(format!("On {HOST}: {}", file.remedy)),
         });
     }
+
     let inquiry = case(evidence, cluster, member_state);
     let explanation = inquiry.as_ref().and_then(|case| {
         // A certificate or a name that fails from here is a more direct cause than its effects on other members.
@@ -88,12 +91,14 @@ pub(super) fn member(
     // A member that has never started has no data to lose.
     let explanation =
         explanation.filter(|reason| reason.reason != Reason::DataLost || member_state.role != Some(Role::Unstarted));
+
     let starts_in_vain = matches!(service, Some(Ok(service)) if service.start_timed_out());
     let is_effect = explanation.as_ref().is_none_or(|reason| starts_in_vain && reason.reason == Reason::CrashLoop);
     // The lost quorum is the cause, which has a problem of its own.
     if verdict == ClusterVerdict::NoQuorum && is_effect && may_wait(evidence, member_state) {
         return None;
     }
+
     let (text, detail) = match (&explanation, service) {
         (Some(explanation), _)
             if explanation.evidence.is_some() || cause.symptom == Some(Symptom::ConnectionRefused) =>
@@ -114,11 +119,12 @@ pub(super) fn member(
         }
         (None, _) => (cause.message.clone(), None),
     };
+
     let severity = if verdict == ClusterVerdict::NoQuorum { Severity::Critical } else { Severity::Warning };
     let reason = explanation.as_ref().map(|reason| reason.reason);
     let code = code(member_state, reason);
     let hint = suggest_for_pod(cluster, member_state, explanation.as_ref())
-        .unwrap_or_else(|| remedy(evidence, cluster, member_state, explanation, (verdict, quorum)));
+        .unwrap_or_else(|| remedy(evidence, cluster, member_state, explanation, verdict, quorum));
     let hint = if verdict == ClusterVerdict::NoQuorum { no_quorum::without_quorum(&hint) } else { hint };
     let fault = Fault { severity, code, reason, state: state(code, member_state), text, detail, hint };
     Some(reach::add_peer_report(cluster, member_state, fault))
@@ -164,6 +170,7 @@ fn code(state: &MemberState, reason: Option<Reason>) -> Code {
         )
         | None => {}
     }
+
     match (state.symptom(), state.cause.as_ref().map(|cause| cause.kind)) {
         (Some(Symptom::CertificateExpired | Symptom::ClientCertificateExpired), _) => Code::CertificateExpired,
         (Some(Symptom::ClockSkew), _) => Code::CertificateNotYetValid,
@@ -200,7 +207,8 @@ fn remedy(
     cluster: &ClusterConfig,
     state: &MemberState,
     reason: Option<Explanation>,
-    (verdict, quorum): (ClusterVerdict, Quorum),
+    verdict: ClusterVerdict,
+    quorum: Quorum,
 ) -> Hint {
     if let Some(hint) = refused_certificate(state, evidence.service_of(state)) {
         return hint;
@@ -216,6 +224,7 @@ fn remedy(
         Some(Symptom::SshRestricted) => return Hint::when("Test the connection", etcdops("config check")),
         _ => {}
     }
+
     let cause = state.cause.as_ref().map(|cause| cause.kind);
     if state.role == Some(Role::Unstarted) {
         return match &state.host {
@@ -236,6 +245,7 @@ fn remedy(
     if let Some(hint) = hint_if_running(evidence, state) {
         return hint;
     }
+
     let start = etcdops("start").arg(HOST);
     let replace = etcdops("replace-member").arg(MEMBER);
     let if_host_is_lost = |command| Hint::when("If the host is gone for good", command);
@@ -256,6 +266,7 @@ fn remedy(
         };
         return Hint::text("Check the power and network of {host}.").line(last);
     }
+
     match cause {
         Some(CauseKind::Dns) if state.host.is_none() && state.connected_peers.as_ref().is_some_and(Vec::is_empty) => {
             check_log_hint(state)
@@ -317,6 +328,7 @@ fn hint_if_running(evidence: &Evidence, state: &MemberState) -> Option<Hint> {
     if !matches!(cause.kind, CauseKind::Connect | CauseKind::Timeout) {
         return None;
     }
+
     let runs = match evidence.service_of(state) {
         Some(service) => service.active == "active",
         None => {
@@ -328,6 +340,7 @@ fn hint_if_running(evidence: &Evidence, state: &MemberState) -> Option<Hint> {
     if !runs {
         return None;
     }
+
     if state.endpoint.ends_with(":2380") {
         return Some(Hint::text("{endpoint} is the peer port. Clients use port 2379.").line(where_configured()));
     }

@@ -25,7 +25,9 @@ pub(super) fn no_quorum(
 ) -> Problem {
     // A recovery could not verify its result through a wrong endpoint.
     let is_unseen = unhealthy.iter().any(|group| group.reason() == Some(Reason::EndpointWrong));
-    if let Some(moved) = moved::problem(evidence, cluster, quorum).filter(|_| !is_unseen) {
+    if let Some(moved) = moved::problem(evidence, cluster, quorum)
+        && !is_unseen
+    {
         unhealthy.retain(|group| !is_about_connections(group));
         return moved;
     }
@@ -34,23 +36,33 @@ pub(super) fn no_quorum(
     {
         return explained;
     }
+
     let silent: Vec<&MemberState> = voters(evidence).filter(|state| may_run(evidence, state)).collect();
     let away: Vec<&MemberState> = silent.iter().copied().filter(|state| !moved::accepts_and_is_silent(state)).collect();
     if away.len() >= quorum.needed && quorum.needed > 0 {
         return cut_off(evidence, quorum, &away);
     }
+
     let only = if unhealthy.len() == 1 { unhealthy.pop() } else { None };
+    let mut sentences = vec![QUORUM_LOST.to_owned()];
+    if let Some(group) = &only {
+        sentences.push(group.text());
+    }
     let names: Vec<String> = silent.iter().map(|state| name(state)).collect();
-    let no_response = (!names.is_empty()).then(|| format!("{} not respond.", subject(&names, "does", "do")));
+    if !names.is_empty() {
+        sentences.push(format!("{} not respond.", subject(&names, "does", "do")));
+    }
     let hung: Vec<String> = voters(evidence).filter(|state| may_hang(evidence, state)).map(name).collect();
-    let hung =
-        (!hung.is_empty()).then(|| format!("etcd runs on {}, but does not respond. It may hang.", and_list(&hung)));
-    let facts = [Some(QUORUM_LOST.to_owned()), only.as_ref().map(UnhealthyGroup::text), no_response, hung];
-    let text = facts.into_iter().flatten().collect::<Vec<_>>().join(" ");
+    if !hung.is_empty() {
+        sentences.push(format!("etcd runs on {}, but does not respond. It may hang.", and_list(&hung)));
+    }
+    let text = sentences.join(" ");
+
     let expired: Vec<String> = voters(evidence).filter(|state| has_expired(state)).map(host_or_name).collect();
     if !expired.is_empty() {
         return critical(Code::QuorumLost, text, etcdops("certs renew").args(expired));
     }
+
     let waiting: Vec<String> = waiting(evidence).map(host_or_name).collect();
     let off: Vec<String> = away.iter().filter(|state| is_ssh_down(evidence, state)).map(|state| name(state)).collect();
     let hint = match only.filter(|group| matches!(group.reason(), Some(Reason::CannotStart | Reason::PeersUnreachable)))
@@ -175,6 +187,7 @@ fn if_gone(members: usize) -> Hint {
 fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberState]) -> Problem {
     let names: Vec<String> = away.iter().map(|state| name(state)).collect();
     let missing = quorum.needed.saturating_sub(waiting(evidence).count());
+
     let runs = |state: &&MemberState| evidence.service_of(state).is_some_and(ServiceState::is_active);
     if away.iter().all(runs) {
         return critical(
@@ -187,6 +200,7 @@ fn cut_off(evidence: &Evidence, quorum: Quorum, away: &[&MemberState]) -> Proble
                 .line(Hint::text("Run `") + etcdops("health") + "` on another machine."),
         );
     }
+
     let text = if away.iter().all(|state| is_ssh_down(evidence, state)) {
         format!("{} neither to etcd requests nor to SSH.", subject(&names, "responds", "respond"))
     } else {

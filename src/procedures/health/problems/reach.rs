@@ -13,6 +13,7 @@ pub(super) fn add_peer_report(cluster: &ClusterConfig, state: &MemberState, faul
     let is_listed = cluster.lists_url(&state.endpoint);
     let client_port = || Some(format!("Client port: {}", fault.text.trim_end_matches('.')));
     let connect = || Hint::when("To check every member, list a reachable client URL for each", etcdops("members"));
+
     match state.connected_peers.as_deref() {
         _ if fault.reason.is_some() => fault,
         Some(peers) if is_unlisted_and_up(cluster, state) => Fault {

@@ -87,6 +87,7 @@ fn holds(keys: Option<u64>, revision: u64) -> String {
 fn alone(separate: &SeparateCluster, cluster: &ClusterConfig) -> Problem {
     let place = place(separate);
     let holds = holds(separate.keys, separate.revision);
+
     if let Some(members) = separate.member_count.filter(|members| *members > 1) {
         return critical(
             Code::ForeignCluster,
@@ -111,6 +112,7 @@ fn alone(separate: &SeparateCluster, cluster: &ClusterConfig) -> Problem {
                 .line("The old data directory is kept on the host, with all writes since the split."),
         );
     }
+
     let cause = match cluster.statefulset {
         Some(_) => "The pod may have started on an empty volume, without joining.",
         None => "The etcd package may have started it before it was configured.",
@@ -140,15 +142,19 @@ fn split(evidence: &Evidence, cluster: &ClusterConfig, twins: &[&SeparateCluster
         all.len(),
         and_list(&all)
     );
+
     let hosts: Option<Vec<&str>> = twins.iter().map(|twin| twin.host.as_deref()).collect();
     let (Some(hosts), Some(kept)) = (hosts, kept_host) else {
         let hint = Hint::when("Add their hosts under `hosts:` in the inventory, then run", etcdops("health"));
         return critical(Code::SplitBrain, text, hint);
     };
+
     let mut steps = vec![etcdops("stop").args(&hosts)];
     let configured = || configured_url(evidence.services.get(kept)?.as_ref().ok()?);
     let peer_url = cluster.host(kept).and_then(|host| host.peer_url.as_deref()).or_else(configured);
-    steps.extend(peer_url.map(|url| etcdops("update-member").args([kept, "--peer-url", url])));
+    if let Some(url) = peer_url {
+        steps.push(etcdops("update-member").args([kept, "--peer-url", url]));
+    }
     steps.extend(hosts.iter().map(|host| etcdops("add-member").arg(host)));
     let steps: Hint = steps.into_iter().collect();
     critical(

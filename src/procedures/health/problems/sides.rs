@@ -40,12 +40,14 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
     if is_leader_rolled_back(evidence) {
         return Some(etcdops("recover").into());
     }
+
     let (loss, sides) = of(evidence)?;
     let (off, on): (Vec<&Side>, Vec<&Side>) =
         sides.iter().filter(|side| side.find_backup(store, &loss).is_none()).partition(|side| is_off(evidence, side));
     let save = |side: &&Side| {
         Hint::when(format!("Back up {}", and_list(&side.locations)), etcdops("backup").args(side.backup_arguments()))
     };
+
     let mut lines: Vec<Hint> = Vec::new();
     let hosts: Vec<String> = off.iter().flat_map(|side| side.locations.clone()).collect();
     if !off.is_empty() {
@@ -63,6 +65,7 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
         lines.push(Hint::text(format!("Then power on {}.", and_list(&hosts))));
         lines.extend(off.iter().map(save));
     }
+
     for side in sides.iter().filter(|side| !side.is_majority) {
         let restore = match side.find_backup(store, &loss) {
             Some(backup) => etcdops("recover").args(["--from-backup", &backup.manifest.name]),
@@ -70,6 +73,7 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
         };
         lines.push(Hint::when(format!("To keep the data of {}", and_list(&side.locations)), restore));
     }
+
     let keep = sides.iter().find(|side| side.is_majority);
     let keep =
         keep.map_or_else(|| "the current data".to_owned(), |side| format!("the data of {}", and_list(&side.locations)));
@@ -77,6 +81,7 @@ pub(super) fn hint(evidence: &Evidence, store: &BackupList) -> Option<Hint> {
     if evidence.comparison.as_ref().is_some_and(|found| found.differs() && found.majority().is_some()) {
         lines.push(Hint::when("Then, for the members to replace", etcdops("health").arg("--deep")));
     }
+
     lines.into_iter().reduce(Hint::line)
 }
 

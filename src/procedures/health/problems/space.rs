@@ -94,6 +94,7 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
     if raised_by.is_none() && !is_full(evidence) {
         return None;
     }
+
     let by = raised_by.map_or_else(String::new, |by| format!(" The NOSPACE alarm was {by}."));
     let fullest = list_quota_usage(evidence).max_by_key(|usage| usage.percent(usage.size));
     let Some(usage) = fullest else {
@@ -103,6 +104,7 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
             free_space_hint(),
         ));
     };
+
     let sizes = format!("{} of {}", format_bytes(usage.size), usage.describe_quota());
     if raised_by.is_some() && !usage.assumed && usage.percent(usage.size) <= NEARLY {
         return Some(critical(
@@ -113,6 +115,7 @@ pub(super) fn full(evidence: &Evidence, raised_by: Option<&str>) -> Option<Probl
             disarm(),
         ));
     }
+
     let mut steps = free_space_hint();
     if usage.percent(usage.in_use) > NEARLY {
         steps = steps.line(more_quota(&usage));

@@ -14,6 +14,7 @@ pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
     versions.sort_unstable();
     versions.dedup();
     let upgrade = etcdops("upgrade").args(["--to", &versions.last()?.to_string()]);
+
     if let Some(target) = evidence.observed.downgrade_to {
         let to = format!("{}.{}", target.major, target.minor);
         // It explains the different versions.
@@ -24,6 +25,7 @@ pub(super) fn versions(evidence: &Evidence) -> Option<Problem> {
                 .line(Hint::when("To stay on the newer version", upgrade)),
         ));
     }
+
     if versions.len() == 1 {
         return None;
     }
