@@ -108,16 +108,17 @@ impl Overview {
             self.has_unusable = true;
             return;
         }
+
         // In a server's file, the certificates after the first are its issuers.
         let is_bundle = setting.ends_with("ca-file") || setting == "ca";
         let mut listed = decode_pem(&file.pem);
         if let Some(first) = listed.first().filter(|_| !is_bundle) {
             listed = build_chain(first, &listed);
         }
+
         for (index, certificate) in listed.iter().filter_map(|der| Certificate::from_der(der)).enumerate() {
             let is_issuer = !is_bundle && index > 0;
-            let mut known = self.found.iter();
-            let known = known.position(|found| found.certificate.fingerprint == certificate.fingerprint);
+            let known = self.found.iter().position(|found| found.certificate.fingerprint == certificate.fingerprint);
             let place = known.unwrap_or_else(|| {
                 self.found.push(FoundCertificate {
                     certificate,
@@ -128,6 +129,7 @@ impl Overview {
                 });
                 self.found.len() - 1
             });
+
             let found = &mut self.found[place];
             found.is_ca &= is_bundle || is_issuer;
             let usage = if is_issuer { "CA in a chain" } else { used_as(setting) };
@@ -162,6 +164,7 @@ impl Overview {
             let mut known = std::collections::BTreeSet::new();
             of.iter().map(|found| found.certificate.subject.clone()).filter(|name| known.insert(name.clone())).collect()
         };
+
         let early: Vec<&FoundCertificate> =
             self.found.iter().filter(|found| found.certificate.not_before > now).collect();
         let early = early.first().map(|first| {
@@ -172,6 +175,7 @@ impl Overview {
                 "compare the clock of this machine with those of the hosts: date -u",
             )
         });
+
         let ends = |of: Vec<&FoundCertificate>, hint: Command| {
             let first = of.first()?;
             let names = names(&of);
@@ -185,6 +189,7 @@ impl Overview {
             let has_expired = first.certificate.not_after < now;
             Some(warning(if has_expired { Code::CertificateExpired } else { Code::CertificateExpiring }, text, hint))
         };
+
         let own: Vec<&FoundCertificate> = ending().filter(|found| !found.is_ca && found.is_on_a_host()).collect();
         let mut hosts: Vec<&str> = own.iter().flat_map(|found| found.hosts()).map(String::as_str).collect();
         hosts.retain(|host| *host != HERE);
@@ -195,6 +200,7 @@ impl Overview {
         if own.iter().all(|found| found.is_automatic) {
             renew = renew.arg("--within").arg(format!("{}d", within.as_hours() / 24 + 1));
         }
+
         let clients: Vec<&FoundCertificate> = ending().filter(|found| !found.is_ca && found.is_here()).collect();
         let cas: Vec<&FoundCertificate> = ending().filter(|found| found.is_ca).collect();
         let warnings = [

@@ -60,6 +60,7 @@ impl HostAccess<'_> {
     async fn served_certificates(&self) -> Result<Vec<ServedCertificate>, CallError> {
         let service = self.ask(op::InspectService).await?;
         let urls = ports(&service);
+
         let each = urls.into_iter().map(async |(setting, url)| {
             let state = ServedCertificate { setting: setting.to_owned(), url, ..ServedCertificate::default() };
             if !service.is_active() {
@@ -200,6 +201,7 @@ impl HostAccess<'_> {
                 "it holds the private key too, which does not leave the host: renew it with a command of your own";
             return Err(self.refused(&what, reason));
         }
+
         let terms = Terms { names: &file.names, now: state.now, valid_for: renewal.valid_for };
         Ok(op::WriteFile {
             path: file.path.clone(),
@@ -219,6 +221,7 @@ impl HostAccess<'_> {
     ) -> Result<(), CallError> {
         let keep = op::KeepFiles { paths: paths(renewal) };
         self.change(&keep.into(), sub_tag(tag, 0).as_ref()).await?;
+
         let run = op::Run { command: Command::Script(command.to_owned()), become_root: true };
         let reason = match self.change(&run.into(), sub_tag(tag, 1).as_ref()).await? {
             HostResponse::CommandOutput(ran) if ran.code == 0 => {
@@ -233,6 +236,7 @@ impl HostAccess<'_> {
             HostResponse::CommandOutput(ran) => ran.failure_message(),
             _ => "unexpected reply from the host".to_owned(),
         };
+
         self.put_back(renewal, tag).await?;
         Err(self.refused("renew etcd's certificates", reason))
     }

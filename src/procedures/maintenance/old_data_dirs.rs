@@ -119,6 +119,7 @@ pub fn decide(
             put_back: false,
         });
     }
+
     keep_logs_with_their_data(&mut decisions);
     decisions.sort_by(|one, other| (&one.host, &one.data_dir.path).cmp(&(&other.host, &other.data_dir.path)));
     decisions
@@ -174,6 +175,7 @@ fn judge(data_dir: &OldDataDir, coverage: &Coverage, backup_list: &BackupList) -
     if name.is_some_and(|name| name.starts_with(".etcdops-") || name.ends_with(".etcdops-part")) {
         return Ok("left by an interrupted upload or restore".to_owned());
     }
+
     if let Some(sha256) = &data_dir.backup {
         let mut manifests = backup_list.backups.iter().map(|backup| &backup.manifest);
         return match manifests.find(|manifest| manifest.is_good() && manifest.sha256 == *sha256) {
@@ -185,6 +187,7 @@ fn judge(data_dir: &OldDataDir, coverage: &Coverage, backup_list: &BackupList) -
             None => Err("no verified backup has the same content".to_owned()),
         };
     }
+
     let Some(held) = &data_dir.contents else {
         return Err("contains no database".to_owned());
     };
@@ -194,6 +197,7 @@ fn judge(data_dir: &OldDataDir, coverage: &Coverage, backup_list: &BackupList) -
     if held.is_blank() {
         return Ok("contains no writes".to_owned());
     }
+
     match coverage {
         Coverage::Verified(name, _) => Ok(format!("{name} has all of its data")),
         Coverage::Likely(name) => Ok(format!("cannot be compared with {name}, so it is saved as a backup first")),

@@ -150,9 +150,12 @@ pub(super) fn on_member(name: &str, member: &Inspected<'_>) -> OnMember {
     let kind = catalog::kind_of(name);
     let key = service.config.key_for(name);
     let set = given(&service.settings, &key);
+
     let known = catalog::find(name).zip(member.version).filter(|(known, version)| known.is_in(*version));
     let default = known.map(|(known, version)| known.default_in(version).to_owned());
     let value = set.map(|setting| kind.normalize(setting)).filter(|value| name != quota::SETTING || value != "0");
+    let value = value.or(default);
+
     let source = match set.map(|setting| &setting.from) {
         Some(SettingFrom::Flag | SettingFrom::ArgsVariable { .. }) => Source::Flag,
         Some(SettingFrom::UnitEnvironment | SettingFrom::EnvFile(_)) => Source::Environment,
@@ -161,8 +164,8 @@ pub(super) fn on_member(name: &str, member: &Inspected<'_>) -> OnMember {
         None => Source::Default,
     };
     let place = service.config.locate_setting(&key).filter(|_| !matches!(source, Source::Process | Source::Default));
+
     let next = || given(&service.config.settings, &key).map(|setting| kind.normalize(setting)).unwrap_or_default();
-    let value = value.or(default);
     OnMember {
         host: member.host.to_owned(),
         canonical: value.as_deref().map(|value| canonical(name, value, service)),

@@ -96,6 +96,7 @@ impl<'a> MemberChange<'a> {
                 if name == "debug-log" { "etcdops debug-log off" } else { "to remove them, see: etcdops health" },
             ));
         }
+
         let by_hand = |reason: String, lines: &[String]| {
             let restart = || format!("then run: etcdops restart {}", quote(host));
             let apply = self.config.apply_hint(host).unwrap_or_else(restart);
@@ -104,6 +105,7 @@ impl<'a> MemberChange<'a> {
         };
         let edits = writer::edits(self.unit, self.config, &self.wanted());
         let edits = edits.map_err(|refused| by_hand(refused.reason, &refused.lines))?;
+
         // A part that cannot be read may set any setting, so the absence of edits proves nothing.
         match self.config.not_understood() {
             Some(doubt) => Err(by_hand(doubt.to_string(), &[])),

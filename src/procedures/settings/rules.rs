@@ -34,7 +34,7 @@ pub(super) fn validate(member: &MemberChange<'_>, report: Option<&FlagReport>) -
         return Err(Rejection::new(format!("the etcd version of {} is unknown", member.host), "etcdops health"));
     };
     for (name, value) in member.change.values() {
-        is_supported(member, (name, value), version, report)?;
+        is_supported(member, name, value, version, report)?;
         has_one_spelling(member, name)?;
     }
     fits_config_file(member)?;
@@ -53,7 +53,8 @@ pub(super) fn unknown_name(name: &str) -> Rejection {
 
 fn is_supported(
     member: &MemberChange<'_>,
-    (name, value): (&str, &str),
+    name: &str,
+    value: &str,
     version: Version,
     report: Option<&FlagReport>,
 ) -> Checked {
@@ -123,10 +124,12 @@ fn timeouts(member: &MemberChange<'_>) -> Checked {
     if !member.change.has(HEARTBEAT) && !member.change.has(ELECTION) {
         return Ok(());
     }
+
     let number = |value: Option<String>, default: u64| value.and_then(|value| value.parse().ok()).unwrap_or(default);
     let heartbeat = number(member.next(HEARTBEAT), 100);
     let election = number(member.next(ELECTION), 1000);
     let present = number(member.configured(HEARTBEAT), 100);
+
     let (reason, hint) = if election > 50_000 {
         (format!("{ELECTION} ({election} ms) exceeds etcd's limit of 50000 ms"), format!("lower {ELECTION}"))
     } else if election < heartbeat.saturating_mul(5) {
@@ -213,6 +216,7 @@ fn metrics_listener(member: &MemberChange<'_>) -> Checked {
 fn dependencies(member: &MemberChange<'_>, version: Version) -> Checked {
     const CHECKPOINT: &str = "experimental-enable-lease-checkpoint";
     const PERSIST: &str = "experimental-enable-lease-checkpoint-persist";
+
     let is = |name: &str, value: &str| member.next(name).as_deref() == Some(value);
     let has = |name: &str| member.next(name).is_some();
     let gate = |gate: &str| member.next(GATES).is_some_and(|gates| gates.contains(&format!("{gate}=true")));
@@ -221,6 +225,7 @@ fn dependencies(member: &MemberChange<'_>, version: Version) -> Checked {
         let has_ca = has(&format!("{prefix}trusted-ca-file")) || has(&format!("{prefix}ca-file"));
         is(&format!("{prefix}client-cert-auth"), "true") && !has_ca
     };
+
     let rules: [(&[&str], bool, &str); 6] = [
         (
             &[PERSIST, CHECKPOINT, GATES],
@@ -241,9 +246,11 @@ fn dependencies(member: &MemberChange<'_>, version: Version) -> Checked {
         ),
         (&["logger"], is("logger", "capnslog") && version.minor >= 5, "logger=capnslog was removed in etcd 3.5"),
     ];
-    let broken =
-        rules.iter().find(|(names, is_broken, _)| *is_broken && names.iter().any(|name| member.change.has(name)));
-    broken.map_or(Ok(()), |(.., reason)| {
-        Err(Rejection::new(format!("{}: {reason}", member.host), "etcdops settings --all"))
-    })
+
+    for (names, is_broken, reason) in rules {
+        if is_broken && names.iter().any(|name| member.change.has(name)) {
+            return Err(Rejection::new(format!("{}: {reason}", member.host), "etcdops settings --all"));
+        }
+    }
+    Ok(())
 }

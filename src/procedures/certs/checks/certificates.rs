@@ -67,11 +67,18 @@ impl Condition for CertificatesValid {
                     "etcdops create-cluster --tls makes them; or name yours in etcd's settings first",
                 );
             }
-            let read =
-                || state.files.iter().filter(|one| !one.setting.ends_with("auto-tls") && !one.is_client_certificate());
-            wrong.extend(read().filter_map(|one| why_not(host, one, state)));
-            ends.extend(read().map(|one| (state.chain_expiry(one), host, &one.path)));
+
+            for file in &state.files {
+                if file.setting.ends_with("auto-tls") || file.is_client_certificate() {
+                    continue;
+                }
+                if let Some(reason) = why_not(host, file, state) {
+                    wrong.push(reason);
+                }
+                ends.push((state.chain_expiry(file), host, &file.path));
+            }
         }
+
         if !wrong.is_empty() {
             return refuse(
                 wrong.join("; "),

@@ -92,6 +92,7 @@ impl Condition for Served {
         let observed = observations.cluster();
         let units = units(context, observations);
         let observed = observed?;
+
         if let Some(saw) = self.not_running(observed, &units) {
             return refuse(saw, "etcdops health");
         }
@@ -100,6 +101,7 @@ impl Condition for Served {
         {
             return Ok(reason);
         }
+
         let ours = |state: &&MemberState| state.host.as_ref().is_some_and(|host| self.by.contains(host));
         let still_runs =
             |state: &&MemberState| units.iter().any(|(host, unit)| state.host.as_deref() == Some(host) && runs(*unit));
@@ -108,6 +110,7 @@ impl Condition for Served {
             .filter(|state| state.standing != MemberHealth::Healthy)
             .map(observation::describe_member)
             .collect();
+
         match (observed.quorum_verified, unhealthy.is_empty()) {
             (true, true) => Ok("they serve".to_owned()),
             (true, false) => refuse(format!("not healthy: {}", unhealthy.join(", ")), "etcdops health"),

@@ -93,7 +93,7 @@ impl<'a> Source<'a> {
 
         let mut settings = BTreeMap::new();
         for side in sides.iter().filter(|side| side.is_configured(config)) {
-            copy_side(config, *side, (source, host), &mut settings);
+            copy_side(config, *side, source, host, &mut settings);
         }
         let skipped = copy_options(config, own, sides, &mut settings);
 
@@ -132,7 +132,7 @@ pub(super) fn is_on(config: &ConfigState, flag: &str) -> bool {
     config.setting_for(flag).is_some_and(|setting| is_true(&setting.value, &setting.from))
 }
 
-fn copy_side(config: &ConfigState, side: Side, (source, host): (&str, &str), settings: &mut BTreeMap<String, String>) {
+fn copy_side(config: &ConfigState, side: Side, source: &str, host: &str, settings: &mut BTreeMap<String, String>) {
     for flag in SWITCHES.map(|name| side.flag(name)) {
         if is_on(config, &flag) {
             settings.insert(flag, "true".to_owned());

@@ -66,6 +66,7 @@ impl AuthoritiesInspect {
         if cas.len() < 2 {
             return String::new();
         }
+
         let hosts = self.hosts(context);
         let each = cas.iter().filter_map(|ca| {
             let is_user = |files: &[CertificateState]| {
@@ -79,6 +80,7 @@ impl AuthoritiesInspect {
             }
             Some(format!("{} issued the certificates of {}", Certificate::from_der(ca)?.subject, users.join(", ")))
         });
+
         let mut each: Vec<String> = each.collect();
         each.sort();
         each.join("; ")
@@ -182,6 +184,7 @@ impl Action for AuthoritiesInspect {
         let Some(own) = files.first() else {
             return unknown("no certificates were inspected");
         };
+
         let fault = find_fault(context.host_name(), own);
         let ready = fault.is_none() && own.iter().any(|file| file.setting.ends_with("cert-file"));
         if self.spare && !ready {
@@ -191,13 +194,17 @@ impl Action for AuthoritiesInspect {
                 "ready": false, "trouble": fault, SUMMARY_KEY: message,
             }));
         }
+
         let used = self.in_use(&files, true);
-        let (mut changes, mut trusts, mut dropped): (Vec<Bundle>, Vec<String>, Vec<String>) = Default::default();
+        let mut changes: Vec<Bundle> = Vec::new();
+        let mut trusts: Vec<String> = Vec::new();
+        let mut dropped: Vec<String> = Vec::new();
         let mut kept: Vec<CertificateDer<'static>> = Vec::new();
         for file in own.iter().filter(|file| is_trusted(file)) {
             if let Some(fault) = &file.fault {
                 return unknown(format!("{}, its {}, {fault}", file.path, file.setting));
             }
+
             let before = decode_pem(&file.pem);
             let after = self.content(file, &used);
             if after.is_empty() && self.spare {
@@ -206,16 +213,20 @@ impl Action for AuthoritiesInspect {
             if let Some(reason) = self.held_by_clients(context, file, &files) {
                 return conflict(reason);
             }
+
             trusts.extend(subjects(after.iter()));
             dropped.extend(subjects(before.iter().filter(|one| !after.contains(one))));
             if after.is_empty() {
                 return conflict(format!("none of the CAs in {} has issued a certificate in use", file.path));
             }
-            kept.extend(after.iter().filter(|one| !kept.contains(one)).cloned().collect::<Vec<_>>());
+
+            let new: Vec<_> = after.iter().filter(|one| !kept.contains(one)).cloned().collect();
+            kept.extend(new);
             if before != after && !changes.iter().any(|known| known.path == file.path) {
                 changes.push(Bundle { path: file.path.clone(), content: encode_pem(&after) });
             }
         }
+
         for names in [&mut trusts, &mut dropped] {
             names.sort();
             names.dedup();

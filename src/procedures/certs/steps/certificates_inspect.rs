@@ -66,7 +66,9 @@ impl CertificatesInspect {
         let found = found?;
         let service = service?;
         let ca = ca?;
-        let (mut due, mut left): (Vec<Renewed>, Vec<String>) = Default::default();
+
+        let mut due: Vec<Renewed> = Vec::new();
+        let mut left: Vec<String> = Vec::new();
         let own = |file: &&CertificateState| !is_trusted(file) && !file.setting.ends_with("auto-tls");
         // A command is written for etcd's own files, and must not fail because it leaves the others alone.
         for file in found.files.iter().filter(own).filter(|file| !self.by_command || !file.is_client_certificate()) {
@@ -76,6 +78,7 @@ impl CertificatesInspect {
             let Some(certificate) = Certificate::first_from_pem(&file.pem) else {
                 return Err(format!("{host}: {}, its {}, cannot be read", file.path, file.setting));
             };
+
             if !self.is_due(file, found.now) {
                 left.push(format!("{} is valid until {}", file.path, rfc3339(file.not_after)));
                 continue;
@@ -95,6 +98,7 @@ impl CertificatesInspect {
                 left.push(format!("{} is skipped, because it also contains its private key", file.path));
                 continue;
             }
+
             let names = names(context, service, &file.setting);
             match due.iter_mut().find(|known| known.path == file.path) {
                 Some(known) => known.names.extend(names),
@@ -106,6 +110,7 @@ impl CertificatesInspect {
                 }),
             }
         }
+
         for one in &mut due {
             one.names.sort();
             one.names.dedup();
@@ -181,29 +186,42 @@ impl Action for CertificatesInspect {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let (due, mut left) = self.due(context, observations)?;
         let found = observations.query_host(context.host_name(), op::Certificates)?;
+
         let clients = found
             .files
             .iter()
             .filter(|file| file.is_client_certificate() && due.iter().any(|one| one.path == file.path));
         let clients: Vec<&str> = clients.filter_map(|file| file.path.rsplit('/').next()).collect();
-        left.extend((!clients.is_empty()).then(|| format!("the renewal includes {}", clients.join(", "))));
+        if !clients.is_empty() {
+            left.push(format!("the renewal includes {}", clients.join(", ")));
+        }
+
         let made = found.files.iter().filter(|file| file.setting.ends_with("auto-tls"));
         let mut made = made.filter(|file| self.is_due(file, found.now));
         // When etcd starts, it creates the certificates that are missing in this directory.
         let made = made.find_map(|file| Some(file.path.strip_suffix("/cert.pem")?.rsplit_once('/')?.0));
+
         // Here the CA only adds details to the plan. The step that signs fails without it.
         let ca = self.issuing_ca(context, observations).ok().flatten().filter(|_| !due.is_empty());
         let key = ca.map(|ca| &ca.key);
         let short = ca.and_then(|ca| self.cut_short(ca, found.now));
         let expiry = ca.and_then(|ca| self.expiry(ca, found, &due));
-        let (expiry, earlier) = (expiry.map(Expiry::text), expiry.and_then(Expiry::warning));
+        let earlier = expiry.and_then(Expiry::warning);
+        let expiry = expiry.map(Expiry::text);
+
         let message = if due.is_empty() && made.is_none() && left.is_empty() {
             "etcd has no certificates configured".to_owned()
         } else {
             left.join("; ")
         };
-        Ok(
-            json!({ "due": due, "made": made, "ca_key": key, "short": short, "expiry": expiry, "earlier": earlier, SUMMARY_KEY: message }),
-        )
+        Ok(json!({
+            "due": due,
+            "made": made,
+            "ca_key": key,
+            "short": short,
+            "expiry": expiry,
+            "earlier": earlier,
+            SUMMARY_KEY: message,
+        }))
     }
 }

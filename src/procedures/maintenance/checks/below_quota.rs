@@ -67,6 +67,7 @@ impl Condition for BelowQuota {
         if !self.needed {
             return Ok("not applicable".to_owned());
         }
+
         let observed = observations.cluster();
         let quotas = Quotas::ask(context, observations);
         let observed = observed?;
@@ -78,7 +79,7 @@ impl Condition for BelowQuota {
         let is_full = alarms.any(|alarm| alarm == "NOSPACE");
         let mut fullest = (0, 0, DEFAULT, "");
         for member in observed.members.iter().filter(|member| member.member.is_some()) {
-            let Some(taken) = member.db_size else {
+            let Some(size) = member.db_size else {
                 return Err(Unmet::Unknown(format!("{} does not report the size of its database", member.endpoint)));
             };
             let known = quotas.of(member);
@@ -88,29 +89,31 @@ impl Condition for BelowQuota {
                     "the database was full, and neither {name} nor its host reports the quota"
                 )));
             }
+
             let quota = known.unwrap_or(DEFAULT);
             let assumed =
                 if known.is_none() { " (etcd's default, because the member does not report its quota)" } else { "" };
-            if taken >= quota {
+            if size >= quota {
                 return refuse(
                     format!(
                         "the database of {name} has {} and its quota is {}{assumed}: etcd would raise the alarm again at the \
                          next write",
-                        format_bytes(taken),
+                        format_bytes(size),
                         format_bytes(quota)
                     ),
                     // Another member may not have been among those that were defragmented.
                     if self.defragmented && member.db_size_in_use.is_none_or(|in_use| in_use >= quota) {
-                        fewer_keys(taken)
+                        fewer_keys(size)
                     } else {
                         "etcdops defrag --compact, which also disarms it".to_owned()
                     },
                 );
             }
-            fullest = fullest.max((taken * 100 / quota, taken, quota, assumed));
+            fullest = fullest.max((size * 100 / quota, size, quota, assumed));
         }
-        let (_, taken, quota, assumed) = fullest;
-        Ok(format!("{} of {} at most{assumed}", format_bytes(taken), format_bytes(quota)))
+
+        let (_, size, quota, assumed) = fullest;
+        Ok(format!("{} of {} at most{assumed}", format_bytes(size), format_bytes(quota)))
     }
 }
 

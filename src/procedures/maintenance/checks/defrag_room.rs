@@ -47,9 +47,11 @@ impl Condition for DefragSpace {
         if self.on.is_empty() {
             return Ok("no host to check".to_owned());
         }
+
         let observed = observations.cluster();
         let services = observations.query_hosts(&self.on, &op::InspectService);
         let observed = observed?;
+
         let mut short = Vec::new();
         let mut known = Vec::new();
         for (host, service) in services {
@@ -61,6 +63,7 @@ impl Condition for DefragSpace {
             let Some(needed) = observed.on_host(host).and_then(needed) else {
                 return Err(Unmet::Unknown(format!("the member on {host} does not report the size of its database")));
             };
+
             let free = format_bytes(disk.free);
             if disk.free < needed {
                 let path = service.data_dir.as_deref().unwrap_or("etcd's data");
@@ -69,6 +72,7 @@ impl Condition for DefragSpace {
                 known.push(format!("{host} has {free} free"));
             }
         }
+
         if short.is_empty() {
             return Ok(known.join(", "));
         }

@@ -45,9 +45,11 @@ impl Condition for QuotaHeadroom {
         if self.more == 0 {
             return Ok("nothing is written".to_owned());
         }
+
         let observed = observations.cluster();
         let quotas = Quotas::ask(context, observations);
         let observed = observed?;
+
         let known = observed.members.iter().find_map(|member| quotas.of(member));
         let mut least: Option<u64> = None;
         for member in observed.members.iter().filter(|member| member.member.is_some()) {
@@ -72,10 +74,11 @@ impl Condition for QuotaHeadroom {
             }
             least = Some(least.map_or(quota - after, |least| least.min(quota - after)));
         }
-        Ok(least.map_or_else(
-            || "no member reports its size".to_owned(),
-            |least| format!("{} are left afterwards", format_bytes(least)),
-        ))
+
+        match least {
+            Some(least) => Ok(format!("{} are left afterwards", format_bytes(least))),
+            None => Ok("no member reports its size".to_owned()),
+        }
     }
 }
 

@@ -64,23 +64,32 @@ impl Condition for LogLevelRevertible {
             if !service.is_active() {
                 continue;
             }
+
             // From 3.5 on, only the running process shows its log level.
             let by_process = service.version.is_none_or(Version::log_level_needs_restart);
-            if let Some(reason) = service.process_read_error.as_ref().filter(|_| by_process) {
+            if let Some(reason) = &service.process_read_error
+                && by_process
+            {
                 return Err(Unmet::Unknown(format!("{host}: {reason}")));
             }
-            if let Some(container) = service.config.container.as_ref().filter(|_| service.version.is_none()) {
+
+            if let Some(container) = &service.config.container
+                && service.version.is_none()
+            {
                 return refuse(
                     format!("the tag of the image {} on {host} is not a full etcd version", container.image),
                     format!("use a tag such as v3.5.21 on {host}, then run the command again"),
                 );
             }
-            if let Some(program) = service.wrapper().filter(|_| service.version.is_none()) {
+            if let Some(program) = service.wrapper()
+                && service.version.is_none()
+            {
                 return refuse(
                     format!("the unit on {host} starts {program}, which chooses etcd's log level itself"),
                     format!("set --log-level=debug there by hand, then: etcdops restart {host}"),
                 );
             }
+
             if let Some((lacks, wants)) = missing(context.cluster.host(host), service) {
                 return refuse(
                     format!(

@@ -101,6 +101,7 @@ impl Covers {
                 break;
             }
         }
+
         for (host, list) in found.iter_mut() {
             let entries = list.iter_mut().flat_map(|list| &mut list.entries);
             let host = host.as_str();

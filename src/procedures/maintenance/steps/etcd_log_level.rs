@@ -105,16 +105,18 @@ impl Action for EtcdLogLevel {
             return conflict(reason);
         }
         let log = log?;
+
         // Even if the earlier level is unknown, the log shows the change by this step.
-        let (current, lack) = match current(service, log) {
+        let (current, reason) = match current(service, log) {
             Level::Known(level) => {
-                let lack = format!("the unit logs no change of the level; it is {level}");
-                (Some(level), lack)
+                let reason = format!("the unit logs no change of the level; it is {level}");
+                (Some(level), reason)
             }
             Level::Unknown(reason) => {
                 (level_set_since(service, before, log), format!("the log level is unknown: {reason}"))
             }
         };
+
         let Some(current) = current.filter(|current| *current == self.wanted(service)) else {
             if client_url_of(context, service).is_none() {
                 return conflict(format!(
@@ -122,11 +124,12 @@ impl Action for EtcdLogLevel {
                     context.host_name()
                 ));
             }
-            return not_yet(lack);
+            return not_yet(reason);
         };
         if !self.has_expected_revert_timer(context, service) {
             return not_yet("the level is set; the host's timer is not as it should be");
         }
+
         Ok(json!({ "level": current, "lease_ends": service.revert_timers.get(REVERT_TIMER) }))
     }
 
@@ -144,6 +147,7 @@ impl Action for EtcdLogLevel {
             };
             return Some(observation::host_call(context, op));
         }
+
         // etcd logs a change at the level before it. From these levels, the first change therefore leaves no line, but a second one does. The
         // second call writes the level in lower case, which etcd accepts, because the same call is never repeated.
         let is_quiet = ["WARNING", "ERROR", "CRITICAL"].contains(&to_set(service).as_str());
@@ -151,6 +155,7 @@ impl Action for EtcdLogLevel {
         if is_quiet && context.attempts % 2 == 1 {
             level.make_ascii_lowercase();
         }
+
         Some(context.call(CallTarget::Http(HttpRequest {
             kind: RequestKind::Plain,
             method: "PUT".to_owned(),

@@ -86,6 +86,7 @@ impl Action for LeaderMove {
                 None => Ok(json!({ "leader": null })),
             };
         };
+
         if let Some(to) = &self.to {
             return match new_leader(observed, to) {
                 Ok(wanted) if wanted == leader => Ok(json!({ "leader": leader })),
@@ -93,6 +94,7 @@ impl Action for LeaderMove {
                 Err(reason) => conflict(reason),
             };
         }
+
         let found = observation::find_member(observed, &self.away_from)?;
         let id = found.and_then(|state| state.member.as_ref()).map(|member| member.id);
         if id != Some(leader) {

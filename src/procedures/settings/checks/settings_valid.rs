@@ -51,11 +51,13 @@ impl Condition for SettingsValid {
             .query_hosts(&self.on, &op::CheckFlags { binary: EtcdBinary::InUse, flags: rules::flags(&change) });
         let members: Vec<_> =
             self.on.iter().map(|host| MemberChange::of(context, host, &change, observations)).collect();
+
         let rows = &observations.cluster()?.members;
         if let Some(row) = rows.iter().find(|row| row.member.is_some() && row.host.is_none()) {
             let saw = format!("the inventory has no host for the member {}", observation::describe_member(row));
             return refuse(saw, "add its host under `hosts:` in the inventory");
         }
+
         let members = members.into_iter().collect::<Result<Vec<_>, _>>()?;
         for (member, (_, report)) in members.iter().zip(reports) {
             let report = report.ok().and_then(|report| FlagReport::parse(&report.stdout).ok());
@@ -63,6 +65,7 @@ impl Condition for SettingsValid {
             let report = report.filter(|report| member.version().is_none_or(|version| version == report.version));
             rules::validate(member, report.as_ref())?;
         }
+
         let is_set = |name: &str| members.iter().any(|member| member.configured(name).is_some());
         let mut removed = change.0.iter().filter(|(_, value)| value.is_none());
         match removed.find(|(name, _)| catalog::find(name).is_none() && !is_set(name)) {

@@ -138,12 +138,14 @@ const HOSTS: &str = "{hosts}";
 fn warnings(member: &MemberChange<'_>) -> Vec<String> {
     let changes = |name: &str| member.change.has(name) && member.next(name) != member.configured(name);
     let mut found = Vec::new();
+
     let pending =
         member.service.at_next_start.keys().filter(|key| !member.change.has(key) && catalog::find(key).is_some());
     let pending: Vec<&String> = pending.collect();
     if !pending.is_empty() {
         found.push(format!("The restart of {HOSTS} also applies earlier edits of {}.", and_list(&pending)));
     }
+
     if raises_quota(member) {
         let quota = quota::in_force(member.next(quota::SETTING).as_deref());
         if quota > RECOMMENDED_QUOTA {
@@ -154,6 +156,7 @@ fn warnings(member: &MemberChange<'_>) -> Vec<String> {
             found.push(format!("The disk of {HOSTS} has no space for a database of {}.", format_bytes(quota)));
         }
     }
+
     if let Some(retention) = member.next(RETENTION).filter(|retention| changes(RETENTION) && retention != "0") {
         let unit = match member.next(MODE).as_deref() {
             Some("revision") => " revisions",
@@ -162,11 +165,13 @@ fn warnings(member: &MemberChange<'_>) -> Vec<String> {
         };
         found.push(format!("etcd will discard key history that is older than {retention}{unit}."));
     }
+
     if changes("client-cert-auth") && member.next("client-cert-auth").as_deref() == Some("true") {
         found.push("Clients without a certificate will be rejected.".to_owned());
     }
     if changes("auth-token") {
         found.push("Clients must authenticate again.".to_owned());
     }
+
     found
 }

@@ -83,6 +83,7 @@ impl Action for SettingsInherit {
     fn probe(&self, context: &StepContext<'_>, _before: Option<&Value>, observations: &Observations) -> Probe {
         let host = context.host_name();
         let sources = self.sources(context, observations);
+
         let mut change = Change::default();
         let mut warnings = Vec::new();
         let mut unknown = Vec::new();
@@ -90,12 +91,16 @@ impl Action for SettingsInherit {
         for name in INHERITED {
             let readable = sources.iter().filter(|(_, service)| is_readable(name, service));
             let members: Vec<_> = readable.map(|(host, service)| inspected(host, service)).collect();
-            unknown.extend(members.is_empty().then_some(name));
+            if members.is_empty() {
+                unknown.push(name);
+            }
             let Some(best) = preferred(name, &members, self.size) else { continue };
+
             let values: Vec<_> = group_of(name).into_iter().map(|name| (name, on_member(name, &best))).collect();
             if values.iter().all(|(name, one)| one.canonical == on_member(name, &inspected(host, &own)).canonical) {
                 continue;
             }
+
             let explicit = values
                 .iter()
                 .map(|(name, one)| ((*name).to_owned(), one.value.clone().filter(|_| one.source != Source::Default)));
@@ -110,14 +115,17 @@ impl Action for SettingsInherit {
                 ));
             }
         }
+
         if !unknown.is_empty() {
             warnings.push(format!("{host} keeps its own {}. The members' values cannot be read.", and_list(&unknown)));
         }
+
         let member = MemberChange::of(context, host, &change, observations)?;
         let (files, mut lines) = diff(&member, &member.edits().unwrap_or_default());
         if !lines.is_empty() {
             lines.insert(0, format!("{files} on {host}, to match the cluster"));
         }
+
         let wanted = member.wanted();
         Ok(json!({
             "set": wanted.set,

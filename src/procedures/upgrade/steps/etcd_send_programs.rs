@@ -133,17 +133,19 @@ impl Action for SendBinaries {
             BINARIES.map(|binary| observations.stat(context.host_name(), &place(context, binary, &self.version)));
         let sent_binary = EtcdBinary::Uploaded(place(context, BINARIES[0], &self.version));
         let trial = op::CheckFlags { binary: sent_binary, flags: Vec::new() };
-        let message = observations.query_host(context.host_name(), trial);
+        let trial = observations.query_host(context.host_name(), trial);
         let missing = self.next_missing(context, observations);
+
         server?;
         if let Some(binary) = missing.map_err(NotDone::Conflict)? {
             return not_yet(format!("{} is not there", binary.name));
         }
-        let Ok(message) = message else {
+        let Ok(trial) = trial else {
             return unknown("the binary was not tested");
         };
+
         let is_wanted = |version| self.version.parse().is_ok_and(|wanted: WantedVersion| wanted.is(version));
-        let found = match FlagReport::parse(&message.stdout) {
+        let found = match FlagReport::parse(&trial.stdout) {
             Ok(report) if is_wanted(report.version) => return Ok(json!({})),
             Ok(report) => format!("it is etcd {}", report.version),
             Err(output) => output,

@@ -142,21 +142,23 @@ impl UpgradePath {
     fn path(&self, context: &StepContext<'_>, observations: &Observations) -> Probe {
         let to: WantedVersion =
             self.to.parse().map_err(|error: crate::cluster::version::NoVersion| error.to_string())?;
+
         let units = observations.query_hosts(&self.hosts, &op::InspectForUpgrade);
         let observed = observations.cluster();
         let _asked = self.offers(context, observations);
         let data_dirs = observations.query_hosts(self.hosts.iter().filter(|_| self.old), &op::ReadDataDir);
+
         let observed = observed?;
         // First, because the host of a member that is down often does not respond either.
         let running = member_versions(observed)?;
         let units = units.into_iter().map(|(host, unit)| Ok((host, unit?)));
         let units = units.collect::<Result<BTreeMap<&str, &ServiceState>, String>>()?;
+
         // If all members run this version already, nothing is installed, and no source of binaries is needed.
         let is_there = running.iter().all(|version| to == WantedVersion::exactly(*version));
         let available = if is_there { None } else { self.available_versions(context, observations, to)? };
-        let lowest = running.iter().min();
-        let highest = running.iter().max();
-        let (Some(lowest), Some(highest)) = (lowest.copied(), highest.copied()) else {
+
+        let (Some(&lowest), Some(&highest)) = (running.iter().min(), running.iter().max()) else {
             return conflict("no member reports its version");
         };
         let steps = if self.down {
@@ -164,8 +166,6 @@ impl UpgradePath {
         } else {
             path_up(lowest, to, available.as_deref())?
         };
-        let by_host = |state: &MemberState| Some((state.host.clone()?, state.version?));
-        let running: BTreeMap<String, Version> = observed.members.iter().filter_map(by_host).collect();
 
         let goal = steps.last().map_or(lowest, WantedVersion::version);
         let changes_minor = !self.down && goal.series() > lowest.series();
@@ -173,6 +173,9 @@ impl UpgradePath {
         if let Some((reason, hint)) = v2.filter(|_| !goal.has_v2_api()).and_then(gate::refuse_upgrade) {
             return Err(NotDone::Refused { reason, hint });
         }
+
+        let by_host = |state: &MemberState| Some((state.host.clone()?, state.version?));
+        let running: BTreeMap<String, Version> = observed.members.iter().filter_map(by_host).collect();
         let path = gates::VersionPath {
             from: if self.down { highest } else { lowest },
             steps: &steps,
@@ -185,13 +188,14 @@ impl UpgradePath {
         let validator =
             validation::Validator { source: install(self.from.as_ref(), context).ok(), units: &units, observations };
         let notes = [checked.notes, validator.validate(&checked.settings)?].concat();
+
         let versions: Vec<String> = steps.iter().map(WantedVersion::to_string).collect();
         let last = versions.last().cloned().unwrap_or_else(|| lowest.to_string());
         let sent = match install(self.from.as_ref(), context) {
             Ok(Install::Binaries(dir)) if !is_there => Some(list_local_binaries(dir, observations)?),
             _ => None,
         };
-        // It keeps the members from agreeing on a newer version.
+        // A downgrade in progress keeps the members from agreeing on a newer version.
         let cancels = observed.downgrade_to.is_some_and(|target| !self.down && to.version().series() > target.series());
         Ok(json!({
             SUMMARY_KEY: format!("etcd {lowest} → {}", if versions.is_empty() { last.clone() } else { versions.join(" → ") }),
@@ -222,6 +226,7 @@ fn member_versions(observed: &Observed) -> Result<Vec<Version>, String> {
                 state.endpoint
             ));
         };
+
         let silent = || {
             format!(
                 "{} does not report its version, and all members must be up: etcdops health says how to start it; if {host} is permanently \

@@ -94,6 +94,7 @@ impl VersionPath<'_> {
         data_dirs: &[&DataDirState],
     ) -> Result<CheckedPath<'a>, String> {
         self.check_data(data_dirs)?;
+
         let mut hosts: Vec<PlannedHost<'a>> = units
             .iter()
             .map(|(host, service)| PlannedHost { host, service, config: ConfigState::clone(&service.config) })
@@ -108,26 +109,32 @@ impl VersionPath<'_> {
             let enable_v2 = self.enable_v2(now, next, &hosts);
             // Members that already run a later version of the path, by hand or by an earlier run, are left as they are.
             let needs_step = |running: &Version| !step.is(*running) && (*running > next) == self.down;
+
             let mut edits = StepEdits::default();
             let mut settings = PlannedSettings { version: *step, hosts: BTreeMap::new() };
             for planned in &mut hosts {
                 let running = self.running.get(planned.host);
                 if running.is_some_and(needs_step) {
-                    faults.extend(planned.adapt(next, enable_v2, &mut edits).err());
+                    if let Err(reason) = planned.adapt(next, enable_v2, &mut edits) {
+                        faults.push(reason);
+                    }
                     faults.extend(planned.faults(next));
                     settings.hosts.insert(planned.host, planned.config.clone());
                 } else if running.is_some_and(|running| step.is(*running)) {
                     match planned.adapt(next, enable_v2.filter(|_| next < V3_6), &mut edits) {
-                        Ok(changed) => edits.outdated.extend(changed.then_some(planned.host)),
+                        Ok(true) => edits.outdated.push(planned.host),
+                        Ok(false) => {}
                         Err(reason) => faults.push(reason),
                     }
                     faults.extend(planned.faults(next));
                 }
             }
+
             if !edits.replaced.is_empty() {
                 let replaced: Vec<&str> = edits.replaced.iter().map(String::as_str).collect();
                 checked.notes.push(format!("Settings renamed or removed for etcd {step}: {}.", replaced.join(", ")));
             }
+
             let hosts = self.running.iter().filter(|(_, running)| needs_step(running));
             let hosts: Vec<&String> = hosts.map(|(host, _)| host).collect();
             checked.details.insert(
@@ -147,6 +154,7 @@ impl VersionPath<'_> {
             checked.settings.push(settings);
             now = next;
         }
+
         faults.dedup();
         if faults.is_empty() {
             return Ok(checked);

@@ -49,6 +49,7 @@ impl Validator<'_> {
             .iter()
             .map(|(host, unit)| (*host, self.observations.query_host(host, op::CheckFlags::installed(&unit.config))))
             .collect();
+
         let target = match FlagReport::parse(&target?.stdout) {
             Ok(report) if version.is(report.version) => report,
             Ok(report) => {
@@ -61,6 +62,7 @@ impl Validator<'_> {
                 )));
             }
         };
+
         let mut rejected = Vec::new();
         let mut note = None;
         for (host, installed) in installed {
@@ -77,6 +79,7 @@ impl Validator<'_> {
                 rejected.push(format!("{host}: {}", settings.join(", ")));
             }
         }
+
         if rejected.is_empty() {
             return Ok(note);
         }
