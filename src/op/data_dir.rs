@@ -165,12 +165,13 @@ impl SetAsideData {
 
     /// Sorts by cluster, the most recently written first, and then by descending rank.
     pub fn sort_newest_first(found: &mut [Self]) {
-        let mut last: BTreeMap<Option<Id>, i64> = BTreeMap::new();
-        for old in &*found {
-            let changed = last.entry(old.cluster).or_default();
-            *changed = old.modified.max(*changed);
+        let mut last_written: BTreeMap<Option<Id>, i64> = BTreeMap::new();
+        for data in &*found {
+            let latest = last_written.entry(data.cluster).or_default();
+            *latest = data.modified.max(*latest);
         }
-        found.sort_by_key(|old| Reverse((last[&old.cluster], old.cluster, old.rank())));
+
+        found.sort_by_key(|data| Reverse((last_written[&data.cluster], data.cluster, data.rank())));
     }
 
     /// `cluster 9 (revision 36, last written 2026-11-20 03:00 UTC)`
@@ -232,12 +233,20 @@ impl DataDirState {
         self.has_data && self.database_intact && self.revision <= 1 && self.unapplied == 0 && !self.v2_data
     }
 
-    /// Whether a restore also applies the entries that are only in the WAL. It does not if there is an alarm, because
-    /// etcd may have rejected them. v2 data is restored by another method.
+    /// Whether a restore also applies the entries that are only in the WAL.
     pub fn restore_replays_wal(&self) -> bool {
-        let is_usual = self.is_intact() && !self.v2_data && self.revision > 0;
-        let has_entries = is_usual || self.consistent_index > 0 && self.wal_continues(self.consistent_index);
-        has_entries && self.database_intact && self.unapplied > 0 && self.alarms.is_empty()
+        if !self.database_intact || self.unapplied == 0 {
+            return false;
+        }
+        // With an alarm, etcd may have rejected the entries.
+        if !self.alarms.is_empty() {
+            return false;
+        }
+
+        // v2 data is restored by another method.
+        let is_intact_v3_data = self.is_intact() && !self.v2_data && self.revision > 0;
+        let wal_continues_database = self.consistent_index > 0 && self.wal_continues(self.consistent_index);
+        is_intact_v3_data || wal_continues_database
     }
 
     /// Whether [`Self::wal_span`] has every entry that follows this index.
@@ -288,8 +297,8 @@ impl DataDirState {
 
     /// The revision after a start, when etcd has applied the committed entries of the log.
     pub fn revision_after_replay(&self) -> u64 {
-        let behind = self.committed().saturating_sub(self.consistent_index);
-        self.revision + self.unapplied.min(behind)
+        let committed_after_database = self.committed().saturating_sub(self.consistent_index);
+        self.revision + self.unapplied.min(committed_after_database)
     }
 
     /// Whether etcd has committed requests to apply at its next start.
@@ -297,15 +306,19 @@ impl DataDirState {
         self.revision_after_replay() > self.revision
     }
 
-    /// The revision of the database as etcd reports it. An empty database stores 0, and etcd starts it at 1. `None`: it is not known,
-    /// because the database could not be read.
+    /// The revision of the database as etcd reports it, or `None` if the database could not be read.
     pub fn store_revision(&self) -> Option<u64> {
-        (self.revision > 0 || self.database_intact).then(|| self.revision.max(1))
+        if self.revision == 0 && !self.database_intact {
+            return None;
+        }
+        // An empty database stores 0, and etcd starts it at 1.
+        Some(self.revision.max(1))
     }
 
     /// Like [`Self::revision_after_replay`], but based on [`Self::store_revision`].
     pub fn revision_after_start(&self) -> Option<u64> {
-        Some(self.store_revision()? + (self.revision_after_replay() - self.revision))
+        let replayed_writes = self.revision_after_replay() - self.revision;
+        Some(self.store_revision()? + replayed_writes)
     }
 
     /// Treats a blank database as missing data. Use this if the cluster is known to have had keys.

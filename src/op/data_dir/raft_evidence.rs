@@ -11,9 +11,8 @@ pub const MIN_COMMON_VOTERS: usize = 2;
 impl DataDirState {
     /// Whether the two members can never again be in one cluster.
     pub fn is_separate_from(&self, other: &Self) -> bool {
-        self.cluster.zip(other.cluster).is_some_and(|(own, other)| own != other)
-            || self.has_removed(other)
-            || other.has_removed(self)
+        let is_other_cluster = self.cluster.zip(other.cluster).is_some_and(|(own, other)| own != other);
+        is_other_cluster || self.has_removed(other) || other.has_removed(self)
     }
 
     pub fn has_removed(&self, other: &Self) -> bool {
@@ -23,47 +22,83 @@ impl DataDirState {
     /// Whether this looks like an ordinary member of the cluster of `kept`, which may have fallen behind.
     pub fn may_be_peer_of(&self, kept: &Self) -> bool {
         // Only a restore gives a store more revisions than entries.
-        let descends_from_restore = kept.restored || kept.revision > kept.consistent_index;
-        self.may_share_log(kept) && (descends_from_restore || !self.restored)
+        let kept_descends_from_restore = kept.restored || kept.revision > kept.consistent_index;
+        // A restore starts a new history, possibly with the same IDs.
+        if self.restored && !kept_descends_from_restore {
+            return false;
+        }
+        self.may_share_log(kept)
     }
 
+    /// Whether the Raft state allows that both data directories have the same log.
     pub(super) fn may_share_log(&self, kept: &Self) -> bool {
-        // A backup has no Raft state.
-        if kept.voters.is_empty() || self.is_separate_from(kept) && !self.was_removed_normally(kept) {
+        if !kept.has_raft_state() {
+            return false;
+        }
+        if self.is_separate_from(kept) && !self.was_removed_normally(kept) {
+            return false;
+        }
+        if self.has_conflicting_terms(kept) {
             return false;
         }
 
-        let common_index = self.committed().min(kept.committed());
-        if self.term_at(common_index).zip(kept.term_at(common_index)).is_some_and(|(own, other)| own != other) {
-            return false;
+        // Without a consistent index, the databases cannot be compared.
+        if self.consistent_index == 0 || kept.consistent_index == 0 {
+            return true;
         }
-        // Terms never decrease within one log.
-        if self.term_at(common_index).zip(kept.term_at(kept.committed())).is_some_and(|(own, later)| own > later) {
-            return false;
-        }
-
-        let stores = [self, kept].map(|data| (data.consistent_index, data.revision.max(1)));
-        stores.iter().any(|(index, _)| *index == 0) || is_one_store(stores[0], stores[1])
+        is_one_store((self.consistent_index, self.revision.max(1)), (kept.consistent_index, kept.revision.max(1)))
     }
 
+    /// False for a backup, which has only a database.
+    fn has_raft_state(&self) -> bool {
+        !self.voters.is_empty()
+    }
+
+    /// Whether `kept` has removed this member with a membership change, and not with `--force-new-cluster`.
     fn was_removed_normally(&self, kept: &Self) -> bool {
-        let common = self.voters.iter().filter(|id| kept.voters.contains(id)).count();
-        kept.has_removed(self) && (self.role == MemberRole::Removed || common >= MIN_COMMON_VOTERS)
+        if !kept.has_removed(self) {
+            return false;
+        }
+
+        let knows_own_removal = self.role == MemberRole::Removed;
+        let common_voters = self.voters.iter().filter(|id| kept.voters.contains(id)).count();
+        knows_own_removal || common_voters >= MIN_COMMON_VOTERS
+    }
+
+    /// Whether the terms of the committed entries show that these are two different logs.
+    fn has_conflicting_terms(&self, kept: &Self) -> bool {
+        let common_index = self.committed().min(kept.committed());
+        let Some(own_term) = self.term_at(common_index) else {
+            return false;
+        };
+
+        let differs_at_common_index = kept.term_at(common_index).is_some_and(|term| term != own_term);
+        // Terms never decrease within one log.
+        let decreases_later = kept.term_at(kept.committed()).is_some_and(|term| term < own_term);
+        differs_at_common_index || decreases_later
     }
 
     /// `None`: that entry is not in the part of the WAL that was read.
     fn term_at(&self, index: u64) -> Option<u64> {
+        if index > self.last_index {
+            return None;
+        }
         let start = self.term_starts.iter().rfind(|start| start.index <= index)?;
-        (index <= self.last_index).then_some(start.term)
+        Some(start.term)
     }
 
     /// Whether the WAL of `kept` has the last entry of this data directory, and therefore all earlier ones.
     pub(super) fn has_last_entry_in(&self, kept: &Self) -> bool {
-        let has_same_end = self.last_index != kept.last_index || self.wal_end.request == kept.wal_end.request;
-        self.has_readable_wal()
-            && has_same_end
-            && kept.term_at(self.last_index) == Some(self.last_term)
-            && self.may_share_log(kept)
+        // The last entry of a corrupt WAL is unknown.
+        if !self.has_readable_wal() {
+            return false;
+        }
+        // After a rollback, the same index and term can hold another request.
+        if self.last_index == kept.last_index && self.wal_end.request != kept.wal_end.request {
+            return false;
+        }
+
+        kept.term_at(self.last_index) == Some(self.last_term) && self.may_share_log(kept)
     }
 
     /// Whether this WAL may have writes that neither its own database nor `kept` has.
@@ -71,22 +106,30 @@ impl DataDirState {
         if self.running || self.unapplied == 0 {
             return false;
         }
-        if kept.voters.is_empty() {
+        if !kept.has_raft_state() {
             return self.is_separate_from(kept);
         }
+        // The indexes of another log say nothing about this one.
+        if !self.may_share_log(kept) {
+            return true;
+        }
 
-        let is_longer =
+        let has_longer_log =
             self.last_index > kept.last_index.max(kept.consistent_index) && self.last_term >= kept.last_term;
-        !self.may_share_log(kept) || is_longer && self.revision + self.unapplied > kept.revision + kept.unapplied
+        let may_reach_higher_revision = self.revision + self.unapplied > kept.revision + kept.unapplied;
+        has_longer_log && may_reach_higher_revision
     }
 
     /// Whether `kept` is this very data directory, or was made from it.
     pub(super) fn is_source_of(&self, kept: &Self) -> bool {
-        if self.member.is_none() || (self.cluster, self.member) != (kept.cluster, kept.member) {
+        let is_same_member = self.member.is_some() && self.cluster == kept.cluster && self.member == kept.member;
+        if !is_same_member {
             return false;
         }
-        let has_same_database = (self.consistent_index, self.revision) == (kept.consistent_index, kept.revision);
-        let has_same_wal = (self.last_term, self.last_index) == (kept.last_term, kept.last_index);
+
+        let has_same_database = self.consistent_index == kept.consistent_index && self.revision == kept.revision;
+        let has_same_wal = self.last_term == kept.last_term && self.last_index == kept.last_index;
+        // Another WAL matters only if this one has requests that are not in the database.
         has_same_database && (has_same_wal || self.unapplied == 0)
     }
 }
@@ -94,7 +137,13 @@ impl DataDirState {
 /// Whether one store can pass through both of these states, each an index and its revision. An entry raises the revision
 /// by one at most. A manual restore may keep the IDs, but its log begins again while its revision does not.
 pub fn is_one_store(one: (u64, u64), other: (u64, u64)) -> bool {
-    let earlier = one.min(other);
-    let later = one.max(other);
-    later.1.checked_sub(earlier.1).is_some_and(|writes| writes <= later.0 - earlier.0)
+    let (earlier_index, earlier_revision) = one.min(other);
+    let (later_index, later_revision) = one.max(other);
+    if later_revision < earlier_revision {
+        return false;
+    }
+
+    let writes = later_revision - earlier_revision;
+    let entries = later_index - earlier_index;
+    writes <= entries
 }

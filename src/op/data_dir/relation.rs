@@ -53,8 +53,7 @@ impl Relation {
 impl DataDirState {
     /// The result is `Unknown` more often if the newer side lacks the samples of [`Self::plan_lookup`].
     pub fn relation_to(&self, kept: &Self) -> Relation {
-        let is_readable = self.store_revision().is_some() || self.unread_reason.is_some();
-        if !self.has_data || is_readable && self.revision <= 1 && self.unapplied == 0 {
+        if self.has_no_writes() {
             return Relation::Contained(Proof(Basis::NoWrites));
         }
 
@@ -65,40 +64,66 @@ impl DataDirState {
         if let Some(basis) = self.find_basis(kept, keys) {
             return Relation::Contained(Proof(basis));
         }
+
+        // Without a proof, the revisions can still show that writes are missing, if both are known.
         if self.revision <= 1 || kept.store_revision().is_none() {
             return Relation::Unknown;
         }
-
-        match (self.revision > kept.revision_after_replay(), self.is_separate_from(kept)) {
-            (true, true) => Relation::Diverged,
-            (true, false) => Relation::Ahead,
-            (false, _) => Relation::Unknown,
+        // A lower revision proves nothing, because it may belong to another history.
+        if self.revision <= kept.revision_after_replay() {
+            return Relation::Unknown;
         }
+        if self.is_separate_from(kept) { Relation::Diverged } else { Relation::Ahead }
     }
 
+    /// Whether neither the database nor the WAL has a write.
+    fn has_no_writes(&self) -> bool {
+        if !self.has_data {
+            return true;
+        }
+
+        // An unreadable database also has revision 0, and must not pass for an empty one.
+        let is_readable = self.store_revision().is_some() || self.unread_reason.is_some();
+        is_readable && self.revision <= 1 && self.unapplied == 0
+    }
+
+    /// The evidence that `kept` has every write of this data directory, if there is any.
     fn find_basis(&self, kept: &Self, keys: KeyEvidence) -> Option<Basis> {
+        // The value may be corrupt on either side, so this data directory may have the only correct one.
         if keys == KeyEvidence::OneValueDiffers {
             return None;
         }
         if self.is_source_of(kept) {
             return Some(Basis::SameData);
         }
+        // The keys say nothing about writes that are only in the WAL.
         if self.may_have_more_in_wal(kept) {
             return None;
         }
 
         let is_older = self.revision <= kept.revision;
-        if is_older && keys == KeyEvidence::SameLastWrite || !is_older && self.is_raised_copy_of(kept) {
+        if is_older {
+            if keys == KeyEvidence::SameLastWrite {
+                return Some(Basis::SameLastWrite);
+            }
+            // Another history can have later versions of the same keys too.
+            if keys == KeyEvidence::Overwritten && self.may_be_peer_of(kept) {
+                return Some(Basis::Overwritten);
+            }
+        } else if self.is_raised_copy_of(kept) {
             return Some(Basis::SameLastWrite);
         }
-        if is_older && keys == KeyEvidence::Overwritten && self.may_be_peer_of(kept) {
-            return Some(Basis::Overwritten);
+
+        // Terms and indexes can repeat, so Raft decides only about writes that are not in two readable databases.
+        let continues_kept_database = !is_older && keys == KeyEvidence::SameLastWrite;
+        let is_only_in_wal = self.revision <= 1 || continues_kept_database;
+        if !is_only_in_wal && keys != KeyEvidence::NotSampled {
+            return None;
         }
 
-        // Raft decides only about writes that are not in two readable databases.
-        let is_only_in_wal = self.revision <= 1 || !is_older && keys == KeyEvidence::SameLastWrite;
-        let may_fit = self.revision <= kept.revision.max(1) + kept.unapplied;
-        if (is_only_in_wal || keys == KeyEvidence::NotSampled) && may_fit && self.has_last_entry_in(kept) {
+        // Each unapplied request raises the revision by one at most.
+        let kept_can_reach_revision = self.revision <= kept.revision.max(1) + kept.unapplied;
+        if kept_can_reach_revision && self.has_last_entry_in(kept) {
             return Some(Basis::SameRaftEntry);
         }
         None
