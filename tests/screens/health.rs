@@ -39,7 +39,7 @@ impl Prod {
 
     fn power_off(&self, host: &str) {
         self.world.power_off(host);
-        self.world.pass(SETTLE);
+        self.world.advance(SETTLE);
     }
 
     /// Latencies are measured in real time, so they are replaced. The command adds the fsync times.
@@ -99,7 +99,7 @@ fn not_checked() {
 fn one_member_down() {
     let prod = Prod::of(3);
     prod.world.stop_etcd("etcd-3");
-    prod.world.pass(SETTLE);
+    prod.world.advance(SETTLE);
     screen("member_stopped", &prod.health());
     prod.power_off("etcd-3");
     screen("host_off", &prod.health());
@@ -150,7 +150,7 @@ fn a_single_member_without_a_backup_has_notes_and_no_problems() {
 fn watch() {
     let (prod, mut events) = (Prod::of(3), Events::default());
     prod.world.make_leader("etcd-3");
-    prod.world.pass(SETTLE);
+    prod.world.advance(SETTLE);
     let healthy = prod.check(&mut events, "16:08:50");
     let overdue = Overdue { waited: Duration::from_secs(2), silent: vec!["etcd-3".to_owned()] };
     screen("watch_overdue", &prod.frame(&healthy, Some(&overdue), &events));
@@ -169,7 +169,7 @@ fn watch() {
 #[test]
 fn debug_log_status() {
     let prod = Prod::of(3);
-    prod.world.debug_log("etcd-2", Duration::from_mins(30));
+    prod.world.enable_debug_log("etcd-2", Duration::from_mins(30));
     prod.power_off("etcd-3");
     let asked = log_levels::ask(&["etcd-3", "etcd-1", "etcd-2"], &prod.world, TIMEOUT);
     let found = prod.world.drive(asked).unwrap();

@@ -63,7 +63,7 @@ steps:
 fn planned(size: usize, down: &[&str], runbook: &str, parameters: Value) -> Result<Plan, Vec<Refusal>> {
     let (world, cluster) = World::of(Version::new(3, 5, 35), size).spare(1).build();
     for host in down {
-        world.scrap(host);
+        world.destroy_host(host);
     }
     let catalogue = Catalogue::embedded();
     let includes =

@@ -214,7 +214,7 @@ fn a_broken_promise() {
     let run = Run::of("restart", &BTreeMap::from([("hosts".to_owned(), "etcd-2,etcd-3".into())]));
     insta::assert_snapshot!(run.screen(&|step, _| {
         if step.ends_with("/back") {
-            run.world.fail_dials_of_etcd("etcd-2", "etcd-3");
+            run.world.block_etcd_connections("etcd-2", "etcd-3");
         }
     }));
     insta::assert_snapshot!("broken_promise_runs_show", run.shown());

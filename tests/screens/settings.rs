@@ -35,7 +35,7 @@ fn prod() -> (World, ClusterConfig) {
         append(&world, host, "ETCD_SNAPSHOT_COUNT=10000\nETCD_ROOT_PASSWORD=hunter2\n");
         world.stop_etcd(host);
         world.start_etcd(host);
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
     }
     append(&world, "etcd-2", "ETCD_MAX_TXN_OPS=256\n");
     (world, ClusterConfig { name: "prod".to_owned(), ..cluster })

@@ -198,7 +198,7 @@ fn killed_behind(world: &World, plan: &Plan, last: impl Fn(&EventKind) -> bool) 
     let place = whole.events.lock().unwrap().iter().position(|record| last(&record.kind));
     let mut kept = KeptJournal::until(place.expect("there is such a record") + 1);
     assert!(carried_out(world, plan, &kept).is_none(), "it is killed");
-    world.revive();
+    world.clear_kill();
     kept.most = usize::MAX;
     kept
 }

@@ -55,7 +55,7 @@ impl Delayed {
             }
             *self.elapsed.lock().unwrap() += TICK;
             if self.elapsed().subsec_millis() == 0 {
-                self.world.pass(Duration::from_secs(1));
+                self.world.advance(Duration::from_secs(1));
             }
         }
     }
@@ -164,7 +164,7 @@ fn a_member_that_is_lost_or_declared_dead_does_not_use_up_the_timeout() {
         let mut dead = Vec::new();
         if is_lost {
             transport.world.power_off("etcd-2");
-            transport.world.pass(Duration::from_secs(10));
+            transport.world.advance(Duration::from_secs(10));
         } else {
             dead.push("etcd-2".to_owned());
         }

@@ -61,7 +61,7 @@ impl Case {
         let builder = World::of(self.version, self.members).spare(spares);
         let builder = if self.fault.needs_agent { builder.agent() } else { builder };
         let (world, _) = builder.build();
-        world.leap();
+        world.skip_idle_time();
         world.allow_quorum_loss();
         let bastion = Bastion::new(home, &world);
         bastion.write_inventory(self.inventory, self.members, spares, self.fault.needs_agent);
@@ -78,7 +78,7 @@ impl Case {
         let spare = format!("etcd-{}", self.members + 1);
         let scene = Scene { world: &world, earlier, bastion: &bastion, hosts: hosts.collect(), spare };
         (self.fault.cause)(&scene);
-        world.pass(SETTLE);
+        world.advance(SETTLE);
         let has_intact_copy = !self.fault.destroys_data || self.affected < self.members;
         let may_need_decision = self.fault.is_ambiguous && self.affected * 2 >= self.members;
         let repair = self.fault.repair.map(|repair| move || repair(&scene));

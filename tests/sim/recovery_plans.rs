@@ -118,7 +118,7 @@ const RISING: &str = "they form a second cluster with stale data";
 #[test]
 fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
     let (world, cluster) = backed_up(V35);
-    world.scrap("etcd-3");
+    world.destroy_host("etcd-3");
     let refusal = Asked::default().refused(&world, &cluster, "etcd-3");
     let hint = refusal.hint.unwrap();
     for words in ["--dead etcd-3", "config check", "--host-map etcd-3=NEW"] {
@@ -134,7 +134,7 @@ fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
     let reason = both.refused(&world, &cluster, "etcd-3 is declared dead").reason;
     assert!(reason.contains("leave out `--dead etcd-3`"), "{reason}");
 
-    world.scrap("etcd-2");
+    world.destroy_host("etcd-2");
     let refusal = one.refused(&world, &cluster, "etcd-2");
     assert!(refusal.hint.unwrap().contains("--dead etcd-2"));
     let two = Asked { dead: &["etcd-2", "etcd-3"], ..Asked::default() };
@@ -155,9 +155,9 @@ fn the_dead_are_left_out_of_themselves_and_a_refusal_says_that_they_can_be() {
 fn a_v2_backup_goes_without_the_dead_and_says_what_they_could_do() {
     let (world, cluster) = World::of(V34, 3).build();
     world.allow_quorum_loss();
-    world.copy_offline("cold", "etcd-3");
-    world.scrap("etcd-1");
-    world.scrap("etcd-2");
+    world.take_offline_backup("cold", "etcd-3");
+    world.destroy_host("etcd-1");
+    world.destroy_host("etcd-2");
     let asked = |dead| Asked {
         runbook: "recover-from-v2-backup",
         parameters: json!({"backup": "cold"}),
@@ -175,7 +175,7 @@ fn a_v2_backup_goes_without_the_dead_and_says_what_they_could_do() {
 fn a_snapshot_does_not_take_the_place_of_v2_data_without_typed_consent() {
     let (world, cluster) = backed_up(V34);
     let _ = Asked::default().planned(&world, &cluster);
-    world.hold_v2_data();
+    world.add_v2_data();
     let words = "data of the v2 API on etcd-1, etcd-2, etcd-3";
     let refusal = Asked::default().refused(&world, &cluster, words);
     assert_eq!(refusal.accept.as_deref(), Some("v2_data"));

@@ -28,7 +28,7 @@ use std::cell::Cell;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::world::Ending as End;
+use crate::world::RunStatus;
 use etcdops::engine::plan::request::Refusal;
 use etcdops::engine::plan::types::{Plan, PlannedCall};
 use etcdops::engine::run::confirmation::Confirmation;
@@ -132,12 +132,12 @@ fn check_refusal(scenario: &Scenario, tally: &Tally, refusals: &[Refusal], is_un
 
 fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_interval: u64) {
     let world = scenario.world.fork();
-    let before = world.essence();
-    let changes = world.changes();
+    let before = world.state_summary();
+    let changes = world.change_count();
     let plan = match scenario.job().plan(&world, 1) {
         Ok(plan) => plan,
         Err(refusals) => {
-            let is_unchanged = world.essence() == before && world.changes() == changes;
+            let is_unchanged = world.state_summary() == before && world.change_count() == changes;
             check_refusal(scenario, tally, &refusals, is_unchanged);
             return;
         }
@@ -160,14 +160,14 @@ fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_inter
     }
 
     let journal = MemoryJournal::default();
-    let first = world.changes() + 1;
+    let first = world.change_count() + 1;
     let confirmation = auto_confirm(&plan);
     let (result, mismatches, checkpoints) = run_observed(&world, &confirmation, &journal);
     tally.cases.fetch_add(1, Ordering::Relaxed);
-    let changes = first..world.changes() + 1;
-    world.pass(SETTLE_TIME);
+    let changes = first..world.change_count() + 1;
+    world.advance(SETTLE_TIME);
 
-    let mut violations = world.check_end(End::Done, scenario.kept_overrides);
+    let mut violations = world.check_final_state(RunStatus::Done, scenario.kept_overrides);
     violations.extend(mismatches);
     violations.extend(monitor::find_unexpected_warnings(scenario, &world, &plan, &journal));
     violations.extend((scenario.check_end)(&world));
@@ -186,7 +186,7 @@ fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_inter
         scenario_index,
         plan: &plan,
         confirmation: &confirmation,
-        expected_state: world.essence(),
+        expected_state: world.state_summary(),
         journal,
         checkpoints,
         changes,
@@ -212,7 +212,7 @@ fn sweep(scenario: &Scenario, scenario_index: usize, tally: &Tally, sample_inter
     sweep.check_single_faults();
     sweep.check_single_kills_with_host_faults();
     sweep.check_returning_members();
-    sweep.check_ignored_changes(&world.changes_of_steps(first));
+    sweep.check_ignored_changes(&world.step_changes_since(first));
 }
 
 /// Finds the holds that a step releases before their own release step.

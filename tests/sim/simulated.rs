@@ -6,7 +6,7 @@ mod membership;
 
 use std::time::Duration;
 
-use crate::world::{Mishap, When, World};
+use crate::world::{InjectedFault, When, World};
 use etcdops::base::duration::Span;
 use etcdops::cluster::version::Version;
 use etcdops::host::service::ServiceState;
@@ -67,7 +67,7 @@ fn service(world: &World, host: &str) -> ServiceState {
 }
 
 fn pass(world: &World, seconds: u64) {
-    world.pass(Duration::from_secs(seconds));
+    world.advance(Duration::from_secs(seconds));
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn a_fresh_cluster_serves_and_agrees_on_its_leader() {
             assert!(leaders[0].is_some() && leaders.iter().all(|leader| *leader == leaders[0]));
             assert_eq!(config.endpoints.len(), size);
             assert_eq!(world.model().healthy_voters(), size);
-            assert_eq!(world.check_promises(), Vec::<String>::new());
+            assert_eq!(world.check_invariants(), Vec::<String>::new());
         }
     }
 }

@@ -8,53 +8,55 @@ const FORCE_NEW_CLUSTER: &str = "ETCD_FORCE_NEW_CLUSTER=true\n";
 impl World {
     /// Stops etcd, and replaces its data directory with the one that the host has in `earlier`.
     pub fn restore_disk_image(&self, host: &str, earlier: &Self) {
-        let image = earlier.touch(host, |state, place| state.data_dirs[state.current_data(place).unwrap()].clone());
+        let image = earlier.with_host(host, |state, index| state.data_dirs[state.current_data(index).unwrap()].clone());
         self.stop_etcd(host);
-        self.touch(host, |state, place| {
-            let data = state.current_data(place).unwrap();
+        self.with_host(host, |state, index| {
+            let data = state.current_data(index).unwrap();
             state.data_dirs[data] = image;
         });
     }
 
-    /// Stops etcd, and replaces its data directory with a copy of that on `from`.
+    /// Stops etcd, and replaces its data directory with a copy of the one on `from`.
     pub fn clone_data(&self, host: &str, from: &str) {
-        let copy = self.touch(from, |state, place| state.data_dirs[state.current_data(place).unwrap()].clone());
+        let copy = self.with_host(from, |state, index| state.data_dirs[state.current_data(index).unwrap()].clone());
         self.stop_etcd(host);
-        self.touch(host, |state, place| {
-            let data = state.current_data(place).unwrap();
+        self.with_host(host, |state, index| {
+            let data = state.current_data(index).unwrap();
             state.data_dirs[data] = copy;
         });
     }
 
     /// Drops the packets between the host and all other hosts. The bastion still reaches it.
     pub fn isolate_from_peers(&self, host: &str) {
-        self.touch(host, |state, place| {
-            let others = (0..state.hosts.len()).filter(|other| *other != place);
-            state.cuts.extend(others.map(|other| (place.min(other), place.max(other))));
+        self.with_host(host, |state, index| {
+            let others = (0..state.hosts.len()).filter(|other| *other != index);
+            state.cuts.extend(others.map(|other| (index.min(other), index.max(other))));
         });
     }
 
-    /// The bastion does not reach the host for this many seconds.
+    /// Makes the host unreachable from the bastion for this many seconds.
     pub fn cut_from_bastion_for(&self, host: &str, seconds: u64) {
         self.cut_from_bastion(host);
-        self.touch(host, |state, place| state.later(seconds * 1000, super::state::Later::Heal(place)));
+        self.with_host(host, |state, index| {
+            state.schedule_after(seconds * 1000, super::state::ScheduledEvent::Heal(index));
+        });
     }
 
-    /// Isolates the host from its peers for good.
-    pub fn wall_off(&self, host: &str) {
-        self.touch(host, |state, place| state.walled = Some(place));
+    /// Isolates the host from its peers. `heal_all` does not undo this.
+    pub fn isolate_permanently(&self, host: &str) {
+        self.with_host(host, |state, index| state.isolated_host = Some(index));
     }
 
     /// Makes etcd on the host log this line several times a second.
     pub fn keep_logging(&self, host: &str, line: &str) {
-        self.touch(host, |state, place| state.hosts[place].repeats.push(line.to_owned()));
+        self.with_host(host, |state, index| state.hosts[index].repeated_log_lines.push(line.to_owned()));
     }
 
     /// Drops the packets between two hosts.
-    pub fn sever(&self, one: &str, other: &str) {
-        self.touch(one, |state, place| {
+    pub fn partition_hosts(&self, one: &str, other: &str) {
+        self.with_host(one, |state, index| {
             let other = state.find(other).unwrap();
-            state.cuts.insert((place.min(other), place.max(other)));
+            state.cuts.insert((index.min(other), index.max(other)));
         });
     }
 
@@ -66,18 +68,18 @@ impl World {
 
     /// Pauses configuration management, as an abandoned run leaves it.
     pub fn leave_frozen(&self, host: &str) {
-        self.touch(host, |state, place| state.hosts[place].frozen = true);
+        self.with_host(host, |state, index| state.hosts[index].frozen = true);
     }
 
     /// `systemctl unmask etcd`.
     pub fn unmask_unit(&self, host: &str) {
-        self.touch(host, |state, place| {
-            let unit = &mut state.hosts[place].unit;
+        self.with_host(host, |state, index| {
+            let unit = &mut state.hosts[index].unit;
             (unit.exists, unit.masked) = (true, false);
         });
     }
 
-    /// The number of the last write of a client. Writes are numbered in ascending order.
+    /// The number of the last acknowledged write. Writes are numbered in ascending order.
     pub fn last_write(&self) -> u64 {
         self.state().acknowledged.last().map_or(0, |(number, _)| *number)
     }

@@ -1,15 +1,15 @@
-//! Makes worlds, and lets tests reach into them.
+//! Builds worlds and their inventories.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::boot::founder;
+use super::boot::bootstrap_member_data;
 use super::clock::AGENT_PERIOD;
 use super::fault::{CLIENTS_CHECK, CLIENTS_START, CLIENTS_STOP};
 use super::files::Files;
 use super::service::ENV_FILE;
 use super::shared::Shared;
-use super::state::{FileEntry, Later, Pace, SimHost, State, Unit};
+use super::state::{FileEntry, ScheduledEvent, SimHost, State, Timing, Unit};
 use super::{World, container, pod};
 use etcdops::base::duration::Span;
 use etcdops::cluster::host::{Clients, ClusterConfig, FreezeCommands, Host, Service, ServiceKind};
@@ -17,12 +17,12 @@ use etcdops::cluster::inventory::ClusterEntry;
 use etcdops::cluster::version::Version;
 use etcdops::etcd_files::off_site::Sent;
 
-/// The members' data directory.
+/// The data directory of every member.
 pub(super) const DATA_DIR: &str = "/var/lib/etcd/default";
 
 const UNIT_FILE: &str = "/lib/systemd/system/etcd.service";
 
-/// As Debian has it.
+/// Debian's unit file.
 const UNIT_TEXT: &str = "[Service]
 Type=notify
 User=etcd
@@ -32,15 +32,15 @@ ExecStart=/usr/bin/etcd
 Restart=on-abnormal
 ";
 
-/// Describes a world before it is made.
+/// Configures a world before it is built.
 #[derive(Clone, Debug)]
 pub struct Builder {
     version: Version,
     voters: usize,
     spares: usize,
     agent: bool,
-    writer: bool,
-    pace: Pace,
+    has_writer: bool,
+    timing: Timing,
     mount: bool,
     kind: ServiceKind,
 }
@@ -53,8 +53,8 @@ impl World {
             voters,
             spares: 0,
             agent: false,
-            writer: false,
-            pace: Pace { contact: 800, catch_up: 2_000, resync: 100, election: 1_200 },
+            has_writer: false,
+            timing: Timing { contact: 800, catch_up: 2_000, resync: 100, election: 1_200 },
             mount: false,
             kind: ServiceKind::Systemd,
         }
@@ -62,131 +62,135 @@ impl World {
 }
 
 impl Builder {
-    /// Hosts with etcd installed and no data, named after the voters.
+    /// Adds hosts that have etcd installed and no data. Their numbers follow those of the voters.
     #[must_use]
     pub fn spare(mut self, spares: usize) -> Self {
         self.spares = spares;
         self
     }
 
-    /// Each host has configuration management that starts etcd whenever it comes round and is not frozen.
+    /// Gives each host a configuration management agent, which periodically starts etcd unless it is frozen.
     #[must_use]
     pub fn agent(mut self) -> Self {
         self.agent = true;
         self
     }
 
-    /// A client that writes all the time, so that lost writes show.
+    /// Adds a client that writes continuously, so that lost writes are detected.
     #[must_use]
     pub fn writer(mut self) -> Self {
-        self.writer = true;
+        self.has_writer = true;
         self
     }
 
-    /// Data directories are mount points.
+    /// Makes the data directories mount points.
     #[must_use]
     pub fn mount(mut self) -> Self {
         self.mount = true;
         self
     }
 
-    /// etcd runs as a static pod; kubeadm has made the manifest of each host.
+    /// Runs etcd as a static pod, with the manifest that kubeadm writes.
     #[must_use]
     pub fn static_pods(mut self) -> Self {
         self.kind = ServiceKind::StaticPod;
         self
     }
 
-    /// etcd runs in containers, which units start.
+    /// Runs etcd in containers that systemd units start.
     #[must_use]
     pub fn containers(mut self) -> Self {
         self.kind = ServiceKind::Container;
         self
     }
 
-    /// The time that a new member needs for the whole database.
+    /// Sets the time that a new member needs to receive the database.
     #[must_use]
     pub fn catch_up(mut self, length: std::time::Duration) -> Self {
-        self.pace.catch_up = super::milliseconds(length);
+        self.timing.catch_up = super::milliseconds(length);
         self
     }
 
-    /// The world, running for a minute, and its inventory.
+    /// Returns the world after it has run for a minute, and its inventory.
     pub fn build(&self) -> (World, ClusterConfig) {
         let names: Vec<String> = (1..=self.voters + self.spares).map(|number| format!("etcd-{number}")).collect();
-        let mut state = self.empty();
-        for (place, name) in names.iter().enumerate() {
-            let host = self.host(name, &names[..self.voters], place < self.voters);
+        let mut state = self.empty_state();
+        for (index, name) in names.iter().enumerate() {
+            let host = self.host(name, &names[..self.voters], index < self.voters);
             state.hosts.push(host);
         }
+
         let listed: BTreeMap<String, Vec<String>> =
             names[..self.voters].iter().map(|name| (name.clone(), vec![peer_url(name)])).collect();
         for (host, name) in names[..self.voters].iter().enumerate() {
-            let data = founder(&listed, &[peer_url(name)], "etcd-cluster", self.version);
+            let data = bootstrap_member_data(&listed, &[peer_url(name)], "etcd-cluster", self.version);
             state.data_dirs.push(data);
             let mut entry = FileEntry::dir("etcd:etcd");
             entry.data = Some(host);
-            state.place(host, DATA_DIR, entry);
+            state.put_file(host, DATA_DIR, entry);
         }
+
         for host in 0..self.voters {
             state.start_process(host);
         }
         if self.agent {
             for host in 0..names.len() {
-                state.later(AGENT_PERIOD, Later::Agent(host));
+                state.schedule_after(AGENT_PERIOD, ScheduledEvent::AgentRun(host));
                 state.hosts[host].frozen = host >= self.voters;
             }
         }
-        state.pass(60_000);
+
+        state.advance(60_000);
         if self.agent {
             for host in &mut state.hosts {
                 host.frozen = false;
             }
         }
+
         state.write();
-        state.writer = self.writer;
-        (World::with(state), self.config(&names))
+        state.has_writer = self.has_writer;
+        (World::from_state(state), self.config(&names))
     }
 
-    fn empty(&self) -> State {
+    fn empty_state(&self) -> State {
         State {
             now: 0,
             cluster: "sim".to_owned(),
             hosts: Vec::new(),
             data_dirs: Vec::new(),
-            pace: self.pace,
+            timing: self.timing,
             cuts: BTreeSet::new(),
-            walled: None,
+            isolated_host: None,
             blocked: BTreeSet::new(),
             failing_dials: BTreeSet::new(),
-            changes_of_steps: Vec::new(),
+            step_changes: Vec::new(),
             bastion_cuts: BTreeSet::new(),
             schedule: Vec::new(),
-            stirred: 0,
+            last_event_time: 0,
             acknowledged: Shared::default(),
             next_write: 0,
-            told_until: None,
-            writer: false,
+            last_tracked_write: None,
+            has_writer: false,
             downgrade: None,
             violations: Vec::new(),
             declared_dead: BTreeSet::new(),
-            dead_served: false,
+            have_dead_hosts_served: false,
             quorum_loss_allowed: false,
-            mishaps: Vec::new(),
-            news: None,
-            changes: 0,
-            unnoticed: false,
+            injected_faults: Vec::new(),
+            fault_schedule: None,
+            change_count: 0,
+            has_unnoticed_failure: false,
             killed: false,
-            leaps: false,
+            skips_idle_time: false,
             trace: None,
             slow_changes: None,
             next_pid: 1000,
             alarms: BTreeSet::new(),
             backups: Shared::default(),
-            backup_store_free_space: super::library::FREE_SPACE,
-            sent: Sent::default(),
+            backup_store_free_space: super::backup_store::FREE_SPACE,
+            upload_record: Sent::default(),
             compacted: 0,
-            history: 0,
+            history_bytes: 0,
             free_pages: BTreeMap::new(),
             v2_data: false,
             v2: super::v2::V2State::default(),
@@ -223,19 +227,23 @@ impl Builder {
             mounts.insert(DATA_DIR.to_owned());
         }
         if member {
-            files.insert(ENV_FILE.to_owned(), FileEntry::file(&env_file(name, &founders(voters), "new"), "root:root"));
+            files.insert(
+                ENV_FILE.to_owned(),
+                FileEntry::file(&env_file(name, &format_initial_cluster(voters), "new"), "root:root"),
+            );
         } else {
             files.insert(ENV_FILE.to_owned(), FileEntry::file("## etcd(1) daemon options\n", "root:root"));
         }
+
         SimHost {
             name: name.to_owned(),
             up: true,
             boots: 1,
-            scrapped: false,
+            is_destroyed: false,
             ssh: true,
             sudo: true,
             version: self.version,
-            bare: false,
+            tools_removed: false,
             skew: 0,
             certificates: Vec::new(),
             trusted: None,
@@ -244,7 +252,7 @@ impl Builder {
             disk_total: 100 << 30,
             disk_free: 80 << 30,
             disks: BTreeMap::new(),
-            defrag_left: BTreeMap::new(),
+            defrag_leftovers: BTreeMap::new(),
             unit: Unit {
                 kind: ServiceKind::Systemd,
                 name: "etcd".to_owned(),
@@ -270,10 +278,10 @@ impl Builder {
             jobs: Shared::default(),
             revert_timers: BTreeMap::new(),
             start_again: None,
-            old_list: None,
+            stale_member_list: None,
             overrides: BTreeMap::new(),
             log: Shared::default(),
-            repeats: Vec::new(),
+            repeated_log_lines: Vec::new(),
         }
     }
 
@@ -284,6 +292,7 @@ impl Builder {
             check: Some("agent --is-disabled".to_owned()),
             busy: None,
         });
+
         let hosts = names
             .iter()
             .map(|name| Host {
@@ -295,9 +304,10 @@ impl Builder {
                 ..Host::named(name)
             })
             .collect();
+
         ClusterConfig {
             endpoints: names[..self.voters].iter().map(|name| client_url(name)).collect(),
-            clients: self.writer.then(|| Clients {
+            clients: self.has_writer.then(|| Clients {
                 stop: CLIENTS_STOP.to_owned(),
                 start: CLIENTS_START.to_owned(),
                 check: Some(CLIENTS_CHECK.to_owned()),
@@ -317,7 +327,7 @@ pub(super) fn client_url(name: &str) -> String {
     format!("http://{name}:2379")
 }
 
-pub(super) fn founders(voters: &[String]) -> String {
+pub(super) fn format_initial_cluster(voters: &[String]) -> String {
     let parts: Vec<String> = voters.iter().map(|voter| format!("{voter}={}", peer_url(voter))).collect();
     parts.join(",")
 }

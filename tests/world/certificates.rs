@@ -1,5 +1,5 @@
-//! Certificates of a simulated cluster with TLS. A running etcd reads its own certificates for each connection, and the CAs that it
-//! trusts only when it starts.
+//! Simulates TLS certificates. A running etcd rereads its own certificates for each connection, but loads the trusted
+//! CAs only when it starts.
 
 use std::sync::LazyLock;
 
@@ -12,37 +12,37 @@ use etcdops::op::host::{CaKey, CaState, CertificateState, FileState, Issuer, Pem
 use etcdops::op::{self, Fault};
 
 /// etcd's own certificate, for clients and for peers.
-const OWN: &str = "/etc/etcd/server.crt";
-const TRUSTED: &str = "/etc/etcd/ca.crt";
+const CERT_FILE: &str = "/etc/etcd/server.crt";
+const CA_FILE: &str = "/etc/etcd/ca.crt";
 /// The key of the first CA, as a runbook would name it.
 const FIRST_KEY: &str = "first.key";
 
-struct Known {
+struct TestCa {
     name: &'static str,
-    /// Its private key, and its certificate.
+    /// The private key, as PEM.
     key: String,
     pem: String,
 }
 
-/// Two CAs: one that everybody trusts, and one that may follow it.
-static CAS: LazyLock<[Known; 2]> = LazyLock::new(|| ["first", "second"].map(known));
+/// The CA that all hosts trust at first, and the one that can replace it.
+static CAS: LazyLock<[TestCa; 2]> = LazyLock::new(|| ["first", "second"].map(generate_ca));
 
-fn known(name: &'static str) -> Known {
+fn generate_ca(name: &'static str) -> TestCa {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
-    let made = KeyPair::generate().and_then(|key| CertifiedIssuer::self_signed(params, key));
-    let made = made.expect("an authority for simulated worlds");
-    Known { name, key: made.key().serialize_pem(), pem: made.pem() }
+    let issued = KeyPair::generate().and_then(|key| CertifiedIssuer::self_signed(params, key));
+    let issued = issued.expect("a CA for the simulation");
+    TestCa { name, key: issued.key().serialize_pem(), pem: issued.pem() }
 }
 
-impl Known {
+impl TestCa {
     fn ca(&self) -> Result<CertificateAuthority, String> {
         CertificateAuthority::of(self.key.as_bytes(), &decode_pem(&self.pem))
     }
 }
 
-fn first_name(text: &str) -> Option<String> {
+fn first_issuer(text: &str) -> Option<String> {
     Certificate::first_from_pem(text).map(|certificate| certificate.issuer)
 }
 
@@ -51,14 +51,14 @@ impl SimHost {
         self.certificates.iter().find(|file| file.setting == setting)
     }
 
-    /// The CAs that etcd trusts when it starts now; `None`: it speaks no TLS.
-    pub(super) fn trusts_at_start(&self) -> Option<Vec<String>> {
+    /// The CAs that etcd would trust if it started now. `None` without TLS.
+    pub(super) fn configured_cas(&self) -> Option<Vec<String>> {
         let file = self.file("peer-trusted-ca-file")?;
         Some(Certificate::all_from_pem(&file.pem).into_iter().map(|one| one.subject).collect())
     }
 
-    /// A file of certificates has other content.
-    pub(super) fn certificates_written(&mut self, path: &str, content: &str) {
+    /// Updates the certificates that are read from `path`.
+    pub(super) fn update_certificate_file(&mut self, path: &str, content: &str) {
         for file in self.certificates.iter_mut().filter(|file| file.path == path) {
             content.clone_into(&mut file.pem);
             if let Some(first) = Certificate::first_from_pem(content) {
@@ -67,9 +67,9 @@ impl SimHost {
         }
     }
 
-    pub(super) fn shown_certificates(&self) -> Vec<ServedCertificate> {
+    pub(super) fn served_certificates(&self) -> Vec<ServedCertificate> {
         let ports = [("cert-file", 2379), ("peer-cert-file", 2380)];
-        let shown = ports.into_iter().filter_map(|(setting, port)| {
+        let served = ports.into_iter().filter_map(|(setting, port)| {
             let file = self.file(setting)?;
             let certificate = Certificate::first_from_pem(&file.pem).filter(|_| self.process.is_some());
             Some(ServedCertificate {
@@ -79,19 +79,19 @@ impl SimHost {
                 fault: None,
             })
         });
-        shown.collect()
+        served.collect()
     }
 }
 
-/// The CA whose key is at this place.
+/// Finds the CA by the path of its key.
 pub(super) fn find_ca(wanted: &CaKey) -> Result<CaState, (Fault, String)> {
     let key = wanted.key.as_deref().unwrap_or(FIRST_KEY);
-    let known = CAS.iter().find(|known| key == format!("{}.key", known.name));
-    let known = known.ok_or_else(|| (Fault::Missing, format!("{key}: No such file or directory")))?;
-    if wanted.certificate.as_ref().is_some_and(|wanted| decode_pem(wanted) != decode_pem(&known.pem)) {
+    let test_ca = CAS.iter().find(|test_ca| key == format!("{}.key", test_ca.name));
+    let test_ca = test_ca.ok_or_else(|| (Fault::Missing, format!("{key}: No such file or directory")))?;
+    if wanted.certificate.as_ref().is_some_and(|wanted| decode_pem(wanted) != decode_pem(&test_ca.pem)) {
         return Err((Fault::Refused, format!("{key}: it is not the key of the wanted authority")));
     }
-    Ok(CaState { pem: known.pem.clone(), key: key.to_owned() })
+    Ok(CaState { pem: test_ca.pem.clone(), key: key.to_owned() })
 }
 
 impl State {
@@ -100,17 +100,18 @@ impl State {
         host: usize,
         renewal: &op::RenewCertificates,
     ) -> Result<(), (Fault, String)> {
-        let wrong = |reason: String| (Fault::Refused, reason);
+        let refuse = |reason: String| (Fault::Refused, reason);
         let found = match &renewal.issuer {
             Issuer::Ca(key) => find_ca(key)?.pem,
-            // Whatever the command is, it uses the first CA.
+            // Every renewal command uses the first CA.
             Issuer::Command(_) => CAS[0].pem.clone(),
         };
-        let known = CAS.iter().find(|known| known.pem == found);
-        let ca = known.ok_or_else(|| wrong("no such authority".to_owned()))?.ca().map_err(wrong)?;
+        let test_ca = CAS.iter().find(|test_ca| test_ca.pem == found);
+        let ca = test_ca.ok_or_else(|| refuse("no such authority".to_owned()))?.ca().map_err(refuse)?;
+
         let now = self.host_time(host);
         let target = &mut self.hosts[host];
-        target.space_for(OWN)?;
+        target.check_disk_space(CERT_FILE)?;
         for file in &renewal.files {
             let old = target.certificates.iter().find(|old| old.path == file.path);
             let old = old.map(|old| decode_pem(&old.pem)).unwrap_or_default();
@@ -119,31 +120,35 @@ impl State {
                 continue;
             }
             let terms = Terms { names: &file.names, now, valid_for: renewal.valid_for };
-            let new = ca.renew(old, terms).map_err(wrong)?;
-            target.certificates_written(&file.path, &encode_pem(&[new]));
+            let new = ca.renew(old, terms).map_err(refuse)?;
+            target.update_certificate_file(&file.path, &encode_pem(&[new]));
         }
-        self.watch_trust();
+
+        self.check_peer_trust();
         Ok(())
     }
 
-    /// A certificate of the CA, where etcd's settings name it.
+    /// Issues a certificate, and writes it to the paths in the request.
     pub(super) fn make_certificates(
         &mut self,
         host: usize,
-        making: &op::MakeCertificates,
+        request: &op::MakeCertificates,
     ) -> Result<(), (Fault, String)> {
-        let known = CAS.iter().find(|known| making.ca_key == format!("{}.key", known.name));
-        let known = known.ok_or_else(|| (Fault::Missing, format!("{}: No such file or directory", making.ca_key)))?;
-        let terms = Terms { names: &making.names, now: self.host_time(host), valid_for: making.valid_for };
+        let test_ca = CAS.iter().find(|test_ca| request.ca_key == format!("{}.key", test_ca.name));
+        let test_ca =
+            test_ca.ok_or_else(|| (Fault::Missing, format!("{}: No such file or directory", request.ca_key)))?;
+        let terms = Terms { names: &request.names, now: self.host_time(host), valid_for: request.valid_for };
+
         let target = &mut self.hosts[host];
-        let made = known.ca().and_then(|ca| ca.issue(&making.common_name, terms));
-        let made = made.map_err(|reason| (Fault::Refused, reason))?;
-        if !making.is_new_cluster {
-            target.as_it_was(&making.cert_file, Some(&FileState::Absent))?;
+        let issued = test_ca.ca().and_then(|ca| ca.issue(&request.common_name, terms));
+        let issued = issued.map_err(|reason| (Fault::Refused, reason))?;
+
+        if !request.is_new_cluster {
+            target.check_unchanged(&request.cert_file, Some(&FileState::Absent))?;
         }
-        target.write_file(&making.key_file, &made.key, Some("600"), None)?;
-        target.write_file(&making.cert_file, &made.certificate, None, None)?;
-        if !making.is_new_cluster {
+        target.write_file(&request.key_file, &issued.key, Some("600"), None)?;
+        target.write_file(&request.cert_file, &issued.certificate, None, None)?;
+        if !request.is_new_cluster {
             return Ok(());
         }
 
@@ -159,8 +164,8 @@ impl State {
                 ..CertificateState::default()
             })
             .into();
-        target.certificates_written(op::MakeCertificates::CERTIFICATE, &made.certificate);
-        target.certificates_written(op::MakeCertificates::CA, &making.ca);
+        target.update_certificate_file(op::MakeCertificates::CERTIFICATE, &issued.certificate);
+        target.update_certificate_file(op::MakeCertificates::CA, &request.ca);
         Ok(())
     }
 
@@ -175,32 +180,33 @@ impl State {
         found
     }
 
-    /// No running member may have a certificate that another one does not trust.
-    pub(super) fn watch_trust(&mut self) {
+    /// Every running member must trust the certificate of every other one.
+    pub(super) fn check_peer_trust(&mut self) {
         let running = || self.hosts.iter().filter(|host| host.process.is_some());
-        let mut broken = Vec::new();
+        let mut violations = Vec::new();
         for one in running() {
-            let issuer = one.file("peer-cert-file").and_then(|file| first_name(&file.pem));
+            let issuer = one.file("peer-cert-file").and_then(|file| first_issuer(&file.pem));
             let Some(issuer) = issuer else { continue };
             let distrusts = |other: &&SimHost| other.trusted.as_ref().is_some_and(|trusted| !trusted.contains(&issuer));
-            broken.extend(
+            violations.extend(
                 running()
                     .find(distrusts)
                     .map(|other| format!("{} does not trust the certificate of {}", other.name, one.name)),
             );
         }
-        for text in broken {
-            self.violate(text);
+
+        for text in violations {
+            self.record_violation(text);
         }
     }
 }
 
 impl World {
-    /// All hosts speak TLS, with certificates of one CA that end after so many days.
-    pub fn secure(&self, days: i64) {
+    /// Enables TLS on all hosts, with certificates from the first CA that expire after `days`.
+    pub fn enable_tls(&self, days: i64) {
         let mut state = self.state();
-        let ca = CAS[0].ca().expect("an authority for simulated worlds");
-        let made = |name: &str, until: i64| {
+        let ca = CAS[0].ca().expect("a CA for the simulation");
+        let issue = |name: &str, until: i64| {
             let params = CertificateParams::new([name.to_owned()]);
             let old = params.and_then(|params| params.self_signed(&KeyPair::generate()?));
             let terms = Terms {
@@ -211,6 +217,7 @@ impl World {
             let old = old.expect("a certificate for simulated worlds");
             encode_pem(&[ca.renew(old.der(), terms).expect("a certificate for simulated worlds")])
         };
+
         for host in &mut state.hosts {
             let file = |setting: &str, path: &str| CertificateState {
                 setting: setting.to_owned(),
@@ -218,75 +225,76 @@ impl World {
                 ..CertificateState::default()
             };
             host.certificates = vec![
-                file("peer-cert-file", OWN),
-                file("peer-trusted-ca-file", TRUSTED),
-                file("cert-file", OWN),
-                file("trusted-ca-file", TRUSTED),
+                file("peer-cert-file", CERT_FILE),
+                file("peer-trusted-ca-file", CA_FILE),
+                file("cert-file", CERT_FILE),
+                file("trusted-ca-file", CA_FILE),
             ];
-            let text = made(&host.name, days);
-            host.certificates_written(OWN, &text);
-            host.certificates_written(TRUSTED, &CAS[0].pem);
-            for (path, content) in [(OWN, &text), (TRUSTED, &CAS[0].pem)] {
+
+            let text = issue(&host.name, days);
+            host.update_certificate_file(CERT_FILE, &text);
+            host.update_certificate_file(CA_FILE, &CAS[0].pem);
+            for (path, content) in [(CERT_FILE, &text), (CA_FILE, &CAS[0].pem)] {
                 let entry = super::state::FileEntry::file(content, "etcd:etcd");
                 host.files.insert(path.to_owned(), entry);
             }
-            host.trusted = host.trusts_at_start();
+            host.trusted = host.configured_cas();
         }
     }
 
-    /// Reverts `secure` on one host.
+    /// Reverts [`Self::enable_tls`] on one host.
     pub fn remove_certificates(&self, host: &str) {
-        self.touch(host, |state, place| {
-            let host = &mut state.hosts[place];
+        self.with_host(host, |state, index| {
+            let host = &mut state.hosts[index];
             host.certificates.clear();
             host.trusted = None;
-            host.files.retain(|path, _| path != OWN && path != TRUSTED);
+            host.files.retain(|path, _| path != CERT_FILE && path != CA_FILE);
         });
     }
 
-    /// etcd makes its own certificates on all hosts.
-    pub fn secure_automatically(&self) {
+    /// Makes etcd generate self-signed certificates on all hosts.
+    pub fn enable_auto_tls(&self) {
         let mut state = self.state();
         for host in &mut state.hosts {
-            let made = rcgen::generate_simple_self_signed([host.name.clone()]);
+            let issued = rcgen::generate_simple_self_signed([host.name.clone()]);
             host.certificates = vec![CertificateState {
                 setting: "peer-auto-tls".to_owned(),
                 path: format!("{}/fixtures/peer/cert.pem", super::build::DATA_DIR),
-                pem: made.expect("a certificate for simulated worlds").cert.pem(),
+                pem: issued.expect("a certificate for simulated worlds").cert.pem(),
                 ..CertificateState::default()
             }];
         }
     }
 
-    /// All hosts trust the second CA too, and etcd has been restarted since.
+    /// Makes all hosts also trust the second CA, as if etcd had been restarted with it.
     pub fn trust_next_ca(&self) {
         let mut state = self.state();
         for host in &mut state.hosts {
-            let both = CAS.iter().map(|known| known.pem.as_str()).collect::<String>();
-            host.certificates_written(TRUSTED, &both);
+            let both = CAS.iter().map(|test_ca| test_ca.pem.as_str()).collect::<String>();
+            host.update_certificate_file(CA_FILE, &both);
             let entry = super::state::FileEntry::file(&both, "etcd:etcd");
-            host.files.insert(TRUSTED.to_owned(), entry);
-            host.trusted = host.trusts_at_start();
+            host.files.insert(CA_FILE.to_owned(), entry);
+            host.trusted = host.configured_cas();
         }
     }
 
-    /// The certificate of the CA that everybody trusts, as PEM. Its key is `first.key`.
+    /// The certificate of the first CA, as PEM. Its key is `first.key`.
     pub fn first_ca() -> String {
         CAS[0].pem.clone()
     }
 
-    /// The certificate of the CA that may follow the first one, as PEM.
+    /// The certificate of the second CA, as PEM.
     pub fn next_ca() -> String {
         CAS[1].pem.clone()
     }
 
-    /// For each host: who issued its certificate, until when it is valid, and which CAs are trusted there.
+    /// For each host, the issuer and expiry of its certificate, and the CAs that it trusts.
     pub fn certificates(&self) -> Vec<(String, jiff::Timestamp, Vec<String>)> {
         let state = self.state();
-        let of = |host: &SimHost| {
+        let describe = |host: &SimHost| {
             let own = Certificate::first_from_pem(&host.file("cert-file")?.pem)?;
-            Some((own.issuer, own.not_after, host.trusts_at_start()?))
+            Some((own.issuer, own.not_after, host.configured_cas()?))
         };
-        state.hosts.iter().filter_map(of).collect()
+        state.hosts.iter().filter_map(describe).collect()
     }
 }

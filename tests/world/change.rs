@@ -1,15 +1,15 @@
-//! Changes on a host: its unit, its files, what a run leaves there.
+//! Simulates changes on a host: to its unit, its files, and the markers and journals of runs.
 
 use std::sync::Arc;
 
-use super::hostops::no_freeze;
-use super::state::{FileEntry, Later, State};
+use super::hostops::freeze_unsupported;
+use super::state::{FileEntry, ScheduledEvent, State};
 use etcdops::host::service::override_conflict;
 use etcdops::op::host::{HostOp, HostResponse, Marker};
 use etcdops::op::{self, Fault};
 
-/// The time in which a host reboots.
-const BOOT: u64 = 40_000;
+/// In milliseconds.
+const REBOOT_TIME: u64 = 40_000;
 
 impl State {
     pub(super) fn change(&mut self, host: usize, op: &HostOp) -> Result<HostResponse, (Fault, String)> {
@@ -29,13 +29,13 @@ impl State {
             }
             HostOp::Reboot(op::Reboot { boot_id }) => {
                 if boot_id.trim() == format!("boot-{}", self.hosts[host].boots) {
-                    self.transfer(host, None);
+                    self.transfer_leadership(host, None);
                     self.exit(host, 0, "received signal: terminated; shutting down");
                     self.power_off(host);
-                    self.later(BOOT, Later::HostReturns(host));
+                    self.schedule_after(REBOOT_TIME, ScheduledEvent::HostReturns(host));
                 }
             }
-            // `change_control_plane` has done these.
+            // `change_control_plane` has already handled these.
             HostOp::StopControlPlane(_) | HostOp::StartControlPlane(_) => {}
             HostOp::Upgrade(upgrade) => self.upgrade(host, upgrade)?,
             HostOp::Reconfigure(change) => self.reconfigure(host, change)?,
@@ -46,29 +46,30 @@ impl State {
             HostOp::ArmRevertTimer(op::ArmRevertTimer { name, after, turn, .. }) => {
                 let length = super::milliseconds(after.0) + super::milliseconds(turn.0);
                 self.hosts[host].revert_timers.insert(name.clone(), self.now + length);
-                self.later(length, Later::RevertTimer(host, name.clone()));
+                self.schedule_after(length, ScheduledEvent::RevertTimer(host, name.clone()));
             }
             HostOp::DisarmRevertTimer(op::DisarmRevertTimer { name }) => {
                 self.hosts[host].revert_timers.remove(name);
             }
             HostOp::Freeze(_) | HostOp::Thaw(_) => {
                 if !self.hosts[host].agent {
-                    return Err(no_freeze());
+                    return Err(freeze_unsupported());
                 }
                 self.hosts[host].frozen = matches!(op, HostOp::Freeze(_));
             }
             HostOp::Run(op::Run { command, .. }) => {
-                self.watch_copy(host, command);
+                self.check_copy_is_offline(host, command);
                 return Ok(HostResponse::CommandOutput(self.run_command(host, command)));
             }
             HostOp::WriteMarker(op::WriteMarker { marker, adopt }) => self.write_marker(host, marker, *adopt)?,
             HostOp::ClearMarker(op::ClearMarker { run, attempt }) => {
-                let own = |marker: &Marker| attempt.as_ref().is_none_or(|attempt| marker.attempt() == *attempt);
-                self.hosts[host].marker.take_if(|marker| marker.run == *run && own(marker));
+                let is_same_attempt =
+                    |marker: &Marker| attempt.as_ref().is_none_or(|attempt| marker.attempt() == *attempt);
+                self.hosts[host].marker.take_if(|marker| marker.run == *run && is_same_attempt(marker));
             }
             HostOp::AppendJournal(_) => self.append_journal(host, op)?,
             HostOp::RenewCertificates(renewal) => self.renew_certificates(host, renewal)?,
-            HostOp::MakeCertificates(making) => self.make_certificates(host, making)?,
+            HostOp::MakeCertificates(request) => self.make_certificates(host, request)?,
             HostOp::AppendWal(append) => self.append_wal(host, append)?,
             HostOp::RaiseRevision(raise) => self.raise_revision(host, raise.to)?,
             HostOp::SendData(_) => self.send_data(host, op)?,
@@ -86,6 +87,7 @@ impl State {
         else {
             return Ok(());
         };
+
         let marker = self.hosts[host].marker.as_ref();
         if *requires_marker && marker.is_none() {
             return Err((Fault::Refused, "the run's marker is gone".to_owned()));
@@ -95,14 +97,16 @@ impl State {
         {
             return Err((Fault::Refused, held_by(marker)));
         }
-        self.hosts[host].space_for("/var/lib/etcdops")?;
+
+        self.hosts[host].check_disk_space("/var/lib/etcdops")?;
         let lines = self.hosts[host].journals.entry(run.as_str().to_owned()).or_default();
         let before = usize::try_from(from_seq.saturating_sub(1)).unwrap_or(usize::MAX);
         if lines.len() < before {
             let reason = format!("the copy of the journal ends at record {}, before {from_seq}", lines.len());
             return Err((Fault::Refused, reason));
         }
-        // Existing lines stay unchanged: attempts that share their past share its lines.
+
+        // Keep the lines that are unchanged, so that forks of the world can go on sharing them.
         let mut kept = before;
         let mut new = text.as_str();
         let after = |text, line: &str| str::strip_prefix(text, line)?.strip_prefix('\n');
@@ -113,6 +117,7 @@ impl State {
             lines.truncate(kept);
             lines.extend(new.lines().map(Arc::from));
         }
+
         self.hosts[host].summaries.insert(run.clone(), summary.clone());
         Ok(())
     }
@@ -123,6 +128,7 @@ impl State {
             let unit = &self.hosts[host].unit.name;
             return Err((Fault::Missing, format!("Unit {unit}.service could not be found.")));
         }
+
         match op {
             HostOp::Start(op::Start { unfence: false, .. }) if self.hosts[host].unit.fenced => {
                 let fence = "/etc/systemd/system/etcd.service.d/zz-etcdops-fence.conf";
@@ -141,7 +147,7 @@ impl State {
                 let after = start_again.map(|after| super::milliseconds(after.0));
                 self.hosts[host].start_again = after.map(|after| self.now + after);
                 if let Some(after) = after {
-                    self.later(after, Later::StartAgain(host));
+                    self.schedule_after(after, ScheduledEvent::RestartTimer(host));
                 }
                 self.stop_process(host);
                 if *disable {
@@ -153,7 +159,7 @@ impl State {
                 self.start_unit(host);
             }
             _ => {
-                self.hosts[host].space_for("/etc/systemd/system")?;
+                self.hosts[host].check_disk_space("/etc/systemd/system")?;
                 self.hosts[host].unit.fenced = true;
                 self.stop_process(host);
             }
@@ -165,13 +171,13 @@ impl State {
         let target = &mut self.hosts[host];
         match op {
             HostOp::WriteFile(op::WriteFile { path, content, mode, owner, expected }) => {
-                target.as_it_was(path, expected.as_ref())?;
+                target.check_unchanged(path, expected.as_ref())?;
                 if let Some(old) = target.files.get(path).filter(|old| !old.dir).cloned() {
                     let kept = format!("/var/lib/etcdops/kept{path}");
                     target.files.entry(kept).or_insert(old);
                 }
                 target.write_file(path, content, mode.as_deref(), owner.as_deref())?;
-                target.certificates_written(path, content);
+                target.update_certificate_file(path, content);
                 target.unit.stale |= path.contains("/systemd/system/");
                 Ok(())
             }
@@ -180,12 +186,12 @@ impl State {
                 target.write_file(path, &format!("sha256:{sha256}"), mode.as_deref(), owner.as_deref())
             }
             HostOp::RelayFile(op::RelayFile { from, file, path, sha256 }) => {
-                self.carry(host, from, file, (path, sha256))
+                self.relay_file(host, from, file, path, sha256)
             }
             HostOp::Discard(op::Discard { path }) => target.discard(path),
             HostOp::Rename(op::Rename { from, to }) => target.rename(from, to),
             HostOp::MoveAside(op::MoveAside { path, to }) => target.move_aside(path, to),
-            HostOp::SetOwner(op::SetOwner { path, owner, mode }) => target.own(path, owner, mode.as_deref()),
+            HostOp::SetOwner(op::SetOwner { path, owner, mode }) => target.set_owner(path, owner, mode.as_deref()),
             HostOp::Restore(restore) => self.restore(host, restore),
             HostOp::Swap(op::Swap { path, new, old }) => target.swap(path, new, old),
             other => Err((Fault::Unsupported, format!("{} is not simulated", other.description()))),
@@ -193,7 +199,7 @@ impl State {
     }
 
     fn write_marker(&mut self, host: usize, marker: &Marker, adopt: bool) -> Result<(), (Fault, String)> {
-        self.hosts[host].space_for("/var/lib/etcdops")?;
+        self.hosts[host].check_disk_space("/var/lib/etcdops")?;
         if let Some(other) = &self.hosts[host].marker
             && (other.run != marker.run || !adopt && other.attempt() != marker.attempt())
         {
@@ -203,8 +209,8 @@ impl State {
         Ok(())
     }
 
-    /// Puts a directory or file there, as an operator would beforehand.
-    pub(super) fn place(&mut self, host: usize, path: &str, entry: FileEntry) {
+    /// Creates or replaces a file or directory, without any checks.
+    pub(super) fn put_file(&mut self, host: usize, path: &str, entry: FileEntry) {
         self.hosts[host].files.insert(path.to_owned(), entry);
     }
 }

@@ -1,20 +1,24 @@
-//! etcd in a container of podman, which a unit starts: data and settings have other paths and places there.
+//! Runs etcd in a podman container that a systemd unit starts. Its data has another path inside the container, and its
+//! settings are arguments in the unit file.
 
-use super::build::{client_url, founders, peer_url};
+use super::build::{client_url, format_initial_cluster, peer_url};
 use super::service::ENV_FILE;
 use super::state::{FileEntry, SimHost};
 use etcdops::cluster::host::ServiceKind;
 
 const UNIT_FILE: &str = "/etc/systemd/system/etcd.service";
 
-/// The same host with a container instead of a binary; a host without a member knows no cluster yet.
+/// Converts a host to a container deployment. A spare host gets no `--initial-cluster`.
 pub(super) fn host(mut host: SimHost, voters: &[String]) -> SimHost {
     let name = &host.name;
     let version = host.version;
     let peer = peer_url(name);
     let client = client_url(name);
-    let cluster =
-        if voters.contains(name) { format!(" --initial-cluster={}", founders(voters)) } else { String::new() };
+    let cluster = if voters.contains(name) {
+        format!(" --initial-cluster={}", format_initial_cluster(voters))
+    } else {
+        String::new()
+    };
     let text = format!(
         "[Service]
 Type=notify
@@ -25,6 +29,7 @@ ExecStart=/usr/bin/podman run --rm --replace --name etcd --network host \\
 Restart=on-failure
 "
     );
+
     host.files.retain(|path, _| path != ENV_FILE && *path != host.unit.file);
     host.files.insert(UNIT_FILE.to_owned(), FileEntry::file(&text, "root:root"));
     UNIT_FILE.clone_into(&mut host.unit.file);
@@ -33,8 +38,8 @@ Restart=on-failure
 }
 
 impl SimHost {
-    /// etcd's own tools are in images only.
+    /// With pods and containers, etcdctl and etcdutl exist only in the image.
     pub(super) fn lacks_tools(&self) -> bool {
-        self.bare || matches!(self.unit.kind, ServiceKind::StaticPod | ServiceKind::Container)
+        self.tools_removed || matches!(self.unit.kind, ServiceKind::StaticPod | ServiceKind::Container)
     }
 }

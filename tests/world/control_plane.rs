@@ -1,19 +1,20 @@
-//! The static pods of a Kubernetes control plane. Each API server uses only the member on its own host, as with kubeadm.
+//! The static pods of a Kubernetes control plane. Each API server uses only the member on its own host, as with
+//! kubeadm.
 
 use super::World;
 use super::build::client_url;
-use super::state::{Later, State};
+use super::state::{ScheduledEvent, State};
 use etcdops::op::host::inspect_control_plane::{ControlPlaneState, Readiness};
 use etcdops::op::host::stop_control_plane::IDLE_MINUTES;
 use etcdops::op::host::{HostOp, Marker};
 
-/// The silence of a run after which a host starts the pods again, in milliseconds.
-const IDLE: u64 = IDLE_MINUTES * 60_000;
+/// A host restarts the pods after the run has been inactive for this many milliseconds.
+const IDLE_TIMEOUT: u64 = IDLE_MINUTES * 60_000;
 
 #[derive(Clone, Debug)]
 pub(super) struct ControlPlane {
     pods: Pods,
-    /// The run that has started the pods last since the host booted.
+    /// The last run that started the pods since the host booted.
     started_by: Option<String>,
     /// The time of the last change or journal record on the host.
     last_activity: u64,
@@ -46,6 +47,7 @@ impl State {
             (true, false) => Readiness::NotReady("the API server fails the readiness check etcd".to_owned()),
             (false, _) => Readiness::NotReady("kubelet has not started the API server yet".to_owned()),
         };
+
         ControlPlaneState {
             enabled: held_by.is_none(),
             held_by,
@@ -56,22 +58,24 @@ impl State {
         }
     }
 
-    /// The effect of any change on a host on the control planes.
+    /// Applies the effect that a change on one host has on the control planes.
     pub(super) fn change_control_plane(&mut self, host: usize, op: &HostOp) {
         let forces = matches!(op, HostOp::SetOverride(set) if set.name == "force-new-cluster");
         if forces || matches!(op, HostOp::Swap(_)) {
             let planes = self.hosts.iter_mut().filter_map(|host| host.control_plane.as_mut());
             planes.filter(|plane| plane.pods == Pods::Running).for_each(|plane| plane.pods = Pods::Stale);
         }
+
         let now = self.now;
         let target = &mut self.hosts[host];
         let Some(plane) = &mut target.control_plane else { return };
         let run = target.marker.as_ref().map(|Marker { run, .. }| run.to_string());
         plane.last_activity = now;
+
         match op {
             HostOp::StopControlPlane(_) => {
                 (plane.pods, plane.started_by) = (Pods::Held(run.unwrap_or_default()), None);
-                self.later(IDLE, Later::ControlPlaneWatch(host));
+                self.schedule_after(IDLE_TIMEOUT, ScheduledEvent::ControlPlaneWatch(host));
             }
             HostOp::StartControlPlane(start) => {
                 if matches!(plane.pods, Pods::Held(_)) || start.fresh && plane.started_by != run {
@@ -91,9 +95,10 @@ impl State {
         let Some(plane) = target.control_plane.as_mut().filter(|plane| matches!(plane.pods, Pods::Held(_))) else {
             return;
         };
-        let due = plane.last_activity + IDLE;
+
+        let due = plane.last_activity + IDLE_TIMEOUT;
         if due > now {
-            self.later(due - now, Later::ControlPlaneWatch(host));
+            self.schedule_after(due - now, ScheduledEvent::ControlPlaneWatch(host));
         } else if target.up {
             plane.pods = Pods::Running;
         }
@@ -126,7 +131,7 @@ impl World {
 
     /// The control plane on this host crashes, and does not start again by itself.
     pub fn crash_control_plane(&self, host: &str) {
-        self.touch(host, |state, place| state.hosts[place].control_plane.as_mut().unwrap().pods = Pods::BackingOff);
+        self.with_host(host, |state, index| state.hosts[index].control_plane.as_mut().unwrap().pods = Pods::BackingOff);
     }
 
     /// The running hosts on which the manifests of the control plane are moved away.

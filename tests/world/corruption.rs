@@ -1,24 +1,25 @@
-//! Members whose database has diverged from the others'.
+//! Members whose database has diverged from that of the others.
 
 use super::World;
 use super::state::State;
 
 impl State {
-    /// The damage in the database of the member that runs on the host.
+    /// The corruption in the database of the host's running member. 0 means none.
     pub(super) fn damage(&self, host: usize) -> Option<u64> {
         Some(self.data_dirs[self.hosts[host].process.as_ref()?.data].applied.damage)
     }
 }
 
 impl World {
-    /// Changes a value in the member's database. All logs are compacted, so that a new member receives the leader's database.
+    /// Changes a value in the member's database. All logs are compacted, so that a new member receives the leader's
+    /// database.
     pub fn corrupt(&self, host: &str) {
         let mut state = self.state();
-        let place = state.find(host).unwrap();
-        let own = state.hosts[place].process.as_ref().unwrap().data;
-        state.data_dirs[own].applied.damage = place as u64 + 1;
+        let index = state.find(host).unwrap();
+        let own = state.hosts[index].process.as_ref().unwrap().data;
+        state.data_dirs[own].applied.damage = index as u64 + 1;
         for data in 0..state.data_dirs.len() {
-            state.data_dirs[data].snapped = true;
+            state.data_dirs[data].sends_snapshot = true;
         }
     }
 

@@ -1,4 +1,4 @@
-//! The content of a data directory: the log, and the result of its committed entries; and a snapshot of it.
+//! The contents of data directories and snapshots: the Raft log, and the state that results from its committed entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
@@ -21,16 +21,16 @@ pub(super) struct MemberData {
     pub(super) entries: Shared<Vec<Entry>>,
     pub(super) commit: usize,
     pub(super) applied: Applied,
-    /// On which the members have agreed.
+    /// The cluster version, on which the members have agreed.
     pub(super) version: Version,
-    /// It was killed: the database has what the log does not say is committed.
-    pub(super) ahead: bool,
-    /// A joining member gets the database and not the log: a raft snapshot precedes it.
-    pub(super) snapped: bool,
+    /// After a kill, the database can hold a last write that the WAL does not record as committed.
+    pub(super) was_killed: bool,
+    /// A Raft snapshot has truncated the log, so a joining member receives the database instead.
+    pub(super) sends_snapshot: bool,
     /// The last entry that the newest raft snapshot covers.
     pub(super) raft_snapshot: usize,
-    /// 3.5 took its members for removed while it read the log from the beginning: 3.6 puts them out.
-    pub(super) forgot: bool,
+    /// While it replayed the whole log, 3.5 has marked its members as removed. 3.6 then refuses to start.
+    pub(super) has_wrongly_removed_members: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -42,8 +42,8 @@ pub(super) struct Entry {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Change {
     Noop,
-    /// In the format of the v2 API: a request of a client, or etcd's own.
-    Old {
+    /// An entry in the v2 format. It is either a client request or one of etcd's own entries.
+    V2Entry {
         request: bool,
     },
     Write(u64),
@@ -61,7 +61,7 @@ pub(super) enum Change {
     Remove(u64),
     Update(u64, Vec<String>),
     Promote(u64),
-    /// A member makes its name and client URLs known.
+    /// A member publishes its name and client URLs.
     Publish(u64, String, Vec<String>),
 }
 
@@ -69,7 +69,7 @@ pub(super) enum Change {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Members {
     by_id: Shared<BTreeMap<u64, Member>>,
-    /// The same as a list, once it was asked for.
+    /// Caches the members as a list.
     listed: OnceLock<MemberList>,
 }
 
@@ -105,9 +105,10 @@ pub(super) struct Applied {
     pub(super) index: usize,
     /// The leases of old locks are revoked.
     pub(super) revoked: bool,
-    /// A member was given a peer URL that cannot be read: every other one ends when it comes to that entry.
-    pub(super) illegible: Option<u64>,
-    /// Not 0: a value in the database differs from the log. A member that receives this database gets the same damage.
+    /// This member was given a peer URL that cannot be parsed. Every other member panics when it applies that entry.
+    pub(super) member_with_invalid_url: Option<u64>,
+    /// Nonzero if a value in the database differs from the log. A member that receives this database inherits the
+    /// corruption.
     pub(super) damage: u64,
 }
 
@@ -122,7 +123,7 @@ pub(super) struct Snapshot {
     pub(super) alarms: BTreeSet<(u64, String)>,
 }
 
-/// 1 for a fresh store, and one more with each write.
+/// A new store is at revision 1, and each write adds one.
 fn revision(writes: &[u64], bumped: u64) -> u64 {
     1 + writes.len() as u64 + bumped
 }
@@ -162,7 +163,7 @@ impl Applied {
         KeyHistory { writes: &self.writes, spans: &self.spans }
     }
 
-    /// A text that differs whenever the keys do, from which the digests of files are computed.
+    /// Identifies the keys. The digests of files are computed from this text.
     pub(super) fn describe_keys(&self) -> String {
         let bursts = self.spans.iter().filter_map(|span| span.burst);
         bursts.fold(format!("{:?}", self.writes), |text, burst| format!("{text}{burst:?}"))
@@ -173,22 +174,22 @@ impl Applied {
         self.bumped += length;
     }
 
-    /// Carries out one committed entry.
+    /// Applies one committed entry.
     pub(super) fn apply(&mut self, change: &Change) {
         self.index += 1;
         match change {
-            Change::Noop | Change::Old { .. } => {}
+            Change::Noop | Change::V2Entry { .. } => {}
             Change::Write(number) => self.writes.push(*number),
             Change::Delete(number) => {
-                if let Ok(place) = self.writes.binary_search(number) {
-                    self.writes.remove(place);
+                if let Ok(position) = self.writes.binary_search(number) {
+                    self.writes.remove(position);
                     // The deletion has a revision too.
                     self.bumped += 2;
                 }
             }
             Change::Restore(number) => {
-                if let Err(place) = self.writes.binary_search(number) {
-                    self.writes.insert(place, *number);
+                if let Err(position) = self.writes.binary_search(number) {
+                    self.writes.insert(position, *number);
                 }
             }
             Change::Revoke(_) => self.revoked = true,
@@ -207,7 +208,7 @@ impl Applied {
             }
             Change::Update(id, urls) => {
                 if urls.iter().any(|url| address(url, false).is_err()) {
-                    self.illegible = Some(*id);
+                    self.member_with_invalid_url = Some(*id);
                 }
                 if let Some(member) = self.members.get_mut(id) {
                     member.peer_urls.clone_from(urls);
@@ -229,12 +230,16 @@ impl Applied {
 }
 
 impl MemberData {
-    /// The start with `force-new-cluster`: the log ends at its commit index, which a killed member has written before its database had the
-    /// last entry (the database keeps that one), and the other members are put out. Older versions forget the learners.
-    pub(super) fn force(&mut self, snapshot: bool) {
+    /// Simulates a start with `force-new-cluster`, which truncates the log at its commit index and removes the other
+    /// members.
+    ///
+    /// The database of a killed member keeps its last write, even if the log loses it. Older versions do not remove
+    /// learners.
+    pub(super) fn force_new_cluster(&mut self, writes_snapshot: bool) {
         self.commit = self.log_commit();
         self.entries.truncate(self.commit);
         self.applied.index = self.commit;
+
         let own = self.member;
         let keeps_learners = self.version < Version::new(3, 5, 25)
             || (Version::new(3, 6, 0)..Version::new(3, 6, 6)).contains(&self.version);
@@ -244,15 +249,16 @@ impl MemberData {
         let term = self.term;
         let removals = others.into_iter().map(|id| Entry { term, change: Change::Remove(id) });
         self.entries.extend(removals);
-        self.snapped |= snapshot;
+
+        self.sends_snapshot |= writes_snapshot;
         self.commit_to(self.entries.len());
     }
 
-    /// The commit index in the log: a killed member may have written its last entry only to its database.
+    /// The commit index in the WAL. It lags by one if the member was killed right after it applied a write.
     pub(super) fn log_commit(&self) -> usize {
         let last = self.commit.checked_sub(1).and_then(|last| self.entries.get(last));
-        let written = matches!(last.map(|entry| &entry.change), Some(Change::Write(_)));
-        self.commit - usize::from(self.ahead && written)
+        let is_write = matches!(last.map(|entry| &entry.change), Some(Change::Write(_)));
+        self.commit - usize::from(self.was_killed && is_write)
     }
 
     pub(super) fn last_term(&self) -> u64 {
@@ -263,7 +269,7 @@ impl MemberData {
         let index = index.min(self.entries.len());
         if index > self.commit {
             self.commit = index;
-            self.ahead = false;
+            self.was_killed = false;
         }
         for entry in &self.entries[self.applied.index.min(self.commit)..self.commit] {
             self.applied.apply(&entry.change);

@@ -11,7 +11,7 @@ use etcdops::op::data_dir::{DataDirState, MemberRole, SetAsideData};
 use etcdops::op::{Fault, SampleKeys};
 
 impl World {
-    /// The WAL is damaged on disk. A running etcd continues, but cannot start again.
+    /// Corrupts the WAL on disk. A running etcd continues, but cannot start again.
     pub fn damage_wal(&self, host: &str) {
         let mut state = self.state();
         let member_data = state.find(host).and_then(|host| state.current_data(host));
@@ -26,8 +26,8 @@ impl State {
         kinds.into_iter().cloned().collect()
     }
 
-    /// Data directories that were put aside under a name that begins with that of the one in use.
-    fn beside(&self, host: usize, data: &str) -> Vec<SetAsideData> {
+    /// The data directories that were moved aside, under a name that starts with the path `data`.
+    fn list_set_aside(&self, host: usize, data: &str) -> Vec<SetAsideData> {
         let files = self.hosts[host].files.iter();
         let others = files.filter(|(path, entry)| entry.dir && path.len() > data.len() && path.starts_with(data));
         let data_dirs = others.filter_map(|(path, entry)| Some((path, &self.data_dirs[entry.data?])));
@@ -64,17 +64,19 @@ impl State {
             has_etcd_binary: true,
             ..DataDirState::default()
         };
+
         let path = service.data_dir.or_else(|| Some(super::build::DATA_DIR.to_owned()));
-        let place = path.as_ref().and_then(|path| target.files.get(path)?.data);
+        let index = path.as_ref().and_then(|path| target.files.get(path)?.data);
         state.data_dir = path;
-        let Some(place) = place else {
-            state.set_aside = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
+        let Some(index) = index else {
+            state.set_aside = self.list_set_aside(host, state.data_dir.as_deref().unwrap_or_default());
             return state;
         };
-        state = self.describe_data(place, state);
+
+        state = self.describe_data(index, state);
         // As on a real host, old data is also reported next to data that has never served.
         if state.is_intact() && !state.has_served() {
-            let mut old = self.beside(host, state.data_dir.as_deref().unwrap_or_default());
+            let mut old = self.list_set_aside(host, state.data_dir.as_deref().unwrap_or_default());
             old.retain(|old| old.cluster != state.cluster || old.revision > state.revision_after_replay());
             state.set_aside = old;
         }
@@ -88,10 +90,11 @@ impl State {
     }
 
     /// Adds the content of a data directory to `state`.
-    pub(super) fn describe_data(&self, place: usize, mut state: DataDirState) -> DataDirState {
-        let member_data = &self.data_dirs[place];
+    pub(super) fn describe_data(&self, index: usize, mut state: DataDirState) -> DataDirState {
+        let member_data = &self.data_dirs[index];
         let applied = &member_data.applied;
         let own = applied.members.get(&member_data.member);
+
         state.has_data = true;
         state.member = Some(Id(member_data.member));
         state.cluster = Some(Id(member_data.cluster));
@@ -101,6 +104,7 @@ impl State {
         state.last_term = member_data.last_term();
         state.last_index = member_data.entries.len() as u64;
         state.revision = applied.revision();
+
         let is_write =
             |entry: &&Entry| matches!(entry.change, Change::Write(_) | Change::Delete(_) | Change::Restore(_));
         state.unapplied = member_data.entries.iter().skip(applied.index).filter(is_write).count() as u64;
@@ -109,19 +113,22 @@ impl State {
         state.db_size = 20 << 10;
         state.database_intact = true;
         state.removed = applied.removed.iter().copied().map(Id).collect();
+
         state.samples = applied.key_history().sample(&[applied.revision()]);
         state.term_starts = member_data.list_term_starts();
         state.auth_enabled = self.latent.has_auth;
         state.restored = member_data.entries.iter().take_while(|entry| entry.term == 1).any(|entry| is_write(&entry));
-        if self.damaged.contains(&place) {
+        if self.damaged.contains(&index) {
             state.damage.push("member/wal: crc mismatch".to_owned());
         }
+
         state.v2_data = self.v2_data;
         state.kubernetes = self.kubernetes;
         state.leased = self.leased.clone();
         state.wal_end.request = member_data.last_request();
         state.alarms = self.alarm_names();
-        state.wrongly_removed = member_data.forgot.then_some(Id(member_data.member)).into_iter().collect();
+        state.wrongly_removed =
+            member_data.has_wrongly_removed_members.then_some(Id(member_data.member)).into_iter().collect();
         state.role = match own {
             Some(member) if member.learner => MemberRole::Learner,
             Some(_) => MemberRole::Voter,

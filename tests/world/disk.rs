@@ -7,13 +7,13 @@ use etcdops::host::service::DiskState;
 use etcdops::op::Fault;
 use etcdops::op::host::{BOOT_ID, FileState, HostResponse, PathState, Restore};
 
-/// Bytes that a data directory weighs.
+/// The size of every data directory.
 const DATA_BYTES: u64 = 20 << 20;
 
 /// The directory of etcdops' own files on a simulated host.
 pub(super) const STATE_ROOT: &str = "/var/lib/etcdops";
 
-/// The failure, before its place is known.
+/// An error that does not name its host yet.
 pub(super) type HostError = (Fault, String);
 
 impl SimHost {
@@ -25,6 +25,7 @@ impl SimHost {
                 ..PathState::default()
             };
         }
+
         let Some(entry) = self.files.get(path) else {
             return self.database(path).map_or_else(PathState::default, |data| PathState {
                 kind: Some("file".to_owned()),
@@ -33,14 +34,16 @@ impl SimHost {
                 ..PathState::default()
             });
         };
-        let inside = format!("{path}/");
-        let children = self.files.range(inside.clone()..).take_while(|(name, _)| name.starts_with(&inside));
+
+        let prefix = format!("{path}/");
+        let children = self.files.range(prefix.clone()..).take_while(|(name, _)| name.starts_with(&prefix));
         let size = if entry.dir {
             entry.data.map_or(0, |_| DATA_BYTES)
                 + children.clone().map(|(_, child)| child.content.len() as u64).sum::<u64>()
         } else {
             entry.content.len() as u64
         };
+
         PathState {
             kind: Some(if entry.dir { "dir" } else { "file" }.to_owned()),
             size,
@@ -53,7 +56,7 @@ impl SimHost {
                 entry.content.is_empty()
             },
             modified: entry.modified,
-            // An uploaded file is known by its digest.
+            // An uploaded file stores only its digest.
             sha256: (!entry.dir).then(|| {
                 let uploaded = entry.content.strip_prefix("sha256:").map(str::to_owned);
                 uploaded.unwrap_or_else(|| sha256_hex(entry.content.as_bytes()))
@@ -67,22 +70,22 @@ impl SimHost {
         self.files.get(path.strip_suffix("/member/snap/db")?)?.data
     }
 
-    /// Directories that are not modelled are there when something is in them, or when every system has them.
+    /// A directory also exists if it is a standard one, or if it has files.
     fn has_dir(&self, path: &str) -> bool {
-        let inside = format!("{path}/");
+        let prefix = format!("{path}/");
         ["/var/lib", "/etc", "/run", "/srv", "/tmp"].contains(&path)
             || self.files.get(path).is_some_and(|entry| entry.dir)
-            || self.files.keys().any(|name| name.starts_with(&inside))
+            || self.files.keys().any(|name| name.starts_with(&prefix))
     }
 
-    /// The directory around a path belongs to another account, and only that can create files there.
-    pub(super) fn closed_around(&self, path: &str, owner: &str) -> bool {
-        let around = path.rsplit_once('/').and_then(|(around, _)| self.files.get(around));
-        around.is_some_and(|around| around.dir && around.owner != owner)
+    /// Whether the parent directory belongs to another account, so that `owner` cannot create `path`.
+    pub(super) fn is_parent_owned_by_other(&self, path: &str, owner: &str) -> bool {
+        let parent = path.rsplit_once('/').and_then(|(parent, _)| self.files.get(parent));
+        parent.is_some_and(|parent| parent.dir && parent.owner != owner)
     }
 
-    /// A directory with a disk of its own, or the one that everything else shares.
-    pub(super) fn space(&self, path: &str) -> HostResponse {
+    /// The disk that holds `path`: that of its directory, or the root disk.
+    pub(super) fn disk_response(&self, path: &str) -> HostResponse {
         HostResponse::Disk(self.disk(path))
     }
 
@@ -95,29 +98,30 @@ impl SimHost {
         }
     }
 
-    /// etcd writes its database again, next to the present one. What does not fit on a small disk of its own stays there and fills it.
+    /// etcd writes a new database next to the current one. If that does not fit on a separate disk, the temporary file
+    /// remains and fills the disk.
     pub(super) fn defragment(&mut self, needed: u64) -> Result<(), String> {
         let path = format!("{DATA_DIR}/member/snap/db.tmp.473421858");
         let own = self.disks.iter_mut().find(|(dir, _)| path.starts_with(dir.as_str()));
         let Some((_, free)) = own.filter(|(_, free)| **free < needed) else {
             return Ok(());
         };
-        self.defrag_left.insert(path.clone(), std::mem::take(free));
+        self.defrag_leftovers.insert(path.clone(), std::mem::take(free));
         Err(format!("write {path}: no space left on device"))
     }
 
-    pub(super) fn space_for(&self, path: &str) -> Result<(), HostError> {
+    pub(super) fn check_disk_space(&self, path: &str) -> Result<(), HostError> {
         if self.disk_free == 0 {
             return Err((Fault::DiskFull, format!("{path}: No space left on device")));
         }
         Ok(())
     }
 
-    /// A file that was changed since the query is not overwritten.
-    pub(super) fn as_it_was(&self, path: &str, was: Option<&FileState>) -> Result<(), HostError> {
+    /// Refuses to overwrite a file that has changed since it was read.
+    pub(super) fn check_unchanged(&self, path: &str, expected: Option<&FileState>) -> Result<(), HostError> {
         let text = self.files.get(path).map(|entry| entry.content.as_str());
-        match was {
-            Some(was) if *was != FileState::from_content(text) => Err((
+        match expected {
+            Some(expected) if *expected != FileState::from_content(text) => Err((
                 Fault::Refused,
                 format!("{path} has been changed by another program since it was looked at; it is left unchanged"),
             )),
@@ -132,10 +136,11 @@ impl SimHost {
         mode: Option<&str>,
         owner: Option<&str>,
     ) -> Result<(), HostError> {
-        self.space_for(path)?;
+        self.check_disk_space(path)?;
         if self.files.get(path).is_some_and(|entry| entry.dir) {
             return Err((Fault::Refused, format!("{path} is a folder")));
         }
+
         let old = self.files.get(path);
         let owner =
             owner.map_or_else(|| old.map_or("root:root".to_owned(), |entry| entry.owner.clone()), str::to_owned);
@@ -146,7 +151,7 @@ impl SimHost {
         Ok(())
     }
 
-    /// A file of a run, with its companions. Data is never removed.
+    /// Deletes a run's file and its stamp. Refuses directories and all other paths.
     pub(super) fn discard(&mut self, path: &str) -> Result<(), HostError> {
         if !path.starts_with("/var/lib/etcdops/") || self.files.get(path).is_some_and(|entry| entry.dir) {
             return Err((Fault::Refused, format!("{path} is not a file of this run")));
@@ -156,7 +161,7 @@ impl SimHost {
         Ok(())
     }
 
-    /// rename(2), never onto something that is there.
+    /// Like rename(2), but never replaces an existing path.
     pub(super) fn rename(&mut self, from: &str, to: &str) -> Result<(), HostError> {
         if !self.files.contains_key(from) {
             return Err((Fault::Missing, format!("{from} is not there")));
@@ -173,19 +178,21 @@ impl SimHost {
         if self.mounts.contains(from) {
             return Err((Fault::Unsupported, format!("{from} is a mount point and cannot be renamed")));
         }
-        let inside = format!("{from}/");
+
+        let prefix = format!("{from}/");
         let moved: Vec<String> =
-            self.files.keys().filter(|name| *name == from || name.starts_with(&inside)).cloned().collect();
+            self.files.keys().filter(|name| *name == from || name.starts_with(&prefix)).cloned().collect();
         for name in moved {
             if let Some(entry) = self.files.remove(&name) {
-                let place = format!("{to}{}", &name[from.len()..]);
-                self.files.insert(place, entry);
+                let new_path = format!("{to}{}", &name[from.len()..]);
+                self.files.insert(new_path, entry);
             }
         }
         Ok(())
     }
 
-    /// A mount point stays; what is in it goes into a directory inside.
+    /// Renames a directory, and leaves an empty one in its place. The contents of a mount point move into a
+    /// subdirectory instead.
     pub(super) fn move_aside(&mut self, path: &str, to: &str) -> Result<(), HostError> {
         if !self.mounts.contains(path) {
             let dir = self.files.get(path).filter(|entry| entry.dir);
@@ -194,19 +201,20 @@ impl SimHost {
             self.files.extend(empty.map(|empty| (path.to_owned(), empty)));
             return Ok(());
         }
+
         let name = to.rsplit('/').next().unwrap_or(to);
-        let inside = format!("{path}/{name}");
+        let target = format!("{path}/{name}");
         let Some(entry) = self.files.get_mut(path) else {
             return Err((Fault::Missing, format!("{path} does not exist")));
         };
         let owner = entry.owner.clone();
         let data = entry.data.take();
-        let aside = self.files.entry(inside).or_insert_with(|| FileEntry::dir(&owner));
+        let aside = self.files.entry(target).or_insert_with(|| FileEntry::dir(&owner));
         aside.data = aside.data.or(data);
         Ok(())
     }
 
-    /// The content at `path` moves to `old`, and `new` replaces it; for a mount point, the contents.
+    /// Moves `path` to `old`, and `new` to `path`. For a mount point, moves the contents instead.
     pub(super) fn swap(&mut self, path: &str, new: &str, old: &str) -> Result<(), HostError> {
         if !self.files.contains_key(new) {
             if self.files.contains_key(path) {
@@ -214,12 +222,14 @@ impl SimHost {
             }
             return Err((Fault::Missing, format!("neither {new} nor {path} is there")));
         }
+
         if !self.mounts.contains(path) {
             if self.files.contains_key(path) {
                 self.rename(path, old)?;
             }
             return self.rename(new, path);
         }
+
         self.move_aside(path, old)?;
         let Some(restored) = self.files.remove(new) else {
             return Ok(());
@@ -231,11 +241,11 @@ impl SimHost {
         Ok(())
     }
 
-    pub(super) fn own(&mut self, path: &str, owner: &str, mode: Option<&str>) -> Result<(), HostError> {
-        let inside = format!("{path}/");
+    pub(super) fn set_owner(&mut self, path: &str, owner: &str, mode: Option<&str>) -> Result<(), HostError> {
+        let prefix = format!("{path}/");
         let mut found = false;
         for (name, entry) in self.files.iter_mut() {
-            if name == path || name.starts_with(&inside) {
+            if name == path || name.starts_with(&prefix) {
                 found = true;
                 owner.clone_into(&mut entry.owner);
                 if let Some(mode) = mode
@@ -250,17 +260,24 @@ impl SimHost {
 }
 
 impl State {
-    /// A file of another host; `to`: its path here, and the digest that it must have.
-    pub(super) fn carry(&mut self, host: usize, from: &str, file: &str, to: (&str, &str)) -> Result<(), HostError> {
-        let (path, sha256) = to;
+    /// Copies `file` from the host `from` to `path`, and verifies its digest.
+    pub(super) fn relay_file(
+        &mut self,
+        host: usize,
+        from: &str,
+        file: &str,
+        path: &str,
+        sha256: &str,
+    ) -> Result<(), HostError> {
         let Some(source) = self.find(from) else {
             return Err((Fault::Dns, format!("there is no host {from}")));
         };
         if let Some(fault) = self.shell_error(source, "read a file") {
             return Err((fault.fault, format!("{from}: {}", fault.message)));
         }
-        let there = self.hosts[source].stat(file);
-        match there.sha256 {
+
+        let source_file = self.hosts[source].stat(file);
+        match source_file.sha256 {
             None => Err((Fault::Missing, format!("{file} is not there on {from}"))),
             Some(found) if found != sha256 => {
                 let reason = format!("the file that arrived has SHA-256 {found}, not {sha256}");
@@ -270,17 +287,17 @@ impl State {
         }
     }
 
-    /// The content of the host's data directory, with which its unit would start.
+    /// The index of the data directory with which the host's unit would start.
     pub(super) fn current_data(&self, host: usize) -> Option<usize> {
         let path = self.unit_setting(host, "data-dir")?;
         self.hosts[host].files.get(&path)?.data
     }
 
-    /// Host and path of a data directory's content, wherever it is now.
-    pub(super) fn where_is(&self, data: usize) -> Option<(usize, String)> {
-        self.hosts.iter().enumerate().find_map(|(place, host)| {
+    /// The host and path that currently hold a data directory.
+    pub(super) fn locate_data(&self, data: usize) -> Option<(usize, String)> {
+        self.hosts.iter().enumerate().find_map(|(index, host)| {
             let found = host.files.iter().find(|(_, entry)| entry.data == Some(data));
-            found.map(|(path, _)| (place, path.clone()))
+            found.map(|(path, _)| (index, path.clone()))
         })
     }
 }

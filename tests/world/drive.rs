@@ -1,4 +1,4 @@
-//! Carries a future through on one thread, until its end or until the world says that the program was killed.
+//! A single-threaded executor, which polls a future until it completes or etcdops is killed.
 
 use std::future::Future;
 use std::pin::pin;
@@ -6,18 +6,19 @@ use std::task::{Context, Poll, Waker};
 
 use super::World;
 
-/// Polls without end mean a future that waits for something which never comes.
-const POLLS: u32 = 5_000_000;
+/// A future that needs more polls than this is considered stuck.
+const MAX_POLLS: u32 = 5_000_000;
 
 impl World {
-    /// The future's output; `None` if the program was killed on the way (see [`super::Mishap::Killed`]). Its data is dropped.
+    /// Returns the future's output. If etcdops is killed first (see [`super::InjectedFault::Killed`]), drops the future
+    /// and returns `None`.
     ///
     /// # Panics
     /// If the future waits for something outside the world.
     pub fn drive<F: Future>(&self, future: F) -> Option<F::Output> {
         let mut future = pin!(future);
         let mut context = Context::from_waker(Waker::noop());
-        for _ in 0..POLLS {
+        for _ in 0..MAX_POLLS {
             let polled = future.as_mut().poll(&mut context);
             if self.state().killed {
                 return None;
@@ -26,10 +27,10 @@ impl World {
                 return Some(output);
             }
         }
-        panic!("the future waits for something that never happens in this world")
+        panic!("the future waits for something outside the simulation")
     }
 
-    /// SIGKILL to the program: from now on it gets no responses.
+    /// Simulates SIGKILL of etcdops. Its calls get no more responses.
     pub fn kill(&self) {
         self.state().killed = true;
     }
@@ -38,8 +39,8 @@ impl World {
         self.state().killed
     }
 
-    /// A new process of the program may call again.
-    pub fn revive(&self) {
+    /// Lets a new etcdops process make calls after a kill.
+    pub fn clear_kill(&self) {
         self.state().killed = false;
     }
 }

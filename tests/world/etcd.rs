@@ -1,4 +1,4 @@
-//! RPCs of one endpoint.
+//! Simulates the gRPC API of one etcd endpoint.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use etcdops::cluster::version::Version;
 use etcdops::op::etcd::{EndpointStatus, TEST_WRITE_BYTES};
 use etcdops::op::{CallError, EtcdOp, EtcdResponse, Fault};
 
-/// Bytes of a small database.
+/// The size of an empty database, in bytes.
 pub(super) const DB_SIZE: u64 = 20_480;
 
 const CLIENT_WRITE_BYTES: usize = 2048;
@@ -40,11 +40,13 @@ impl State {
         let Some(process) = &self.hosts[host].process else {
             return fail("no process");
         };
+
         let learner =
             self.data_dirs[process.data].applied.members.get(&process.member).is_some_and(|member| member.learner);
         if learner && !matches!(op, EtcdOp::Status | EtcdOp::Snapshot { .. }) {
             return fail("etcdserver: rpc not supported for learner");
         }
+
         // A login is a Raft proposal. etcd 3.4 reports its status and its members without one.
         let is_public = process.version < Version::new(3, 5, 0) && matches!(op, EtcdOp::Status | EtcdOp::MemberList);
         let needs_login = self.latent.has_auth && !is_public;
@@ -52,13 +54,14 @@ impl State {
             let text = "context deadline exceeded";
             return Err(CallError::new(Fault::Timeout, what, endpoint, text));
         }
+
         let response = match op {
             EtcdOp::Status => return Ok(EtcdResponse::Status(self.status(host))),
             EtcdOp::MemberList => {
                 let applied = &self.data_dirs[process.data].applied;
                 return Ok(EtcdResponse::Members {
                     cluster_id: Id(process.cluster),
-                    members: match &self.hosts[host].old_list {
+                    members: match &self.hosts[host].stale_member_list {
                         Some((until, members)) if self.now < *until => members.as_slice().into(),
                         _ => Arc::clone(applied.members.list()),
                     },
@@ -72,7 +75,7 @@ impl State {
             }
             EtcdOp::TestWrite => return Ok(EtcdResponse::Done),
             EtcdOp::HashKv { .. } if self.latent.denies_hashes => return fail("etcdserver: permission denied"),
-            EtcdOp::HashKv { revision } if self.hides_hash(*revision, process.version) => {
+            EtcdOp::HashKv { revision } if self.is_hash_compacted(*revision, process.version) => {
                 return fail("etcdserver: mvcc: required revision has been compacted");
             }
             EtcdOp::HashKv { revision } => return Ok(self.hash_kv(host, *revision)),
@@ -96,8 +99,9 @@ impl State {
                 });
             }
             EtcdOp::LinearizableRead => Err("etcdserver: request timed out".to_owned()),
-            _ => self.ask_to_change(host, op),
+            _ => self.apply_request(host, op),
         };
+
         self.settle();
         match response {
             Ok(response) => Ok(response),
@@ -116,7 +120,7 @@ impl State {
         limit.and_then(|limit| limit.parse::<usize>().ok()).is_none_or(|limit| bytes <= limit)
     }
 
-    fn ask_to_change(&mut self, host: usize, op: &EtcdOp) -> Result<EtcdResponse, String> {
+    fn apply_request(&mut self, host: usize, op: &EtcdOp) -> Result<EtcdResponse, String> {
         match op {
             EtcdOp::MemberAdd { peer_urls, learner } => self.member_add(host, peer_urls, *learner),
             EtcdOp::MemberRemove { id } => self.member_remove(host, id.0),
@@ -131,10 +135,10 @@ impl State {
                 Ok(EtcdResponse::Done)
             }
             EtcdOp::Defragment { .. } => {
-                self.hosts[host].defragment(DB_SIZE + self.history)?;
+                self.hosts[host].defragment(DB_SIZE + self.history_bytes)?;
                 let data = self.hosts[host].process.as_ref().map(|process| process.data);
                 let freed = data.and_then(|data| self.free_pages.remove(&data)).unwrap_or_default();
-                let after = DB_SIZE + self.history;
+                let after = DB_SIZE + self.history_bytes;
                 Ok(EtcdResponse::Defragmented { before: after + freed, after })
             }
             EtcdOp::Compact { revision } => {
@@ -143,13 +147,13 @@ impl State {
             }
             EtcdOp::LogEntries { count } => {
                 let done = (0..*count).all(|_| self.propose(host, Change::Noop));
-                let late = || "etcdserver: request timed out".to_owned();
-                done.then_some(EtcdResponse::Done).ok_or_else(late)
+                let timeout_error = || "etcdserver: request timed out".to_owned();
+                done.then_some(EtcdResponse::Done).ok_or_else(timeout_error)
             }
             EtcdOp::Downgrade { to } => self.begin_downgrade(host, to).map(|()| EtcdResponse::Done),
             EtcdOp::CancelDowngrade => {
-                let begun = self.downgrade.take();
-                begun.map(|_| EtcdResponse::Done).ok_or_else(|| "etcdserver: no inflight downgrade job".to_owned())
+                let previous = self.downgrade.take();
+                previous.map(|_| EtcdResponse::Done).ok_or_else(|| "etcdserver: no inflight downgrade job".to_owned())
             }
             // Queries were handled earlier.
             _ => Ok(EtcdResponse::Done),
@@ -172,6 +176,7 @@ impl State {
         if !self.bastion_reaches(host) {
             return Err(CallError::new(Fault::Timeout, what, endpoint, "no answer within the bound"));
         }
+
         let Some(process) = &self.hosts[host].process else {
             return Err(refused(Fault::Connect, what, endpoint, "Connection refused (os error 111)"));
         };
@@ -179,7 +184,7 @@ impl State {
             return Err(refused(Fault::Connect, what, endpoint, "Connection refused (os error 111)"));
         }
         if !process.joined {
-            // Mute since its start: it is accepted and never answered.
+            // Until it has had a leader, etcd accepts connections but does not respond.
             let text = "the connection is accepted, then nothing comes within the bound";
             return Err(CallError::new(Fault::NoResponse, what, endpoint, text));
         }
@@ -190,8 +195,8 @@ impl State {
     pub(super) fn host_of(&self, url: &str) -> Option<usize> {
         let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
         let rest = rest.unwrap_or(url);
-        let place = rest.split('/').next().unwrap_or(rest);
-        let name = place.rsplit_once(':').map_or(place, |(name, _)| name);
+        let authority = rest.split('/').next().unwrap_or(rest);
+        let name = authority.rsplit_once(':').map_or(authority, |(name, _)| name);
         self.find(name)
     }
 
@@ -202,26 +207,29 @@ impl State {
         let data = &self.data_dirs[process.data];
         let version = process.version;
         let since_34 = version >= Version::new(3, 4, 0);
+
         let applied = match process.sync {
             Some((from, since, until)) if until > since => {
                 let leader = self.leader_of(host).and_then(|leader| self.hosts[leader].process.as_ref());
-                let goal = leader.map_or(data.commit, |leader| self.data_dirs[leader.data].commit);
-                let done = (self.now.min(until) - since) * goal.saturating_sub(from) as u64 / (until - since);
+                let leader_commit = leader.map_or(data.commit, |leader| self.data_dirs[leader.data].commit);
+                let done = (self.now.min(until) - since) * leader_commit.saturating_sub(from) as u64 / (until - since);
                 from as u64 + done
             }
             _ => data.commit as u64,
         };
+
         let mut errors: Vec<String> =
             self.alarms.iter().map(|(id, alarm)| format!("memberID:{id} alarm:{alarm} ")).collect();
         if process.leader.is_none() {
             errors.push("etcdserver: no leader".to_owned());
         }
+
         EndpointStatus {
             cluster_id: process.cluster,
             member_id: process.member,
             version: Some(version),
-            db_size: DB_SIZE + self.history + self.free_pages.get(&process.data).copied().unwrap_or_default(),
-            db_size_in_use: since_34.then_some(DB_SIZE * 4 / 5 + self.history),
+            db_size: DB_SIZE + self.history_bytes + self.free_pages.get(&process.data).copied().unwrap_or_default(),
+            db_size_in_use: since_34.then_some(DB_SIZE * 4 / 5 + self.history_bytes),
             db_quota: (version >= Version::new(3, 6, 0)).then_some(QUOTA),
             leader: process.leader.map(Id),
             raft_term: data.term,
@@ -242,19 +250,19 @@ impl State {
             return;
         }
         self.compacted = revision;
-        let freed = std::mem::take(&mut self.history);
+        let freed = std::mem::take(&mut self.history_bytes);
         for data in 0..self.data_dirs.len() {
             *self.free_pages.entry(data).or_default() += freed;
         }
     }
 
-    /// The content of the member's store at a revision; 0: now.
+    /// The member's writes up to a revision, and its current revision. Revision 0 selects all writes.
     fn writes_at(&self, host: usize, revision: u64) -> (&[u64], u64) {
         let Some(process) = &self.hosts[host].process else {
             return (&[], 1);
         };
         let applied = &self.data_dirs[process.data].applied;
-        let upto = if revision == 0 {
+        let count = if revision == 0 {
             applied.writes.len()
         } else if applied.spans.iter().any(|span| span.burst.is_some()) {
             (0..applied.writes.len()).take_while(|at| applied.key_history().revision_of(*at) <= revision).count()
@@ -262,11 +270,11 @@ impl State {
             let wanted = revision.saturating_sub(1 + applied.bumped);
             usize::try_from(wanted).unwrap_or(0).min(applied.writes.len())
         };
-        (&applied.writes[..upto], applied.revision())
+        (&applied.writes[..count], applied.revision())
     }
 
-    /// A version that can restore a store that is compacted up to its end also reports the hash there.
-    fn hides_hash(&self, at: u64, version: Version) -> bool {
+    /// Versions that support `--bump-revision` also report the hash at the compacted revision itself.
+    fn is_hash_compacted(&self, at: u64, version: Version) -> bool {
         let until = self.compacted + u64::from(!version.restore_can_bump());
         (1..until).contains(&at)
     }
@@ -292,7 +300,7 @@ impl State {
     }
 
     fn snapshot(&mut self, host: usize) -> EtcdResponse {
-        let Some(sha256) = self.freeze_content(host) else {
+        let Some(sha256) = self.save_snapshot(host) else {
             return EtcdResponse::Done;
         };
         EtcdResponse::Snapshot {
@@ -303,8 +311,8 @@ impl State {
         }
     }
 
-    /// The present content of the host's member, under the digest of its snapshot.
-    pub(super) fn freeze_content(&mut self, host: usize) -> Option<String> {
+    /// Saves the current content of the host's member as a snapshot, and returns its digest.
+    pub(super) fn save_snapshot(&mut self, host: usize) -> Option<String> {
         let process = self.hosts[host].process.as_ref()?;
         let applied = &self.data_dirs[process.data].applied;
         let sha256 = sha256_hex(format!("{:x}:{}", process.cluster, applied.describe_keys()).as_bytes());
@@ -329,13 +337,14 @@ impl State {
         if process.member == to {
             return Ok(EtcdResponse::Done);
         }
+
         let (connected, _) = self.connected_voters(host);
-        let heir = connected
+        let successor = connected
             .into_iter()
             .find(|other| self.hosts[*other].process.as_ref().is_some_and(|peer| peer.member == to));
-        match heir {
-            Some(heir) => {
-                self.transfer(host, Some(heir));
+        match successor {
+            Some(successor) => {
+                self.transfer_leadership(host, Some(successor));
                 Ok(EtcdResponse::Done)
             }
             None if self.data_dirs[process.data].applied.members.get(&to).is_some_and(|member| !member.learner) => {
@@ -345,7 +354,7 @@ impl State {
         }
     }
 
-    /// A client writes one key; true once it is acknowledged.
+    /// Writes one key as a client. Returns whether the write was acknowledged.
     pub(super) fn write(&mut self) -> bool {
         let leader = (0..self.hosts.len()).find(|host| {
             let process = self.hosts[*host].process.as_ref();
@@ -356,12 +365,13 @@ impl State {
         {
             return false;
         }
-        let by = self.hosts[leader].process.as_ref().map_or(0, |process| process.cluster);
+
+        let cluster_id = self.hosts[leader].process.as_ref().map_or(0, |process| process.cluster);
         self.next_write += 1;
         let number = self.next_write;
         let done = self.propose(leader, Change::Write(number));
         if done {
-            self.acknowledged.push((number, by));
+            self.acknowledged.push((number, cluster_id));
         }
         done
     }

@@ -1,89 +1,95 @@
-//! The faults, and the changes at which they occur.
+//! Injects faults at the changes that etcdops makes.
 
 use std::time::Duration;
 
 use super::machine::refused;
-use super::state::{Later, State};
-use super::trace::{describe, place};
+use super::state::{ScheduledEvent, State};
+use super::trace::{describe, describe_target};
 use super::upgrade::list_binaries;
 use super::{World, milliseconds};
 use etcdops::base::id::RunId;
 use etcdops::op::host::{DetachedState, HostOp, HostResponse, Marker, RunOutput};
 use etcdops::op::{BackupStoreOp, Call, CallError, CallTarget, Fault, Reply};
 
-/// Before or after the change has had its effect.
+/// Whether a fault occurs before or after the change takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum When {
     Before,
     After,
 }
 
-/// A misfortune.
+/// A fault at one change. A duration is the time after which the fault heals by itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mishap {
-    /// The call fails and has changed nothing (`When::After` makes no sense).
+pub enum InjectedFault {
+    /// The call fails without any effect. Only valid with `When::Before`.
     Refused,
-    /// The call reports success and has changed nothing.
+    /// The call reports success without any effect.
     Ignored,
-    /// No response. `When` determines whether the change was applied.
-    Silence,
-    /// The host loses power, and returns after this time, if ever.
+    /// The connection is lost. `When` determines whether the change was applied.
+    NoResponse,
+    /// The target host loses power.
     HostDies(Option<Duration>),
-    /// The same of a voter on another host than the one that the change is about.
-    BystanderDies(Option<Duration>),
-    /// The bastion no longer reaches the host, until this time has passed.
-    Cut(Option<Duration>),
-    /// The host is unreachable, for the bastion and the other members, until this time has passed.
+    /// A voter on another host loses power.
+    OtherVoterDies(Option<Duration>),
+    /// The host becomes unreachable from the bastion.
+    CutFromBastion(Option<Duration>),
+    /// The host becomes unreachable from the bastion and from its peers.
     Unplugged(Option<Duration>),
-    /// No space left, until this time has passed.
     DiskFull(Option<Duration>),
-    /// sudo refuses, until this time has passed.
     SudoRefused(Option<Duration>),
-    /// The host has another operator's marker, until this time has passed.
+    /// Another operator's marker appears on the host.
     OtherOperator(Option<Duration>),
-    /// Someone switches the first host on that is off for good, or starts the first etcd by hand that is stopped and has data.
+    /// The first host that has data and no running etcd is powered on, and its etcd is started.
     OldMemberReturns,
-    /// The same with all of them.
+    /// Like `OldMemberReturns`, for all such hosts.
     OldMembersReturn,
-    /// The program is killed.
+    /// etcdops is killed.
     Killed,
 }
 
 impl World {
-    /// At the `change`-th change from the world's beginning (1 is the first), `mishap` happens.
-    pub fn inject(&self, change: usize, when: When, mishap: Mishap) {
-        self.state().mishaps.push((change, when, mishap));
+    /// Injects a fault at the change with this number. The first change in a world is number 1.
+    pub fn inject(&self, change: usize, when: When, fault: InjectedFault) {
+        self.state().injected_faults.push((change, when, fault));
     }
 
     /// The number of requested changes so far, bookkeeping (markers, journal copies) included.
-    pub fn changes(&self) -> usize {
-        self.state().changes
+    pub fn change_count(&self) -> usize {
+        self.state().change_count
     }
 
     /// The numbers of the changes from `first` on, without bookkeeping.
-    pub fn changes_of_steps(&self, first: usize) -> Vec<usize> {
-        self.state().changes_of_steps.iter().copied().filter(|change| *change >= first).collect()
+    pub fn step_changes_since(&self, first: usize) -> Vec<usize> {
+        self.state().step_changes.iter().copied().filter(|change| *change >= first).collect()
     }
 
-    /// Undoes every misfortune: power, network, space, rights, other operators. What has happened has happened.
+    /// Heals all faults of power, network, disk space, sudo and other operators. Their consequences remain.
     pub fn heal_all(&self) {
         let mut state = self.state();
-        state.mishaps.clear();
+        state.injected_faults.clear();
         state.bastion_cuts.clear();
         state.cuts.clear();
         state.blocked.clear();
         state.failing_dials.clear();
-        state.schedule.retain(|(_, what)| {
-            matches!(what, Later::JobEnds(..) | Later::RevertTimer(..) | Later::Agent(_) | Later::StartAgain(_))
+
+        state.schedule.retain(|(_, event)| {
+            matches!(
+                event,
+                ScheduledEvent::JobEnds(..)
+                    | ScheduledEvent::RevertTimer(..)
+                    | ScheduledEvent::AgentRun(_)
+                    | ScheduledEvent::RestartTimer(_)
+            )
         });
+
         for host in 0..state.hosts.len() {
             let target = &mut state.hosts[host];
             target.sudo = true;
             if target.disk_free == 0 {
                 target.disk_free = target.disk_total / 2;
             }
-            target.marker.take_if(|marker| marker.who == OTHER);
-            if !state.hosts[host].scrapped {
+            target.marker.take_if(|marker| marker.who == OTHER_OPERATOR);
+            if !state.hosts[host].is_destroyed {
                 state.power_on(host);
             }
         }
@@ -91,61 +97,70 @@ impl World {
     }
 }
 
-const OTHER: &str = "someone@elsewhere";
+const OTHER_OPERATOR: &str = "someone@elsewhere";
 
-/// The value of `clients` in the world's inventory.
+/// The commands under `clients` in the inventory.
 pub(super) const CLIENTS_STOP: &str = "clients --stop";
 pub(super) const CLIENTS_START: &str = "clients --start";
 pub(super) const CLIENTS_CHECK: &str = "clients --are-stopped";
 
 impl State {
     pub(super) fn respond(&mut self, call: &Call) -> Result<Reply, CallError> {
-        self.pass(1);
+        self.advance(1);
         let reply = self.perform(call);
-        self.note_call(call, &reply);
+        self.trace_call(call, &reply);
         reply
     }
 
     fn perform(&mut self, call: &Call) -> Result<Reply, CallError> {
         if !call.to.is_change() {
-            self.unnoticed &= !matches!(call.to, CallTarget::Etcd { .. });
-            return self.effect(call);
+            self.has_unnoticed_failure &= !matches!(call.to, CallTarget::Etcd { .. });
+            return self.dispatch(call);
         }
-        self.changes += 1;
-        self.stirred = self.now;
-        let now = self.changes;
-        let mut due: Vec<(When, Mishap)> =
-            self.mishaps.iter().filter(|(at, _, _)| *at == now).map(|(_, when, mishap)| (*when, *mishap)).collect();
-        due.extend(self.news(call));
+
+        self.change_count += 1;
+        self.last_event_time = self.now;
+        let number = self.change_count;
+        let mut due: Vec<(When, InjectedFault)> = self
+            .injected_faults
+            .iter()
+            .filter(|(at, _, _)| *at == number)
+            .map(|(_, when, fault)| (*when, *fault))
+            .collect();
+        due.extend(self.next_scheduled_fault(call));
+
         if !matches!(
             call.to,
             CallTarget::Host { op: HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_), .. }
         ) {
-            self.changes_of_steps.push(now);
+            self.step_changes.push(number);
         }
-        if due.contains(&(When::Before, Mishap::Ignored)) {
-            return self.pretend(call);
+
+        if due.contains(&(When::Before, InjectedFault::Ignored)) {
+            return self.ignore_change(call);
         }
-        for (_, mishap) in due.iter().filter(|(when, _)| *when == When::Before) {
-            if let Some(error) = self.strike(call, *mishap, When::Before) {
+        for (_, fault) in due.iter().filter(|(when, _)| *when == When::Before) {
+            if let Some(error) = self.apply_fault(call, *fault, When::Before) {
                 return Err(error);
             }
         }
-        let could = self.quorum_possible();
-        let reply = self.effect(call);
-        if due.is_empty() && !self.unnoticed {
-            self.blame(could, || describe(call));
+
+        let had_quorum = self.quorum_possible();
+        let reply = self.dispatch(call);
+        if due.is_empty() && !self.has_unnoticed_failure {
+            self.check_quorum_kept(had_quorum, || describe(call));
         }
-        for (_, mishap) in due.iter().filter(|(when, _)| *when == When::After) {
-            if let Some(error) = self.strike(call, *mishap, When::After) {
+
+        for (_, fault) in due.iter().filter(|(when, _)| *when == When::After) {
+            if let Some(error) = self.apply_fault(call, *fault, When::After) {
                 return Err(error);
             }
         }
         reply
     }
 
-    /// The reply that the change would get. Only the host's record of its success remains.
-    fn pretend(&mut self, call: &Call) -> Result<Reply, CallError> {
+    /// Returns the reply that the change would get, but keeps only the host's record of its success.
+    fn ignore_change(&mut self, call: &Call) -> Result<Reply, CallError> {
         // These check their own effect before they reply.
         if matches!(
             call.to,
@@ -153,18 +168,19 @@ impl State {
                 | CallTarget::V2(_)
                 | CallTarget::Host { op: HostOp::Thaw(_), .. }
         ) {
-            return Err(refused(Fault::Refused, &describe(call), &place(call), "it had no effect"));
+            return Err(refused(Fault::Refused, &describe(call), &describe_target(call), "it had no effect"));
         }
+
         let mut changed = self.clone();
-        let reply = changed.effect(call);
+        let reply = changed.dispatch(call);
         for (host, changed) in self.hosts.iter_mut().zip(changed.hosts) {
             host.jobs = changed.jobs;
         }
         reply
     }
 
-    fn effect(&mut self, call: &Call) -> Result<Reply, CallError> {
-        if self.writer && !self.clients_stopped && call.to.is_change() {
+    fn dispatch(&mut self, call: &Call) -> Result<Reply, CallError> {
+        if self.has_writer && !self.clients_stopped && call.to.is_change() {
             self.write();
         }
         match &call.to {
@@ -177,7 +193,7 @@ impl State {
         }
     }
 
-    /// The inventory's commands around a restore.
+    /// Runs a command on the bastion, such as those that stop and start the clients.
     fn on_bastion(&mut self, command: &str) -> RunOutput {
         if let Some(listed) = list_binaries(command) {
             return listed;
@@ -212,73 +228,77 @@ impl State {
     }
 
     /// Injects the fault. Returns the error that the caller gets instead of a response, if any.
-    fn strike(&mut self, call: &Call, mishap: Mishap, when: When) -> Option<CallError> {
+    fn apply_fault(&mut self, call: &Call, fault: InjectedFault, when: When) -> Option<CallError> {
         let what = describe(call);
-        let place = place(call);
-        let lost = |message: &str| {
-            let mut error = CallError::new(Fault::ConnectionLost, what.clone(), place.clone(), message);
+        let location = describe_target(call);
+        let connection_lost = |message: &str| {
+            let mut error = CallError::new(Fault::ConnectionLost, what.clone(), location.clone(), message);
             error.maybe_done = true;
             Some(error)
         };
-        match mishap {
-            Mishap::Refused => {
+
+        match fault {
+            InjectedFault::Refused => {
                 let reason = "Connection refused (os error 111)";
-                return Some(refused(Fault::Connect, &what, &place, reason));
+                return Some(refused(Fault::Connect, &what, &location, reason));
             }
-            Mishap::Silence => return lost("the connection ended before an answer came"),
-            Mishap::Killed => {
+            InjectedFault::NoResponse => return connection_lost("the connection ended before an answer came"),
+            InjectedFault::Killed => {
                 self.killed = true;
-                return lost("killed");
+                return connection_lost("killed");
             }
             _ => {}
         }
-        if matches!(mishap, Mishap::OldMemberReturns | Mishap::OldMembersReturn) {
-            let most = if mishap == Mishap::OldMemberReturns { 1 } else { usize::MAX };
-            self.old_members_return(most);
+
+        if matches!(fault, InjectedFault::OldMemberReturns | InjectedFault::OldMembersReturn) {
+            let limit = if fault == InjectedFault::OldMemberReturns { 1 } else { usize::MAX };
+            self.restart_old_members(limit);
             return None;
         }
+
         let target = self.target(call);
-        if let Mishap::BystanderDies(returns) = mishap {
-            self.bystander_dies(target, returns);
+        if let InjectedFault::OtherVoterDies(downtime) = fault {
+            self.kill_other_voter(target, downtime);
             return None;
         }
+
         let host = target?;
-        match mishap {
-            Mishap::HostDies(returns) => {
+        match fault {
+            InjectedFault::HostDies(downtime) => {
                 self.power_off(host);
-                if let Some(after) = returns.filter(|_| !self.hosts[host].scrapped) {
-                    self.later(milliseconds(after), Later::HostReturns(host));
+                if let Some(after) = downtime.filter(|_| !self.hosts[host].is_destroyed) {
+                    self.schedule_after(milliseconds(after), ScheduledEvent::HostReturns(host));
                 }
-                lost("the connection ended before an answer came")
+                connection_lost("the connection ended before an answer came")
             }
-            Mishap::Cut(heals) | Mishap::Unplugged(heals) => {
+            InjectedFault::CutFromBastion(duration) | InjectedFault::Unplugged(duration) => {
                 self.bastion_cuts.insert(host);
-                if matches!(mishap, Mishap::Unplugged(_)) {
+                if matches!(fault, InjectedFault::Unplugged(_)) {
                     self.unplug(host);
                 }
-                if let Some(after) = heals {
-                    self.later(milliseconds(after), Later::Heal(host));
+                if let Some(after) = duration {
+                    self.schedule_after(milliseconds(after), ScheduledEvent::Heal(host));
                 }
-                if when == When::After { lost("the connection ended before an answer came") } else { None }
+                if when == When::After { connection_lost("the connection ended before an answer came") } else { None }
             }
-            Mishap::DiskFull(ends) => {
+            InjectedFault::DiskFull(duration) => {
                 self.hosts[host].disk_free = 0;
-                if let Some(after) = ends {
-                    self.later(milliseconds(after), Later::SpaceReturns(host));
+                if let Some(after) = duration {
+                    self.schedule_after(milliseconds(after), ScheduledEvent::SpaceReturns(host));
                 }
                 None
             }
-            Mishap::SudoRefused(ends) => {
+            InjectedFault::SudoRefused(duration) => {
                 self.hosts[host].sudo = false;
-                if let Some(after) = ends {
-                    self.later(milliseconds(after), Later::SudoReturns(host));
+                if let Some(after) = duration {
+                    self.schedule_after(milliseconds(after), ScheduledEvent::SudoReturns(host));
                 }
                 None
             }
-            Mishap::OtherOperator(ends) => {
-                self.other_operator(host);
-                if let Some(after) = ends {
-                    self.later(milliseconds(after), Later::OtherLeaves(host));
+            InjectedFault::OtherOperator(duration) => {
+                self.lock_as_other_operator(host);
+                if let Some(after) = duration {
+                    self.schedule_after(milliseconds(after), ScheduledEvent::OtherOperatorLeaves(host));
                 }
                 None
             }
@@ -286,7 +306,7 @@ impl State {
         }
     }
 
-    /// The host's cable is out.
+    /// Disconnects the host from the bastion and from all peers.
     pub(super) fn unplug(&mut self, host: usize) {
         self.bastion_cuts.insert(host);
         for other in (0..self.hosts.len()).filter(|other| *other != host) {
@@ -295,38 +315,38 @@ impl State {
         self.settle();
     }
 
-    /// One of the voters that run, but for the one on `target`: at each change another one.
-    fn bystander_dies(&mut self, target: Option<usize>, returns: Option<Duration>) {
-        let beside = |host: &usize| Some(*host) != target && self.is_voter(*host);
-        let voters: Vec<usize> = (0..self.hosts.len()).filter(beside).collect();
+    /// Powers off a running voter other than `target`. The choice rotates with the number of the change.
+    fn kill_other_voter(&mut self, target: Option<usize>, downtime: Option<Duration>) {
+        let is_other_voter = |host: &usize| Some(*host) != target && self.is_voter(*host);
+        let voters: Vec<usize> = (0..self.hosts.len()).filter(is_other_voter).collect();
         if voters.is_empty() {
             return;
         }
-        let host = voters[self.changes % voters.len()];
+        let host = voters[self.change_count % voters.len()];
         self.power_off(host);
-        self.unnoticed = true;
-        if let Some(after) = returns {
-            self.later(milliseconds(after), Later::HostReturns(host));
+        self.has_unnoticed_failure = true;
+        if let Some(after) = downtime {
+            self.schedule_after(milliseconds(after), ScheduledEvent::HostReturns(host));
         }
     }
 
-    /// Unexpected members come back with their data. A fence stops them, but a power switch alone does not.
-    fn old_members_return(&mut self, most: usize) {
-        let gone: Vec<usize> = (0..self.hosts.len())
+    /// Starts members that have data and are not running. A fence prevents this, but being powered off does not.
+    fn restart_old_members(&mut self, limit: usize) {
+        let stopped: Vec<usize> = (0..self.hosts.len())
             .filter(|host| self.hosts[*host].process.is_none() && self.current_data(*host).is_some())
-            .take(most)
+            .take(limit)
             .collect();
-        for host in gone {
-            self.hosts[host].scrapped = false;
+        for host in stopped {
+            self.hosts[host].is_destroyed = false;
             self.power_on(host);
             self.start_unit(host);
         }
     }
 
-    pub(super) fn other_operator(&mut self, host: usize) {
+    pub(super) fn lock_as_other_operator(&mut self, host: usize) {
         let marker = Marker {
             run: RunId::from_parts(self.bastion_time(), 0x54321),
-            who: OTHER.to_owned(),
+            who: OTHER_OPERATOR.to_owned(),
             machine: "another".to_owned(),
             pid: 4711,
             pid_started: 1,
@@ -337,8 +357,8 @@ impl State {
         self.hosts[host].marker = Some(marker);
     }
 
-    /// The duration of this call, if changes are slow in this world.
-    pub(super) fn slow_of(&self, call: &Call) -> Option<Duration> {
+    /// The duration of this call, if [`World::slow_changes`] applies to it.
+    pub(super) fn slow_change_duration(&self, call: &Call) -> Option<Duration> {
         let length = self.slow_changes?;
         match &call.to {
             CallTarget::Host { op, tag: Some(_), .. } if op.is_change() => Some(Duration::from_millis(length)),
@@ -348,35 +368,39 @@ impl State {
 }
 
 impl World {
-    /// A detached change that takes `length`: it continues if the caller is killed in the middle.
+    /// Runs a detached change that takes `length`. It continues on the host if the caller is killed.
     pub(super) async fn perform_slowly(&self, call: &Call, length: Duration) -> Result<Reply, CallError> {
         let CallTarget::Host { host, op, tag: Some(tag) } = &call.to else {
             return self.state().respond(call);
         };
         {
             let mut state = self.state();
-            state.changes += 1;
-            let at = state.changes;
+            state.change_count += 1;
+            let at = state.change_count;
             state.begin_job(host, op, tag, milliseconds(length))?;
-            state.killed |= state.mishaps.iter().any(|(change, _, mishap)| *change == at && *mishap == Mishap::Killed);
+            state.killed |=
+                state.injected_faults.iter().any(|(change, _, fault)| *change == at && *fault == InjectedFault::Killed);
         }
         if self.state().killed {
             return std::future::pending().await;
         }
+
         let waited = length.min(call.timeout.0);
         etcdops::transport::Transport::pause(self, waited).await;
         if waited < length {
             let reason = "it still runs on the host";
             return Err(CallError::new(Fault::Timeout, op.description(), host.clone(), reason));
         }
+
         let mut state = self.state();
-        let place = state.find(host);
-        let ended = place.map(|place| state.detached(place, tag));
+        let index = state.find(host);
+        let ended = index.map(|index| state.detached(index, tag));
         state.settle();
         drop(state);
+
         match ended {
-            Some(DetachedState::Ended(ran)) if ran.code == 0 => Ok(Reply::Host(HostResponse::Done)),
-            Some(DetachedState::Ended(ran)) => Err(refused(Fault::Refused, &op.description(), host, &ran.stderr)),
+            Some(DetachedState::Ended(output)) if output.code == 0 => Ok(Reply::Host(HostResponse::Done)),
+            Some(DetachedState::Ended(output)) => Err(refused(Fault::Refused, &op.description(), host, &output.stderr)),
             other => Err(CallError::new(Fault::ConnectionLost, op.description(), host.clone(), format!("{other:?}"))),
         }
     }

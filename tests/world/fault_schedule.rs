@@ -3,45 +3,45 @@
 use std::collections::BTreeSet;
 
 use super::World;
-use super::fault::{Mishap, When};
+use super::fault::{InjectedFault, When};
 use super::state::State;
-use super::trace::{describe, place};
+use super::trace::{describe, describe_target};
 use etcdops::op::Call;
 
-/// The next fault, and the changes at which it has struck. The same change on the same host counts once.
+/// The next fault, and the changes that have already had one. The same change on the same host counts once.
 #[derive(Clone, Debug, Default)]
-pub(super) struct News {
-    next: Option<(When, Mishap)>,
-    struck: BTreeSet<(String, String)>,
+pub(super) struct FaultSchedule {
+    next: Option<(When, InjectedFault)>,
+    faulted: BTreeSet<(String, String)>,
 }
 
 impl World {
-    /// `mishap` happens at the next change at which none of these has happened yet. At the one after it the program is killed, so that each
-    /// has its turn.
-    pub fn strike_next(&self, when: When, mishap: Mishap) {
-        self.state().news.get_or_insert_default().next = Some((when, mishap));
+    /// Injects a fault at the next change that has not had one yet. etcdops is killed at the new change after that, so
+    /// that no change is skipped.
+    pub fn inject_at_next_new_change(&self, when: When, fault: InjectedFault) {
+        self.state().fault_schedule.get_or_insert_default().next = Some((when, fault));
     }
 
-    /// At how many changes such a thing has happened.
-    pub fn struck(&self) -> usize {
-        self.state().news.as_ref().map_or(0, |news| news.struck.len())
+    /// The number of distinct changes that have had a fault.
+    pub fn faulted_change_count(&self) -> usize {
+        self.state().fault_schedule.as_ref().map_or(0, |schedule| schedule.faulted.len())
     }
 }
 
 impl State {
-    /// The fault at this change.
-    pub(super) fn news(&mut self, call: &Call) -> Option<(When, Mishap)> {
-        let news = self.news.as_mut()?;
-        let change = (describe(call), place(call));
-        if news.struck.contains(&change) {
+    /// The fault to inject at this change, if any.
+    pub(super) fn next_scheduled_fault(&mut self, call: &Call) -> Option<(When, InjectedFault)> {
+        let schedule = self.fault_schedule.as_mut()?;
+        let change = (describe(call), describe_target(call));
+        if schedule.faulted.contains(&change) {
             return None;
         }
-        match news.next.take() {
+        match schedule.next.take() {
             Some(next) => {
-                news.struck.insert(change);
+                schedule.faulted.insert(change);
                 Some(next)
             }
-            None => Some((When::Before, Mishap::Killed)),
+            None => Some((When::Before, InjectedFault::Killed)),
         }
     }
 }

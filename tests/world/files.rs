@@ -12,22 +12,22 @@ use etcdops::host::settings::ConfigState;
 #[derive(Clone, Debug)]
 pub(super) struct Files {
     entries: Shared<BTreeMap<String, FileEntry>>,
-    /// The unit's present view of them, after the first request.
-    read: OnceLock<Arc<ConfigState>>,
+    /// Caches the configuration that the unit reads from these files.
+    config: OnceLock<Arc<ConfigState>>,
 }
 
 impl Files {
     pub(super) fn new(entries: BTreeMap<String, FileEntry>) -> Self {
-        Self { entries: entries.into(), read: OnceLock::new() }
+        Self { entries: entries.into(), config: OnceLock::new() }
     }
 
-    /// The unit is read again, with another version of etcd.
-    pub(super) fn forget(&mut self) {
-        self.read.take();
+    /// Clears the cache, for example because the version of etcd has changed.
+    pub(super) fn invalidate_config(&mut self) {
+        self.config.take();
     }
 
-    pub(super) fn read(&self, read: impl FnOnce() -> ConfigState) -> &Arc<ConfigState> {
-        self.read.get_or_init(|| Arc::new(read()))
+    pub(super) fn cached_config(&self, read: impl FnOnce() -> ConfigState) -> &Arc<ConfigState> {
+        self.config.get_or_init(|| Arc::new(read()))
     }
 }
 
@@ -41,7 +41,7 @@ impl Deref for Files {
 
 impl DerefMut for Files {
     fn deref_mut(&mut self) -> &mut Self::Target {
-        self.read.take();
+        self.config.take();
         &mut self.entries
     }
 }

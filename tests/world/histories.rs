@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::World;
-use super::boot::{founder, initial_cluster};
-use super::build::{DATA_DIR, env_file, founders, peer_url};
+use super::boot::{bootstrap_member_data, parse_initial_cluster};
+use super::build::{DATA_DIR, env_file, format_initial_cluster, peer_url};
 use super::data::{Change, Entry};
 use super::service::ENV_FILE;
 use super::state::FileEntry;
@@ -12,66 +12,66 @@ use super::state::FileEntry;
 impl World {
     /// Starts a single-member cluster on a spare host.
     pub fn start_own_cluster(&self, host: &str) {
-        self.write_file(host, ENV_FILE, &env_file(host, &founders(&[host.to_owned()]), "new"));
+        self.write_file(host, ENV_FILE, &env_file(host, &format_initial_cluster(&[host.to_owned()]), "new"));
         self.enable(host);
         self.start_etcd(host);
     }
 
     /// Renames the data directory, and restores a snapshot with these writes in its place.
     pub fn restore_by_hand(&self, host: &str, members: &[String], token: &str, writes: &BTreeSet<u64>) {
-        self.touch(host, |state, place| {
-            let listed = initial_cluster(&founders(members));
-            let mut member_data = founder(&listed, &[peer_url(host)], token, state.hosts[place].version);
+        self.with_host(host, |state, index| {
+            let listed = parse_initial_cluster(&format_initial_cluster(members));
+            let mut member_data = bootstrap_member_data(&listed, &[peer_url(host)], token, state.hosts[index].version);
             member_data.entries.extend(writes.iter().map(|number| Entry { term: 1, change: Change::Write(*number) }));
             member_data.commit_to(member_data.entries.len());
-            let index = state.data_dirs.len();
+            let data_index = state.data_dirs.len();
             state.data_dirs.push(member_data);
-            let _may_be_missing = state.hosts[place].rename(DATA_DIR, &format!("{DATA_DIR}.bak{index}"));
-            state.place(place, DATA_DIR, FileEntry { data: Some(index), ..FileEntry::dir("etcd:etcd") });
+            let _may_be_missing = state.hosts[index].rename(DATA_DIR, &format!("{DATA_DIR}.bak{data_index}"));
+            state.put_file(index, DATA_DIR, FileEntry { data: Some(data_index), ..FileEntry::dir("etcd:etcd") });
         });
     }
 
     /// `etcdctl member remove` for the host's own member, if etcd allows it.
     pub fn try_remove_member(&self, host: &str) {
-        self.touch(host, |state, place| {
-            if let Some(member) = state.hosts[place].process.as_ref().map(|process| process.member) {
-                let _may_be_refused = state.member_remove(place, member);
+        self.with_host(host, |state, index| {
+            if let Some(member) = state.hosts[index].process.as_ref().map(|process| process.member) {
+                let _may_be_refused = state.member_remove(index, member);
             }
         });
     }
 
     pub fn reconnect(&self, host: &str) {
-        self.touch(host, super::state::State::heal);
+        self.with_host(host, super::state::State::heal);
     }
 
     /// Writes one key if the host's member leads. Returns its number once it is acknowledged.
     pub fn write_on_leader(&self, host: &str) -> Option<u64> {
-        self.touch(host, |state, place| {
-            state.hosts[place].process.as_ref().filter(|process| process.leads && process.joined)?;
+        self.with_host(host, |state, index| {
+            state.hosts[index].process.as_ref().filter(|process| process.leads && process.joined)?;
             state.next_write += 1;
             let number = state.next_write;
-            state.propose(place, Change::Write(number)).then_some(number)
+            state.propose(index, Change::Write(number)).then_some(number)
         })
     }
 
     /// The writes in the data directory. `None`: the host has no data.
     pub fn writes_on(&self, host: &str) -> Option<BTreeSet<u64>> {
-        self.touch(host, |state, place| {
-            Some(state.data_dirs[state.current_data(place)?].applied.writes.iter().copied().collect())
+        self.with_host(host, |state, index| {
+            Some(state.data_dirs[state.current_data(index)?].applied.writes.iter().copied().collect())
         })
     }
 
     pub fn serves(&self, host: &str) -> bool {
-        self.touch(host, |state, place| {
-            let process = state.hosts[place].process.as_ref();
-            process.is_some_and(|process| process.joined && process.leader.is_some()) && state.is_voter(place)
+        self.with_host(host, |state, index| {
+            let process = state.hosts[index].process.as_ref();
+            process.is_some_and(|process| process.joined && process.leader.is_some()) && state.is_voter(index)
         })
     }
 
     /// The state of the unit, its settings, and the data directories.
     pub fn layout(&self, host: &str) -> String {
-        self.touch(host, |state, place| {
-            let host = &state.hosts[place];
+        self.with_host(host, |state, index| {
+            let host = &state.hosts[index];
             let data: Vec<_> = host.files.iter().filter_map(|(path, entry)| Some((path, entry.data?))).collect();
             let settings = host.files.get(ENV_FILE).map(|entry| &entry.content);
             let process = host.process.as_ref().map(|process| process.pid);

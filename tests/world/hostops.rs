@@ -1,8 +1,8 @@
-//! The requests to a host's shell.
+//! Simulates the queries and changes that etcdops runs in a host's shell.
 
 use super::certificates::find_ca;
 use super::machine::refused;
-use super::state::{Job, Later, State};
+use super::state::{Job, ScheduledEvent, State};
 use etcdops::host::service::LinkFault;
 use etcdops::op::host::sample::HostSample;
 use etcdops::op::host::{
@@ -23,11 +23,13 @@ impl State {
         if let Some(problem) = self.shell_error(host, &what) {
             return Err(problem);
         }
+
         let tag = tag.filter(|_| op.is_change());
-        if let Some(ended) = tag.and_then(|tag| self.once(host, op, tag)) {
+        if let Some(ended) = tag.and_then(|tag| self.previous_result(host, op, tag)) {
             return ended.map_err(|(fault, message)| refused(fault, &what, name, &message));
         }
-        let response = self.carry_out(host, op);
+
+        let response = self.execute_host_op(host, op);
         if let Some(tag) = tag {
             let state = match &response {
                 Ok(HostResponse::CommandOutput(output)) => ended(output.code, &output.stdout, &output.stderr),
@@ -40,7 +42,7 @@ impl State {
         response.map_err(|(fault, message)| refused(fault, &what, name, &message))
     }
 
-    /// Starts a slow change; it continues if the caller stops waiting.
+    /// Starts a slow change, which continues if the caller stops waiting.
     pub(super) fn begin_job(&mut self, name: &str, op: &HostOp, tag: &Tag, length: u64) -> Result<(), CallError> {
         let what = op.description();
         let Some(host) = self.find(name) else {
@@ -49,16 +51,18 @@ impl State {
         if let Some(fault) = self.shell_error(host, &what) {
             return Err(fault);
         }
-        let tries = |key: &str| key.rsplit_once('.').map(|(call, _)| call.to_owned());
+
+        let call_key = |key: &str| key.rsplit_once('.').map(|(call, _)| call.to_owned());
         let jobs = &self.hosts[host].jobs;
-        let this = tries(&key(tag));
-        let runs = |job: &Job| matches!(job.state, DetachedState::Running { .. });
-        if jobs.iter().any(|(key, job)| runs(job) && tries(key) == this) {
-            self.violate(format!("{what} was begun on {name} beside an earlier try of it"));
+        let own_call = call_key(&key(tag));
+        let is_running = |job: &Job| matches!(job.state, DetachedState::Running { .. });
+        if jobs.iter().any(|(key, job)| is_running(job) && call_key(key) == own_call) {
+            self.record_violation(format!("{what} was started on {name} while an earlier attempt was still running"));
         }
+
         let job = Job { state: DetachedState::Running { seconds: 0 }, began: self.now, op: Some(Box::new(op.clone())) };
         self.hosts[host].jobs.insert(key(tag), job);
-        self.later(length, Later::JobEnds(host, key(tag)));
+        self.schedule_after(length, ScheduledEvent::JobEnds(host, key(tag)));
         Ok(())
     }
 
@@ -66,10 +70,12 @@ impl State {
         let Some(op) = self.hosts[host].jobs.get_mut(key).and_then(|job| job.op.take()) else {
             return;
         };
-        let could = self.quorum_possible();
-        let carried_out = self.carry_out(host, &op);
-        self.blame(could, || op.description());
-        let state = match carried_out {
+
+        let had_quorum = self.quorum_possible();
+        let result = self.execute_host_op(host, &op);
+        self.check_quorum_kept(had_quorum, || op.description());
+
+        let state = match result {
             Ok(HostResponse::CommandOutput(output)) => ended(output.code, &output.stdout, &output.stderr),
             Ok(_) => ended(0, "", ""),
             Err((_, message)) => ended(1, "", &message),
@@ -79,13 +85,15 @@ impl State {
         }
     }
 
-    /// The outcome of the change that this host once started under this name.
-    fn once(&self, host: usize, op: &HostOp, tag: &Tag) -> Option<Result<HostResponse, (Fault, String)>> {
+    /// The result of the change that the host has already started under this tag, if any.
+    fn previous_result(&self, host: usize, op: &HostOp, tag: &Tag) -> Option<Result<HostResponse, (Fault, String)>> {
         match self.detached(host, tag) {
             DetachedState::Absent => None,
-            DetachedState::Ended(ran) if matches!(op, HostOp::Run(_)) => Some(Ok(HostResponse::CommandOutput(ran))),
-            DetachedState::Ended(ran) if ran.code == 0 => Some(Ok(HostResponse::Done)),
-            DetachedState::Ended(ran) => Some(Err((Fault::Refused, ran.stderr))),
+            DetachedState::Ended(output) if matches!(op, HostOp::Run(_)) => {
+                Some(Ok(HostResponse::CommandOutput(output)))
+            }
+            DetachedState::Ended(output) if output.code == 0 => Some(Ok(HostResponse::Done)),
+            DetachedState::Ended(output) => Some(Err((Fault::Refused, output.stderr))),
             DetachedState::Running { .. } => Some(Err((Fault::Timeout, "it still runs on the host".to_owned()))),
             DetachedState::Vanished => Some(Err((Fault::ConnectionLost, "it was started and broke off".to_owned()))),
         }
@@ -101,15 +109,16 @@ impl State {
         }
     }
 
-    fn carry_out(&mut self, host: usize, op: &HostOp) -> Result<HostResponse, (Fault, String)> {
+    fn execute_host_op(&mut self, host: usize, op: &HostOp) -> Result<HostResponse, (Fault, String)> {
         if !op.is_change() {
             return self.query_host(host, op);
         }
+
         self.change_control_plane(host, op);
         let response = self.change(host, op);
-        // Nothing of the cluster follows from our own bookkeeping, and that is most of what is done on hosts.
-        let own = matches!(op, HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_));
-        if !own {
+        // Bookkeeping does not affect the cluster, and accounts for most changes, so skip `settle`.
+        let is_bookkeeping = matches!(op, HostOp::WriteMarker(_) | HostOp::ClearMarker(_) | HostOp::AppendJournal(_));
+        if !is_bookkeeping {
             self.settle();
         }
         response
@@ -129,7 +138,7 @@ impl State {
             HostOp::CheckFlags(check) => HostResponse::CommandOutput(self.check_flags(host, check)),
             HostOp::ReadConfig(_) => HostResponse::Config(Box::new(self.read_config(host))),
             HostOp::Stat(op::Stat { path }) => HostResponse::Stat(target.stat(path)),
-            HostOp::Disk(op::Disk { path }) => target.space(path),
+            HostOp::Disk(op::Disk { path }) => target.disk_response(path),
             HostOp::Clock(_) => HostResponse::Clock(ClockState {
                 round_trip_ms: 1.0,
                 #[expect(clippy::cast_precision_loss, reason = "a difference of clocks")]
@@ -140,7 +149,7 @@ impl State {
                 files: target.certificates.clone(),
                 ..CertificatesState::default()
             }),
-            HostOp::ServedCertificates(_) => HostResponse::ServedCertificates(target.shown_certificates()),
+            HostOp::ServedCertificates(_) => HostResponse::ServedCertificates(target.served_certificates()),
             HostOp::FindCa(op::FindCa(key)) => HostResponse::Ca(find_ca(key)?),
             HostOp::FindLocalCa(_) => HostResponse::Ca(find_ca(&op::host::CaKey::default())?),
             HostOp::ReadCertificates(read) => self.read_certificates(host, &read.paths).into(),
@@ -164,7 +173,7 @@ impl State {
             HostOp::PeerReach(op::PeerReach { address, port, retry_refused, .. }) => {
                 HostResponse::Peer(self.reach_peer(host, address, *port, *retry_refused))
             }
-            HostOp::FreezeCheck(_) if !target.agent => return Err(no_freeze()),
+            HostOp::FreezeCheck(_) if !target.agent => return Err(freeze_unsupported()),
             HostOp::FreezeCheck(_) => HostResponse::Frozen(target.frozen),
             HostOp::Leftovers(_) => HostResponse::Leftovers(self.leftovers(host)),
             HostOp::OldData(op::OldData { data_dir, .. }) => HostResponse::OldData(self.old_data(host, data_dir)),
@@ -178,7 +187,7 @@ impl State {
             }
             HostOp::ReadDataDir(_) | HostOp::ReadCurrentData(_) | HostOp::VerifyDataDir(_) => {
                 match self.inspect(host).unknown_data_reason() {
-                    Some(hidden) => return Err(hidden),
+                    Some(error) => return Err(error),
                     None => HostResponse::DataDir(Box::new(self.read_data_dir(host))),
                 }
             }
@@ -210,9 +219,9 @@ impl State {
     }
 
     /// Whether one host's etcd would reach the peer port of another.
-    fn reach_peer(&self, host: usize, address: &str, port: u16, patient: bool) -> PeerState {
+    fn reach_peer(&self, host: usize, address: &str, port: u16, retries_refused: bool) -> PeerState {
         let failed = |fault| PeerState { fault: Some(fault), ..PeerState::default() };
-        // With its domain, the name of a host leads there, too.
+        // A host's fully qualified name also resolves.
         let name = address.split('.').next().unwrap_or_default();
         let Some(other) = self.find(name) else {
             return failed(LinkFault::Unresolved);
@@ -220,18 +229,19 @@ impl State {
         if !self.can_connect(host, other) {
             return failed(LinkFault::TimedOut);
         }
+
         let process = self.hosts[other].process.as_ref();
         let url = format!("http://{name}:{port}");
-        if patient && other == host && process.is_some_and(|process| process.serves_peers(&url)) {
+        if retries_refused && other == host && process.is_some_and(|process| process.serves_peers(&url)) {
             return failed(LinkFault::OtherMember(name.to_owned()));
         }
-        if !patient && !process.is_some_and(|process| process.serves_peers(&url)) {
+        if !retries_refused && !process.is_some_and(|process| process.serves_peers(&url)) {
             return failed(LinkFault::Refused);
         }
         PeerState { verification: PeerVerification::Tcp, ..PeerState::default() }
     }
 
-    /// An author's command succeeds and does nothing, but for the test of a path between two hosts.
+    /// A runbook's own command succeeds without any effect. Only a `/dev/tcp` probe between two hosts is simulated.
     pub(super) fn run_command(&self, host: usize, command: &Command) -> RunOutput {
         let mut output = RunOutput { code: 0, stdout: String::new(), stderr: String::new() };
         if let Command::Argv(words) = command
@@ -260,7 +270,7 @@ fn ended(code: i32, stdout: &str, stderr: &str) -> DetachedState {
     DetachedState::Ended(RunOutput { code, stdout: stdout.to_owned(), stderr: stderr.to_owned() })
 }
 
-pub(super) fn no_freeze() -> (Fault, String) {
+pub(super) fn freeze_unsupported() -> (Fault, String) {
     (Fault::Unsupported, "the inventory names no freeze for this host".to_owned())
 }
 

@@ -1,4 +1,4 @@
-//! Keys of a backup written back into the cluster. Each write of a client is a key of its own.
+//! Simulates restoring single keys from a backup. Each client write has its own key.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +12,8 @@ use etcdops::op::{BackupStoreResponse, CallError, EtcdOp, Fault};
 impl State {
     /// The keys of a backup that the member does not have.
     fn missing(&self, backup: &str, host: usize) -> Option<Vec<u64>> {
-        let kept = self.backups.iter().find(|kept| kept.manifest.name == backup)?;
-        let snapshot = self.snapshots.get(&kept.manifest.sha256)?;
+        let stored = self.backups.iter().find(|stored| stored.manifest.name == backup)?;
+        let snapshot = self.snapshots.get(&stored.manifest.sha256)?;
         let process = self.hosts[host].process.as_ref()?;
         let writes = &self.data_dirs[process.data].applied.writes;
         let missing = snapshot.writes.iter().copied();
@@ -39,7 +39,7 @@ impl State {
             revision,
             added: missing.len() as u64 - changed,
             changed,
-            // There is more than the keys that clients write here.
+            // The backup also has a key that no simulated client has written.
             in_backup: missing.len() as u64 + 1,
             unchanged: 1,
             list_digest: format!("{missing:?}"),
@@ -47,7 +47,7 @@ impl State {
         })))
     }
 
-    /// One transaction for each key: the quorum may be lost between two of them.
+    /// Uses one transaction for each key, so quorum can be lost between two keys.
     pub(super) fn restore_keys(&mut self, restore: &RestoreKeys) -> Result<BackupStoreResponse, CallError> {
         let (host, missing) = self.open_keys(&restore.backup, &restore.endpoint)?;
         for number in &missing {
@@ -62,12 +62,13 @@ impl State {
 }
 
 impl World {
-    /// A client writes so many keys, a backup is taken, and the client deletes them.
+    /// Writes `count` keys, takes a backup, and deletes the keys.
     pub fn lose_keys(&self, count: usize, backup: &str) {
         let first = self.state().next_write + 1;
         let written = (0..count).filter(|_| self.write()).count();
-        assert_eq!(written, count, "a write was not accepted");
+        assert_eq!(written, count, "a write was rejected");
         self.take_backup(backup);
+
         let mut state = self.state();
         let last = state.next_write;
         let leads = |host: &usize| state.hosts[*host].process.as_ref().is_some_and(|process| process.leads);
@@ -75,16 +76,17 @@ impl World {
         for number in first..=last {
             state.propose(leader, Change::Delete(number));
         }
+
         state.acknowledged.retain(|(number, _)| *number < first);
         state.settle();
     }
 
     /// Deletes the keys of these writes, if the host's member leads.
     pub fn delete_on_leader(&self, host: &str, writes: &BTreeSet<u64>) {
-        self.touch(host, |state, place| {
-            if state.hosts[place].process.as_ref().is_some_and(|process| process.leads && process.joined) {
+        self.with_host(host, |state, index| {
+            if state.hosts[index].process.as_ref().is_some_and(|process| process.leads && process.joined) {
                 for number in writes {
-                    state.propose(place, Change::Delete(*number));
+                    state.propose(index, Change::Delete(*number));
                 }
             }
         });

@@ -1,4 +1,4 @@
-//! Faults with which etcd keeps serving etcdops, and which only a person can repair.
+//! Faults under which etcd still responds to etcdops, and which only an operator can repair.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ impl State {
 }
 
 impl World {
-    /// The host starts etcd at boot.
+    /// Makes the host start etcd at boot.
     pub fn enable(&self, host: &str) {
         let mut state = self.state();
         let host = state.find(host).unwrap();

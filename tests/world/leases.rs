@@ -21,8 +21,8 @@ struct Header {
 }
 
 impl World {
-    /// Patroni keeps its keys in this cluster, and `pg1` is its leader.
-    pub fn hold_patroni_data(&self) {
+    /// Adds the keys of a Patroni cluster whose leader is `pg1`.
+    pub fn add_patroni_data(&self) {
         self.state().leased = Leased {
             leases: vec![1, 2],
             locks: vec![Lock { key: "/service/demo/leader".to_owned(), lease: 1, holder: "pg1".to_owned() }],
@@ -62,14 +62,17 @@ impl State {
         if !self.hosts[host].unit.fenced {
             return Err((Fault::Refused, "etcd is not fenced here any more".to_owned()));
         }
+
         let place = self.current_data(host).ok_or((Fault::Missing, "the WAL segment was not found".to_owned()))?;
         let data = &mut self.data_dirs[place];
         let appendix = &append.appendix;
         let kept = usize::try_from(appendix.first).unwrap() - 1;
         assert!((data.applied.index..=data.entries.len()).contains(&kept), "entry {} does not fit", appendix.first);
+
         let id = |request: &Vec<u8>| Request::decode(request.as_slice()).unwrap().header.unwrap().id;
         let removals = appendix.removed.iter().map(|id| Change::Remove(*id));
         let changes = removals.chain(appendix.requests.iter().map(id).map(Change::Revoke));
+
         data.term = appendix.state.term;
         data.entries.truncate(kept);
         data.entries.extend(changes.map(|change| Entry { term: appendix.state.term, change }));

@@ -1,16 +1,16 @@
-//! The replicated log: copying it, committing it, proposing to it; and a member's entry into service.
+//! Simulates the Raft log: replication, commits and proposals, and the moment at which a member starts to serve.
 
 use std::cmp::Reverse;
 
 use super::data::{Change, Entry};
-use super::raft::ROUNDS;
+use super::raft::MAX_ROUNDS;
 use super::state::State;
 use etcdops::cluster::model::quorum_size;
 use etcdops::cluster::version::Version;
 
 impl State {
     pub(super) fn replicate(&mut self) -> bool {
-        let mut moved = false;
+        let mut changed = false;
         for leader in 0..self.hosts.len() {
             let Some(process) = &self.hosts[leader].process else {
                 continue;
@@ -18,6 +18,7 @@ impl State {
             if !process.leads {
                 continue;
             }
+
             let source = process.data;
             let id = process.member;
             let now = self.now;
@@ -31,16 +32,17 @@ impl State {
                 if peer.sync.is_some_and(|(_, _, until)| until <= now) {
                     peer.sync = None;
                     peer.in_sync = true;
-                    moved = true;
+                    changed = true;
                 }
                 if peer.in_sync {
                     let target = peer.data;
-                    moved |= self.hand_over(source, target);
+                    changed |= self.copy_log(source, target);
                 }
             }
-            moved |= self.commit(leader, (source, id));
+
+            changed |= self.commit(leader, source, id);
         }
-        moved
+        changed
     }
 
     /// Whether the member on `host` is connected to the one on `leader`, and follows it.
@@ -51,30 +53,34 @@ impl State {
         linked && peer.is_some_and(|peer| peer.leader == Some(id))
     }
 
-    /// Makes the log `target` equal to the log `source`.
-    fn hand_over(&mut self, source: usize, target: usize) -> bool {
+    /// Makes the log of the data directory `target` equal to that of `source`. Returns whether it has changed.
+    fn copy_log(&mut self, source: usize, target: usize) -> bool {
         let Ok([source, data]) = self.data_dirs.get_disjoint_mut([source, target]) else {
             return false;
         };
-        if source.snapped && data.entries.is_empty() {
+
+        if source.sends_snapshot && data.entries.is_empty() {
             data.entries = source.entries.clone();
             data.applied = source.applied.clone();
-            (data.commit, data.snapped) = (source.commit, true);
+            (data.commit, data.sends_snapshot) = (source.commit, true);
             return true;
         }
+
         let leader = &source.entries;
-        let have = data.entries.len();
-        let fits = have <= leader.len() && (have == 0 || data.entries[have - 1] == leader[have - 1]);
-        if fits && have == leader.len() {
+        let own_length = data.entries.len();
+        let is_prefix =
+            own_length <= leader.len() && (own_length == 0 || data.entries[own_length - 1] == leader[own_length - 1]);
+        if is_prefix && own_length == leader.len() {
             return false;
         }
-        if fits {
-            data.entries.extend_from_slice(&leader[have..]);
+
+        if is_prefix {
+            data.entries.extend_from_slice(&leader[own_length..]);
         } else {
             let common = data.entries.iter().zip(leader.iter()).take_while(|(a, b)| a == b).count();
             if common < data.commit {
                 self.violations.push(format!(
-                    "committed entries of member {:x} from {common} on were replaced by others",
+                    "the committed entries of member {:x} from index {common} were overwritten",
                     data.member
                 ));
             }
@@ -83,7 +89,7 @@ impl State {
         true
     }
 
-    fn commit(&mut self, leader: usize, (source, id): (usize, u64)) -> bool {
+    fn commit(&mut self, leader: usize, source: usize, id: u64) -> bool {
         let (connected, voters) = self.connected_voters(leader);
         let mut matches: Vec<usize> = connected
             .iter()
@@ -92,13 +98,15 @@ impl State {
             .map(|process| self.data_dirs[process.data].entries.len())
             .collect();
         matches.sort_unstable_by_key(|length| Reverse(*length));
+
         let before = self.data_dirs[source].commit;
         if let Some(index) = matches.get(quorum_size(voters) - 1) {
             let index = *index;
             self.data_dirs[source].commit_to(index);
         }
+
         let index = self.data_dirs[source].commit;
-        let mut moved = index > before;
+        let mut changed = index > before;
         for follower in 0..self.hosts.len() {
             if !self.follows(follower, leader, id) {
                 continue;
@@ -106,21 +114,21 @@ impl State {
             let peer = self.hosts[follower].process.as_ref();
             if let Some(peer) = peer.filter(|peer| peer.in_sync) {
                 let data = peer.data;
-                let had = self.data_dirs[data].commit;
+                let previous_commit = self.data_dirs[data].commit;
                 self.data_dirs[data].commit_to(index);
-                moved |= self.data_dirs[data].commit > had;
+                changed |= self.data_dirs[data].commit > previous_commit;
             }
         }
-        moved
+        changed
     }
 
-    /// The host whose member leads, for the member on `host`.
+    /// The host of the leader that the member on `host` follows.
     pub(super) fn leader_of(&self, host: usize) -> Option<usize> {
         let process = self.hosts[host].process.as_ref()?;
         self.linked_host(host, process.leader?)
     }
 
-    /// Proposes through the member on `host`; true once it is committed.
+    /// Proposes a change through the member on `host`. Returns whether it was committed.
     pub(super) fn propose(&mut self, host: usize, change: Change) -> bool {
         let Some(leader) = self.leader_of(host) else {
             return false;
@@ -128,6 +136,7 @@ impl State {
         let Some(process) = &self.hosts[leader].process else {
             return false;
         };
+
         let data = process.data;
         let term = self.data_dirs[data].term;
         self.data_dirs[data].entries.push(Entry { term, change });
@@ -136,18 +145,18 @@ impl State {
         self.data_dirs[data].commit >= index
     }
 
-    /// The log only; the rest follows with the next `settle`.
+    /// Settles only the log. Everything else follows with the next `settle`.
     fn settle_log(&mut self) {
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_ROUNDS {
             if !self.replicate() {
                 break;
             }
         }
     }
 
-    /// A member that has a leader and its data serves; it makes its name known.
-    pub(super) fn join(&mut self) -> bool {
-        let mut moved = false;
+    /// A member that has a leader and is in sync publishes its name, and starts to serve.
+    pub(super) fn start_serving(&mut self) -> bool {
+        let mut changed = false;
         for host in 0..self.hosts.len() {
             let Some(process) = &self.hosts[host].process else {
                 continue;
@@ -155,6 +164,7 @@ impl State {
             if process.joined || process.leader.is_none() || !process.in_sync {
                 continue;
             }
+
             let id = process.member;
             let name = process.setting("name").unwrap_or_default().to_owned();
             let urls: Vec<String> =
@@ -166,18 +176,19 @@ impl State {
             {
                 continue;
             }
+
             if let Some(process) = &mut self.hosts[host].process {
                 process.joined = true;
                 let version = process.version;
                 if version < Version::new(3, 6, 0) {
                     // Up to 3.4 each request for /health writes to the log.
                     let request = version < Version::new(3, 5, 0);
-                    self.propose(host, Change::Old { request });
+                    self.propose(host, Change::V2Entry { request });
                 }
             }
-            self.say(host, "ready to serve client requests");
-            moved = true;
+            self.log_line(host, "ready to serve client requests");
+            changed = true;
         }
-        moved
+        changed
     }
 }

@@ -12,14 +12,16 @@ impl State {
         let process = target.process.take();
         target.unit.failed = false;
         target.unit.exit_status = None;
-        // /run does not outlive the power.
+
+        // /run does not survive a power loss.
         target.overrides.clear();
         if target.files.keys().any(|path| path.starts_with("/run/")) {
             target.files.retain(|path, _| !path.starts_with("/run/"));
         }
         target.revert_timers.clear();
+
         if let Some(process) = process {
-            self.data_dirs[process.data].ahead = true;
+            self.data_dirs[process.data].was_killed = true;
         }
         for job in target.jobs.values_mut() {
             if matches!(job.state, DetachedState::Running { .. }) {
@@ -37,15 +39,17 @@ impl State {
         self.hosts[host].up = true;
         self.hosts[host].boots += 1;
         self.hosts[host].unit.stale = false;
+
         self.manifest_at_boot(host);
         self.control_plane_at_boot(host);
+
         if self.hosts[host].unit.enabled && self.hosts[host].unit.exists {
             self.start_unit(host);
         }
         self.settle();
     }
 
-    /// Whether the bastion's packets arrive.
+    /// Whether the host is reachable from the bastion.
     pub(super) fn bastion_reaches(&self, host: usize) -> bool {
         self.hosts[host].up && !self.bastion_cuts.contains(&host)
     }
@@ -67,7 +71,7 @@ impl State {
     }
 }
 
-/// An error after which the change has certainly not happened.
+/// An error for a call that has certainly had no effect.
 pub(super) fn refused(fault: Fault, what: &str, place: &str, message: &str) -> CallError {
     // The message is what the operating system or ssh would report.
     let symptom = message.contains("Connection refused").then_some(Symptom::ConnectionRefused);

@@ -1,8 +1,8 @@
 //! etcd's own refusals of membership changes, by version (`--strict-reconfig-check`, on by default since 3.1).
 
-use super::boot::id_of;
+use super::boot::member_id_of;
 use super::data::Change;
-use super::state::{BEGIN, State};
+use super::state::{START_TIME, State};
 use etcdops::cluster::inventory::address::address;
 use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::model::quorum_size;
@@ -16,7 +16,8 @@ const NOT_STARTED: &str = "etcdserver: re-configuration failed due to not enough
 const NOT_FOUND: &str = "etcdserver: member not found";
 
 impl State {
-    /// Voters connected to the member on `host` for at least `length`, itself included, and how many there are.
+    /// Returns the number of voters that have been connected to the member on `host` for at least `length`, including
+    /// itself, and the number of all voters.
     fn connected_for(&self, host: usize, length: u64) -> (usize, usize) {
         let (connected, voters) = self.connected_voters(host);
         let count = connected
@@ -35,10 +36,11 @@ impl State {
         peer_urls: &[String],
         learner: bool,
     ) -> Result<EtcdResponse, String> {
-        // Of an addition etcd reads the URLs, of an update it does not.
+        // etcd validates the URLs when it adds a member, but not when it updates one.
         if peer_urls.iter().any(|url| address(url, false).is_err()) {
             return Err("etcdserver: given member URLs are invalid".to_owned());
         }
+
         let Some(process) = &self.hosts[host].process else {
             return Err(NOT_FOUND.to_owned());
         };
@@ -46,6 +48,7 @@ impl State {
         // 3.3 does not know the field and adds a voter.
         let learner = learner && version.has_learners();
         let applied = &self.data_dirs[process.data].applied;
+
         if !learner {
             let started = applied.voters().filter(|member| member.started()).count();
             let enlarged = applied.voter_count() + 1;
@@ -54,28 +57,31 @@ impl State {
                 return Err(NOT_STARTED.to_owned());
             }
         }
+
         let (healthy, voters) = self.connected_for(host, HEALTH_INTERVAL);
-        let enough = if version.add_needs_only_quorum() { quorum_size(voters + 1) } else { voters };
-        if voters > 1 && healthy < enough {
+        let required = if version.add_needs_only_quorum() { quorum_size(voters + 1) } else { voters };
+        if voters > 1 && healthy < required {
             return Err(UNHEALTHY.to_owned());
         }
         if process.leader.is_none() {
             return Err("etcdserver: request timed out".to_owned());
         }
-        let seconds = BEGIN + i64::try_from(self.now / 1000).unwrap_or(0);
-        let id = id_of(peer_urls, &seconds.to_string());
+
+        let seconds = START_TIME + i64::try_from(self.now / 1000).unwrap_or(0);
+        let id = member_id_of(peer_urls, &seconds.to_string());
         if applied.removed.contains(&id) {
             return Err(NOT_FOUND.to_owned());
         }
         if applied.members.contains_key(&id) {
             return Err("etcdserver: member ID already exist".to_owned());
         }
-        if taken(applied.members.values(), peer_urls, None) {
+        if has_url_conflict(applied.members.values(), peer_urls, None) {
             return Err("etcdserver: Peer URLs already exists".to_owned());
         }
         if learner && applied.members.values().any(|member| member.learner) {
             return Err("etcdserver: too many learner members in cluster".to_owned());
         }
+
         let member =
             Member { id: Id(id), name: String::new(), peer_urls: peer_urls.to_vec(), client_urls: Vec::new(), learner };
         if !self.propose(host, Change::Add(Box::new(member))) {
@@ -93,6 +99,7 @@ impl State {
         let Some(member) = applied.members.get(&id) else {
             return Err(NOT_FOUND.to_owned());
         };
+
         if !member.learner {
             let rest: Vec<&Member> = applied.voters().filter(|member| member.id.0 != id).collect();
             let started = rest.iter().filter(|member| member.started()).count();
@@ -105,7 +112,8 @@ impl State {
                 return Err(UNHEALTHY.to_owned());
             }
         }
-        self.proposed(host, Change::Remove(id))
+
+        self.propose_or_time_out(host, Change::Remove(id))
     }
 
     fn is_connected(&self, host: usize, id: u64) -> bool {
@@ -126,19 +134,20 @@ impl State {
         let Some(member) = applied.members.get(&id) else {
             return Err(NOT_FOUND.to_owned());
         };
-        if taken(applied.members.values(), peer_urls, Some(id)) {
+        if has_url_conflict(applied.members.values(), peer_urls, Some(id)) {
             return Err("etcdserver: Peer URLs already exists".to_owned());
         }
+
         let promotes = member.learner
             && match (version.minor, version.patch) {
                 (5, patch) => patch < 31,
                 (6, patch) => patch < 12,
                 (minor, _) => minor < 5,
             };
-        let response = self.proposed(host, Change::Update(id, peer_urls.to_vec()))?;
+        let response = self.propose_or_time_out(host, Change::Update(id, peer_urls.to_vec()))?;
         if promotes {
-            // A bug of these versions: the update writes the member again, as a voter.
-            self.proposed(host, Change::Promote(id))?;
+            // These versions have a bug that turns an updated learner into a voter.
+            self.propose_or_time_out(host, Change::Promote(id))?;
         }
         Ok(response)
     }
@@ -157,6 +166,7 @@ impl State {
         if !member.learner {
             return Err("etcdserver: can only promote a learner member".to_owned());
         }
+
         let in_sync = process.links.keys().any(|other| {
             let peer = self.hosts[*other].process.as_ref();
             peer.is_some_and(|peer| peer.member == id && peer.in_sync)
@@ -164,14 +174,15 @@ impl State {
         if !in_sync {
             return Err("etcdserver: can only promote a learner member which is in sync with leader".to_owned());
         }
+
         let started = applied.voters().filter(|member| member.started()).count() + 1;
         if started < quorum_size(applied.voter_count() + 1) {
             return Err(NOT_STARTED.to_owned());
         }
-        self.proposed(host, Change::Promote(id))
+        self.propose_or_time_out(host, Change::Promote(id))
     }
 
-    fn proposed(&mut self, host: usize, change: Change) -> Result<EtcdResponse, String> {
+    fn propose_or_time_out(&mut self, host: usize, change: Change) -> Result<EtcdResponse, String> {
         if self.propose(host, change) {
             Ok(EtcdResponse::Done)
         } else {
@@ -180,6 +191,6 @@ impl State {
     }
 }
 
-fn taken<'a>(mut members: impl Iterator<Item = &'a Member>, urls: &[String], but: Option<u64>) -> bool {
-    members.any(|member| Some(member.id.0) != but && member.peer_urls.iter().any(|url| urls.contains(url)))
+fn has_url_conflict<'a>(mut members: impl Iterator<Item = &'a Member>, urls: &[String], except: Option<u64>) -> bool {
+    members.any(|member| Some(member.id.0) != except && member.peer_urls.iter().any(|url| urls.contains(url)))
 }

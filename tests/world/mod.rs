@@ -1,9 +1,10 @@
-//! A world of hosts, units, disks and etcd's own rules, in memory: it shows the safety of every runbook.
+//! An in-memory simulation of hosts, systemd units, disks and etcd, on which the tests run every runbook.
 //!
-//! It is deterministic and responds at once. Time passes only in [`Transport::pause`] and [`World::pass`]. If it differs from real hosts,
-//! the world is wrong and is corrected.
+//! It is deterministic, and responds instantly. Time passes only in [`Transport::pause`] and [`World::advance`]. Where
+//! it differs from real hosts, fix the simulation.
 
 mod accidents;
+mod backup_store;
 mod boot;
 mod build;
 mod certificates;
@@ -23,10 +24,11 @@ mod fault_schedule;
 mod files;
 mod histories;
 mod hostops;
+mod http;
+mod invariants;
 mod keys;
 mod latent;
 mod leases;
-mod library;
 mod log;
 mod machine;
 mod membership;
@@ -34,11 +36,10 @@ mod next_start;
 mod old_data;
 mod peer_links;
 mod pod;
-mod promises;
 mod raft;
-mod raise;
 mod reconfigure;
 mod restore;
+mod revision;
 mod service;
 mod shared;
 mod state;
@@ -48,7 +49,6 @@ mod trace;
 mod traffic;
 mod upgrade;
 mod v2;
-mod web;
 
 use std::collections::BTreeSet;
 use std::future::Future;
@@ -60,27 +60,27 @@ use std::time::Duration;
 use etcdops::op::{Call, CallTarget, ProgressSink};
 use etcdops::transport::{FutureReply, Transport};
 
+pub use backup_store::OFF_SITE;
 pub use build::Builder;
-pub use fault::{Mishap, When};
-pub use library::OFF_SITE;
+pub use fault::{InjectedFault, When};
+pub use invariants::RunStatus;
 pub use next_start::DataFile;
-pub use promises::Ending;
 use state::State;
 pub use upgrade::BINARY_DIR;
 
-/// The world; clones share it. [`World::fork`] makes an independent copy.
+/// A handle to the simulated world. Clones share their state, and [`World::fork`] makes an independent copy.
 #[derive(Clone, Debug)]
 pub struct World {
-    shared: Arc<Shared>,
+    inner: Arc<Inner>,
 }
 
 #[derive(Debug)]
-struct Shared {
+struct Inner {
     state: Mutex<State>,
     sleepers: Mutex<Sleepers>,
 }
 
-/// The waiting tasks and their wake-up times; the clock moves on when everyone waits.
+/// The wake-up times of the sleeping tasks. The clock advances once all tasks sleep.
 #[derive(Debug, Default)]
 struct Sleepers {
     due: BTreeSet<(u64, u64)>,
@@ -88,7 +88,7 @@ struct Sleepers {
 }
 
 impl Sleepers {
-    /// The earliest one, and until when the next one waits.
+    /// Returns the earliest ticket, and the wake-up time of the one after it.
     fn earliest(&self) -> (Option<(u64, u64)>, Option<u64>) {
         let mut due = self.due.iter().copied();
         (due.next(), due.next().map(|(at, _)| at))
@@ -96,53 +96,55 @@ impl Sleepers {
 }
 
 impl World {
-    fn with(state: State) -> Self {
-        Self { shared: Arc::new(Shared { state: Mutex::new(state), sleepers: Mutex::new(Sleepers::default()) }) }
+    fn from_state(state: State) -> Self {
+        Self { inner: Arc::new(Inner { state: Mutex::new(state), sleepers: Mutex::new(Sleepers::default()) }) }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // A panic in a test must not hide the world from its report.
-        self.shared.state.lock().unwrap_or_else(PoisonError::into_inner)
+        // Ignore poisoning, so that a failing test can still report the state.
+        self.inner.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn sleepers(&self) -> MutexGuard<'_, Sleepers> {
-        self.shared.sleepers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.sleepers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// An independent copy of the present world.
+    /// An independent copy of the current state.
     #[must_use]
     pub fn fork(&self) -> Self {
-        Self::with(self.state().clone())
+        Self::from_state(self.state().clone())
     }
 
-    /// Lets time pass.
-    pub fn pass(&self, how_long: Duration) {
-        self.state().pass(milliseconds(how_long));
+    /// Advances the clock, and processes the events that become due.
+    pub fn advance(&self, duration: Duration) {
+        self.state().advance(milliseconds(duration));
     }
 
-    /// From now on, waits continue until the next event in this world, for some seconds at most. In between every query would see the same,
-    /// apart from the progress of active work and the clients' writes.
-    pub fn leap(&self) {
-        self.state().leaps = true;
+    /// Extends every later pause towards the next event, by a few seconds. Polling in between would see only the
+    /// progress of running work and the clients' writes.
+    pub fn skip_idle_time(&self) {
+        self.state().skips_idle_time = true;
     }
 }
 
 impl Transport for World {
-    fn perform<'a>(&'a self, call: &'a Call, watch: &'a dyn ProgressSink) -> FutureReply<'a> {
+    fn perform<'a>(&'a self, call: &'a Call, progress: &'a dyn ProgressSink) -> FutureReply<'a> {
         Box::pin(async move {
-            let (killed, slow) = {
+            let (killed, slow_duration) = {
                 let state = self.state();
-                (state.killed, state.slow_of(call))
+                (state.killed, state.slow_change_duration(call))
             };
             if killed {
                 return std::future::pending().await;
             }
-            if let Some(slow) = slow {
+
+            if let Some(slow_duration) = slow_duration {
                 if let CallTarget::Host { op, .. } = &call.to {
-                    watch.line(&format!("{} takes {slow:?}", op.description()));
+                    progress.line(&format!("{} takes {slow_duration:?}", op.description()));
                 }
-                return Box::pin(self.perform_slowly(call, slow)).await;
+                return Box::pin(self.perform_slowly(call, slow_duration)).await;
             }
+
             let (reply, killed) = {
                 let mut state = self.state();
                 (state.respond(call), state.killed)
@@ -158,20 +160,21 @@ impl Transport for World {
         self.state().bastion_time()
     }
 
-    fn pause<'a>(&'a self, how_long: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
-        Box::pin(Pause { world: self, ticket: None, length: milliseconds(how_long).max(1), polls: 0 })
+    fn pause<'a>(&'a self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
+        Box::pin(Pause { world: self, ticket: None, millis: milliseconds(duration).max(1), polls: 0 })
     }
 }
 
-/// Ends when the world's clock has reached its time. The task with the earliest time moves the clock, after all others had a turn.
+/// Completes when the clock reaches its wake-up time. The earliest sleeper advances the clock, after all other tasks
+/// have been polled.
 struct Pause<'a> {
     world: &'a World,
     ticket: Option<(u64, u64)>,
-    length: u64,
+    millis: u64,
     polls: u32,
 }
 
-/// A pause that was set aside and is polled no more must not stop the clock for ever.
+/// Keeps a pause that is no longer polled from blocking the clock forever.
 const MAX_POLLS: u32 = 200;
 
 impl Future for Pause<'_> {
@@ -181,7 +184,7 @@ impl Future for Pause<'_> {
         let now = self.world.state().now;
         let Some(ticket) = self.ticket else {
             let mut sleepers = self.world.sleepers();
-            let ticket = (now + self.length, sleepers.next);
+            let ticket = (now + self.millis, sleepers.next);
             sleepers.next += 1;
             sleepers.due.insert(ticket);
             drop(sleepers);
@@ -189,18 +192,21 @@ impl Future for Pause<'_> {
             context.waker().wake_by_ref();
             return Poll::Pending;
         };
+
         self.polls += 1;
         if ticket.0 <= now || self.polls > MAX_POLLS {
-            self.world.state().pass(ticket.0.saturating_sub(now));
+            self.world.state().advance(ticket.0.saturating_sub(now));
             return Poll::Ready(());
         }
-        let (first, other) = self.world.sleepers().earliest();
+
+        let (first, next_due) = self.world.sleepers().earliest();
         if first == Some(ticket) {
             let mut state = self.world.state();
-            let until = state.wakes_at(ticket.0, other);
-            state.pass(until - now);
+            let until = state.wake_time(ticket.0, next_due);
+            state.advance(until - now);
             return Poll::Ready(());
         }
+
         context.waker().wake_by_ref();
         Poll::Pending
     }
@@ -214,6 +220,6 @@ impl Drop for Pause<'_> {
     }
 }
 
-fn milliseconds(length: Duration) -> u64 {
-    u64::try_from(length.as_millis()).unwrap_or(u64::MAX / 4)
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX / 4)
 }

@@ -1,4 +1,4 @@
-//! Accidents that a running etcd does not notice, and that show at its next start.
+//! Faults that a running etcd does not notice, and that make its next start fail.
 
 use super::World;
 use super::service::ENV_FILE;
@@ -13,8 +13,8 @@ pub enum DataFile {
 }
 
 impl State {
-    /// What the inspection finds of a host's data files. They are listed only after an accident.
-    pub(super) fn needs(&self, host: usize) -> Needs {
+    /// What an inspection reports about the host's data files. They are listed only after one was deleted.
+    pub(super) fn inspect_data_files(&self, host: usize) -> Needs {
         let stored = self.current_data(host).and_then(|data| self.deleted.get(&data)).map(|deleted| {
             let has_db = *deleted != DataFile::Database;
             let has_wal = *deleted != DataFile::Wal;

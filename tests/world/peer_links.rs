@@ -12,15 +12,15 @@ use super::state::State;
 impl World {
     /// Drops new peer connections in one direction. Open connections keep working.
     pub fn block_new_connections(&self, from: &str, to: &str) {
-        self.touch(from, |state, source| {
+        self.with_host(from, |state, source| {
             let destination = state.find(to).unwrap();
             state.blocked.insert((source, destination));
         });
     }
 
     /// Makes etcd's own connections fail in one direction, as a firewall rule for its user does.
-    pub fn fail_dials_of_etcd(&self, from: &str, to: &str) {
-        self.touch(from, |state, source| {
+    pub fn block_etcd_connections(&self, from: &str, to: &str) {
+        self.with_host(from, |state, source| {
             let destination = state.find(to).unwrap();
             state.failing_dials.insert((source, destination));
         });
@@ -89,8 +89,8 @@ impl State {
 
     fn peer_reply(&self, from: usize, url: &str) -> PeerReply {
         let serves = |host: &usize| self.hosts[*host].process.as_ref().is_some_and(|process| process.serves_peers(url));
-        // With its domain, the name of a host leads there, too.
-        let named = parse_url(url).and_then(|place| self.find(place.host.split('.').next()?));
+        // A host's fully qualified name also resolves.
+        let named = parse_url(url).and_then(|address| self.find(address.host.split('.').next()?));
         let Some(to) = named.or_else(|| (0..self.hosts.len()).find(serves)) else {
             return PeerReply::Failed(LinkFault::Unresolved);
         };

@@ -1,6 +1,6 @@
 //! etcd as a static pod: kubelet runs it as long as its manifest is in the directory.
 
-use super::build::{DATA_DIR, client_url, founders, peer_url};
+use super::build::{DATA_DIR, client_url, format_initial_cluster, peer_url};
 use super::state::{FileEntry, SimHost, State};
 use etcdops::base::hash::sha256_hex;
 use etcdops::cluster::host::ServiceKind;
@@ -10,14 +10,14 @@ use etcdops::host::service::static_pod::{self, KubeletState};
 use etcdops::host::settings::{ConfigKind, ConfigState};
 use etcdops::op::backup_store::LocalTool;
 
-const DIR: &str = "/etc/kubernetes/manifests";
-const ASIDE: &str = "/etc/kubernetes/manifests.etcdops";
+const MANIFEST_DIR: &str = "/etc/kubernetes/manifests";
+const ASIDE_DIR: &str = "/etc/kubernetes/manifests.etcdops";
 
-/// What was changed while etcd ran.
-const LATER: &str = "/etc/kubernetes/manifests.etcdops/.etcd.yaml.later";
+/// A manifest that was changed while etcd was running. It takes effect at the next stop.
+const PENDING_MANIFEST: &str = "/etc/kubernetes/manifests.etcdops/.etcd.yaml.later";
 
-/// After how long kubelet starts again what has ended, in milliseconds.
-const AGAIN: u64 = 10_000;
+/// The time after which kubelet restarts an etcd that has exited, in milliseconds.
+const RESTART_DELAY: u64 = 10_000;
 
 /// The manifest as kubeadm writes it, without TLS.
 fn manifest(name: &str, version: Version, cluster: &str) -> String {
@@ -61,16 +61,22 @@ spec:
     )
 }
 
-/// The same host with a pod instead of a unit; on a host without a member yet, the manifest waits outside the directory.
+/// Converts a host to a static pod deployment. On a spare host, the manifest is outside kubelet's directory.
 pub(super) fn host(mut host: SimHost, voters: &[String]) -> SimHost {
     let is_member = voters.contains(&host.name);
-    let cluster = if is_member { founders(voters) } else { founders(std::slice::from_ref(&host.name)) };
+    let cluster = if is_member {
+        format_initial_cluster(voters)
+    } else {
+        format_initial_cluster(std::slice::from_ref(&host.name))
+    };
     let text = manifest(&host.name, host.version, &cluster);
+
     host.files.retain(|_, entry| entry.dir);
-    let dir = if is_member { DIR } else { ASIDE };
+    let dir = if is_member { MANIFEST_DIR } else { ASIDE_DIR };
     let mut entry = FileEntry::file(&text, "root:root");
     "600".clone_into(&mut entry.mode);
     host.files.insert(format!("{dir}/etcd.yaml"), entry);
+
     host.unit.kind = ServiceKind::StaticPod;
     host.unit.enabled = is_member;
     host
@@ -78,15 +84,16 @@ pub(super) fn host(mut host: SimHost, voters: &[String]) -> SimHost {
 
 impl SimHost {
     fn manifests_in(&self, dir: &str) -> Vec<String> {
-        let begin = format!("{dir}/");
-        let files = self.files.range(begin.clone()..);
-        let inside = files.take_while(|(path, _)| path.starts_with(&begin));
-        // Kubelet takes no notice of names that begin with a dot.
-        let observed = inside.filter(|(path, _)| !path[begin.len()..].starts_with('.'));
+        let prefix = format!("{dir}/");
+        let files = self.files.range(prefix.clone()..);
+        let inside = files.take_while(|(path, _)| path.starts_with(&prefix));
+        // Kubelet ignores names that start with a dot.
+        let observed = inside.filter(|(path, _)| !path[prefix.len()..].starts_with('.'));
         observed.map(|(path, _)| path.clone()).collect()
     }
 
-    /// The changed copy with which etcd starts while an override is in place. The last one has the settings of those before it.
+    /// The modified manifest with which etcd starts while an override is active. The last one includes the settings of
+    /// all earlier ones.
     fn overriding_manifest(&self) -> Option<(String, String)> {
         let dir = format!("/run/etcdops/{}/", self.unit.name);
         let inside = self.files.range(dir.clone()..).take_while(|(path, _)| path.starts_with(&dir));
@@ -94,26 +101,30 @@ impl SimHost {
     }
 
     pub(super) fn pod_config(&self) -> ConfigState {
-        let paths = [DIR, ASIDE].into_iter().flat_map(|dir| self.manifests_in(dir));
+        let paths = [MANIFEST_DIR, ASIDE_DIR].into_iter().flat_map(|dir| self.manifests_in(dir));
         let mut files: Vec<_> = paths.map(|path| self.config_text(&path, ConfigKind::Manifest)).collect();
+
         if let (Some(own), Some((path, changed))) = (files.first_mut(), self.overriding_manifest()) {
             own.target = path;
             own.text = Some(changed);
         }
-        let later = self.files.get(LATER).map(|entry| entry.content.clone());
-        if let (Some(own), Some(changed)) = (files.first_mut(), later.clone()) {
+
+        let pending = self.files.get(PENDING_MANIFEST).map(|entry| entry.content.clone());
+        if let (Some(own), Some(changed)) = (files.first_mut(), pending.clone()) {
             own.text = Some(changed);
         }
+
         let file = |path: &str, kind| self.config_text(path, kind);
-        let dir = KubeletState { aside: ASIDE, linked: false, changed: later.is_some(), kubelet: true };
+        let dir = KubeletState { aside: ASIDE_DIR, linked: false, changed: pending.is_some(), kubelet: true };
         static_pod::config(&files, dir, Some(self.version), &file)
     }
 
-    /// The findings for a pod; a unit stays unchanged.
+    /// Adapts the result of an inspection to a static pod. That of a unit is returned unchanged.
     pub(super) fn as_pod(&self, service: ServiceState) -> ServiceState {
         if self.unit.kind != ServiceKind::StaticPod {
             return service;
         }
+
         let live = service.config.live;
         let (active, sub) = match (&self.process, live) {
             (Some(_), _) => ("active", "running"),
@@ -125,9 +136,9 @@ impl SimHost {
             active: active.to_owned(),
             sub: sub.to_owned(),
             enabled: Some(live),
-            // That of the process, which is gone with it.
+            // The invocation ID belongs to the process, and disappears with it.
             invocation: service.invocation.clone().filter(|_| self.process.is_some()),
-            unit_file: service.config.manifest().map(|file| static_pod::home(&file.path, ASIDE)),
+            unit_file: service.config.manifest().map(|file| static_pod::home(&file.path, ASIDE_DIR)),
             drop_ins: Vec::new(),
             user: None,
             fenced: self.unit.fenced && !live,
@@ -138,9 +149,9 @@ impl SimHost {
 }
 
 impl State {
-    /// Where etcd runs in pods or containers, this machine has the tools that the hosts lack.
-    pub(super) fn lent(&self, name: &str) -> Option<LocalTool> {
-        let host = self.hosts.iter().find(|host| !host.bare && host.lacks_tools())?;
+    /// If etcd runs in pods or containers, the bastion has the tools that the hosts lack.
+    pub(super) fn find_local_tool(&self, name: &str) -> Option<LocalTool> {
+        let host = self.hosts.iter().find(|host| !host.tools_removed && host.lacks_tools())?;
         Some(LocalTool { path: format!("/usr/bin/{name}"), sha256: sha256_hex(name.as_bytes()), version: host.version })
     }
 
@@ -155,16 +166,16 @@ impl State {
                 target.files.insert(format!("{to}{}", &path[from.len()..]), entry);
             }
         }
-        target.unit.enabled = to == DIR;
+        target.unit.enabled = to == MANIFEST_DIR;
     }
 
     pub(super) fn put_manifest_in(&mut self, host: usize) {
         if self.is_pod(host) {
-            self.move_manifest(host, ASIDE, DIR);
+            self.move_manifest(host, ASIDE_DIR, MANIFEST_DIR);
         }
     }
 
-    /// After a stop for a while, a boot gives kubelet the manifest back.
+    /// After a temporary stop, a reboot restores the manifest.
     pub(super) fn manifest_at_boot(&mut self, host: usize) {
         if self.is_pod(host) && self.hosts[host].start_again.take().is_some() && !self.hosts[host].unit.fenced {
             self.put_manifest_in(host);
@@ -173,22 +184,22 @@ impl State {
 
     pub(super) fn take_manifest_out(&mut self, host: usize) {
         if self.is_pod(host) {
-            self.move_manifest(host, DIR, ASIDE);
+            self.move_manifest(host, MANIFEST_DIR, ASIDE_DIR);
             let files = &mut self.hosts[host].files;
-            if let Some(changed) = files.remove(LATER) {
-                files.insert(format!("{ASIDE}/etcd.yaml"), changed);
+            if let Some(changed) = files.remove(PENDING_MANIFEST) {
+                files.insert(format!("{ASIDE_DIR}/etcd.yaml"), changed);
             }
         }
     }
 
-    /// An ended process is started again as long as its manifest is there.
-    pub(super) fn kubelet_waits(&mut self, host: usize) {
+    /// Kubelet restarts an etcd that has exited, as long as its manifest is in place.
+    pub(super) fn schedule_kubelet_restart(&mut self, host: usize) {
         if self.is_pod(host) && self.hosts[host].unit.enabled {
-            self.later(AGAIN, super::state::Later::Kubelet(host));
+            self.schedule_after(RESTART_DELAY, super::state::ScheduledEvent::KubeletRestart(host));
         }
     }
 
-    pub(super) fn kubelet_starts(&mut self, host: usize) {
+    pub(super) fn restart_pod(&mut self, host: usize) {
         let target = &self.hosts[host];
         if target.up && target.unit.enabled && target.process.is_none() {
             self.start_process(host);

@@ -26,16 +26,19 @@ impl State {
                 "etcd did not start with the new settings".to_owned()
             }
         };
+
         let files = &mut self.hosts[host].files;
         let saved = files.range(prefix.clone()..).take_while(|(path, _)| path.starts_with(&prefix));
         let saved: Vec<(String, FileEntry)> = saved.map(|(path, entry)| (path.clone(), entry.clone())).collect();
         if saved.is_empty() {
             return Err((Fault::Refused, format!("{reason}. There is nothing to restore")));
         }
+
         for (path, entry) in saved {
             files.remove(&path);
             files.insert(path[prefix.len()..].to_owned(), entry);
         }
+
         self.reload_and_restart(host);
         Err((Fault::Refused, format!("{reason}. The previous configuration was restored")))
     }
@@ -48,7 +51,7 @@ impl State {
     ) -> Result<(), (Fault, String)> {
         let target = &mut self.hosts[host];
         for edit in edits {
-            target.as_it_was(&edit.path, Some(&edit.expected))?;
+            target.check_unchanged(&edit.path, Some(&edit.expected))?;
             let present = target.files.get(&edit.path).or_else(|| target.files.get(&replaced_by(&edit.path)?));
             let present = present.cloned().unwrap_or_else(|| FileEntry::file("", "root:root"));
             target.write_file(&edit.path, &edit.content, Some(&present.mode), None)?;

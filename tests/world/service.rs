@@ -1,4 +1,4 @@
-//! The unit: what it would start with, starting, stopping, looking at it.
+//! Simulates the etcd unit: its configuration, starts, stops and inspections.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,25 +19,25 @@ use etcdops::host::settings::{self, ConfigKind, ConfigState, ConfigText, Setting
 use etcdops::op::host::LogState;
 use etcdops::op::host::search_log::{RecentLine, RecentLog};
 
-/// Debug logging fills in so many milliseconds all that is searched of a log.
-const FLOOD: u64 = 1_000_000;
+/// Debug logging fills the searched part of a log within this many milliseconds.
+const DEBUG_LOG_WINDOW: u64 = 1_000_000;
 
 /// The settings file of Debian's unit.
 pub(super) const ENV_FILE: &str = "/etc/default/etcd";
 
 impl SimHost {
     fn without_unit(&self) -> ServiceState {
-        let left = self.files.get(DATA_DIR);
+        let data_entry = self.files.get(DATA_DIR);
         ServiceState {
             masked: self.unit.masked.then(|| format!("{}.service", self.unit.name)),
             fenced: self.unit.masked && self.unit.fenced,
             active: "inactive".to_owned(),
             sub: "dead".to_owned(),
             traces: Traces { kubeadm: self.unit.kind == ServiceKind::StaticPod, ..Traces::default() },
-            // As the inventory names it.
+            // The path from the inventory.
             data_dir: Some(DATA_DIR.to_owned()),
-            data_dir_exists: left.is_some(),
-            data_dir_empty: left.is_some_and(|entry| entry.data.is_none()),
+            data_dir_exists: data_entry.is_some(),
+            data_dir_empty: data_entry.is_some_and(|entry| entry.data.is_none()),
             ..ServiceState::default()
         }
     }
@@ -54,7 +54,7 @@ impl SimHost {
     }
 }
 
-fn target<'a>(unit: &'a str, name: &'a str) -> OverridePath<'a> {
+fn override_path<'a>(unit: &'a str, name: &'a str) -> OverridePath<'a> {
     let process = false;
     OverridePath { unit, name, process }
 }
@@ -68,8 +68,9 @@ impl State {
         settings: &BTreeMap<String, String>,
     ) -> Result<(), String> {
         let unit = self.hosts[host].unit.name.clone();
-        let to = target(&unit, name);
+        let to = override_path(&unit, name);
         let draft = draft(self.configured(host), to, settings)?;
+
         let own = &mut self.hosts[host];
         let is_pod = own.unit.kind == ServiceKind::StaticPod;
         let mut write = |path: String, text: &str| own.files.insert(path, FileEntry::file(text, "root:root"));
@@ -80,6 +81,7 @@ impl State {
         if let Some((_, text)) = &draft.config {
             write(to.config_file(), text);
         }
+
         own.overrides.insert(name.to_owned(), settings.clone());
         Ok(())
     }
@@ -87,7 +89,7 @@ impl State {
     pub(super) fn drop_override(&mut self, host: usize, name: &str) {
         let own = &mut self.hosts[host];
         let unit = own.unit.name.clone();
-        let to = target(&unit, name);
+        let to = override_path(&unit, name);
         if own.overrides.remove(name).is_some() {
             for path in [to.env_file(), to.drop_in(), to.config_file()] {
                 own.files.remove(&path);
@@ -100,7 +102,7 @@ impl State {
         self.configured(host).settings.clone()
     }
 
-    /// One of them.
+    /// One of the settings with which the unit would start now.
     pub(super) fn unit_setting(&self, host: usize, key: &str) -> Option<String> {
         self.configured(host).value(key).map(str::to_owned)
     }
@@ -112,19 +114,21 @@ impl State {
     }
 
     fn configured(&self, host: usize) -> &Arc<ConfigState> {
-        self.hosts[host].files.read(|| self.assemble(host))
+        self.hosts[host].files.cached_config(|| self.parse_config(host))
     }
 
-    fn assemble(&self, host: usize) -> ConfigState {
+    fn parse_config(&self, host: usize) -> ConfigState {
         let target = &self.hosts[host];
         if target.unit.kind == ServiceKind::StaticPod {
             return target.pod_config();
         }
+
         let mut parts = Vec::new();
         for path in self.unit_parts(host) {
             let kind = if parts.is_empty() { ConfigKind::Unit } else { ConfigKind::DropIn };
             parts.push(target.config_text(&path, kind));
         }
+
         reader::read(&Sources {
             unit: &target.unit.name,
             machine: &target.name,
@@ -147,37 +151,37 @@ impl State {
             drop_ins.map(|(path, _)| path.clone()).collect::<Vec<String>>()
         };
         let mut drop_ins: Vec<String> = dirs.iter().flat_map(in_dir).collect();
-        // By their own names, whichever directory they are in.
+        // systemd sorts drop-ins by file name, regardless of their directory.
         drop_ins.sort_by(|one, other| one.rsplit('/').next().cmp(&other.rsplit('/').next()));
         std::iter::once(target.unit.file.clone()).chain(drop_ins).collect()
     }
 
-    /// systemd's reaction to a start; a fence makes its assertion fail.
+    /// Simulates `systemctl start`. A fence makes the unit's assertion fail.
     pub(super) fn start_unit(&mut self, host: usize) {
         if self.hosts[host].unit.fenced {
-            self.say(host, "systemd: etcd.service: Starting requested but asserts failed.");
+            self.log_line(host, "systemd: etcd.service: Starting requested but asserts failed.");
             return;
         }
         self.put_manifest_in(host);
         self.start_process(host);
     }
 
-    /// SIGTERM and the wait for it; a leader hands over first.
+    /// Sends SIGTERM, and waits for the exit. A leader transfers leadership first.
     pub(super) fn stop_process(&mut self, host: usize) {
         self.take_manifest_out(host);
         if self.hosts[host].process.is_none() {
             self.hosts[host].unit.failed = false;
             return;
         }
-        self.transfer(host, None);
+        self.transfer_leadership(host, None);
         self.exit(host, 0, "received signal: terminated; shutting down");
         self.settle();
     }
 
-    /// The process is killed from outside; systemd starts it again (`Restart=on-abnormal`) after a moment.
+    /// Sends SIGKILL. systemd then restarts etcd (`Restart=on-abnormal`).
     pub(super) fn kill_process(&mut self, host: usize) {
         if let Some(process) = &self.hosts[host].process {
-            self.data_dirs[process.data].ahead = true;
+            self.data_dirs[process.data].was_killed = true;
         }
         self.exit(host, 137, "main process exited, code=killed, status=9/KILL");
         self.settle();
@@ -190,14 +194,16 @@ impl State {
         let tools = ["etcdctl", "etcdutl"].into_iter().filter(|tool| installed(tool));
         let tools = tools.map(|tool| (tool.to_owned(), target.version)).collect();
         let ports_open = if target.process.is_some() { vec![2379, 2380] } else { Vec::new() };
+
         if !target.unit.exists {
             return ServiceState {
-                // The process there runs in another unit.
+                // Any running etcd belongs to another unit.
                 ports_open,
                 tools,
                 ..target.without_unit()
             };
         }
+
         let configured = self.unit_settings(host);
         let running = target.process.as_ref().map(|process| &*process.settings);
         let settings = running.unwrap_or(&configured);
@@ -205,8 +211,9 @@ impl State {
         let data_dir = value("data-dir");
         let entry = data_dir.as_ref().and_then(|path| target.files.get(path));
         let empty = entry.is_some_and(|entry| entry.data.is_none());
-        let (active, sub) = states(target);
+        let (active, sub) = unit_state(target);
         let process = target.process.as_ref();
+
         let service = ServiceState {
             exists: true,
             active: active.to_owned(),
@@ -228,14 +235,14 @@ impl State {
             wal_dir_is_mount: value("wal-dir").is_some_and(|path| target.mounts.contains(&path)),
             wal_dir: value("wal-dir"),
             create_data_error: data_dir.as_ref().and_then(|path| {
-                let closed = entry.is_none() && target.closed_around(path, "etcd:etcd");
+                let closed = entry.is_none() && target.is_parent_owned_by_other(path, "etcd:etcd");
                 closed.then(|| format!("{path} does not exist, and etcd, which runs as etcd, may not make it"))
             }),
             data_dir_exists: entry.is_some(),
             data_dir_empty: empty,
-            data_size: entry.and_then(|entry| entry.data).map(|_| self.received(process)),
+            data_size: entry.and_then(|entry| entry.data).map(|_| self.received_bytes(process)),
             data_disk: data_dir.as_ref().map(|path| target.disk(path)),
-            defrag_leftovers: target.defrag_left.clone(),
+            defrag_leftovers: target.defrag_leftovers.clone(),
             data_dir_is_mount: data_dir.as_ref().is_some_and(|path| target.mounts.contains(path)),
             data_dir,
             raft_snapshot: self.last_raft_snapshot(host),
@@ -260,7 +267,7 @@ impl State {
             exit_status: if process.is_some() { None } else { target.unit.exit_status },
             at_next_start: settings::diff_settings(settings, &configured),
             config: Arc::clone(self.configured(host)),
-            start_environment: self.ground(host),
+            start_environment: self.start_environment(host),
             boot_faults: self.boot_faults(host),
             settings: settings.clone(),
             ..ServiceState::default()
@@ -268,38 +275,40 @@ impl State {
         target.as_pod(service)
     }
 
-    fn ground(&self, host: usize) -> Ground {
+    fn start_environment(&self, host: usize) -> Ground {
         let target = &self.hosts[host];
-        let holds = |path: &str| target.files.get(path).is_some_and(|entry| entry.data.is_some());
+        let has_data = |path: &str| target.files.get(path).is_some_and(|entry| entry.data.is_some());
         let dir = |key: &str| {
             let path = self.unit_setting(host, key)?;
-            let filled = holds(&path);
+            let filled = has_data(&path);
             Some(ResolvedDir { path, filled })
         };
+
         let process = target.process.as_ref();
         let member_data = self.current_data(host);
-        let now = |key: &str| process.and_then(|process| process.setting(key)).map(str::to_owned);
+        let running_setting = |key: &str| process.and_then(|process| process.setting(key)).map(str::to_owned);
+
         Ground {
             data: dir("data-dir"),
             log: dir("wal-dir"),
-            runs_on: now("data-dir"),
-            logs_to: now("wal-dir"),
+            runs_on: running_setting("data-dir"),
+            logs_to: running_setting("wal-dir"),
             version: Some(target.version),
             v2_request: member_data
                 .filter(|_| process.is_none())
-                .and_then(|member_data| Some(self.old_entry(member_data, target.version)?.to_owned())),
+                .and_then(|member_data| Some(self.find_unsupported_v2_entry(member_data, target.version)?.to_owned())),
             v2_before_upgrade: member_data.and_then(|member_data| {
                 let next = Version::new(target.version.major, target.version.minor + 1, 0);
-                let reads = self.old_entry(member_data, target.version).is_none();
-                Some(self.old_entry(member_data, next).filter(|_| reads)?.to_owned())
+                let reads = self.find_unsupported_v2_entry(member_data, target.version).is_none();
+                Some(self.find_unsupported_v2_entry(member_data, next).filter(|_| reads)?.to_owned())
             }),
-            needs: self.needs(host),
+            needs: self.inspect_data_files(host),
             ..Ground::default()
         }
     }
 
-    /// Bytes of its database that a member has by now, running or not.
-    fn received(&self, process: Option<&Process>) -> u64 {
+    /// The bytes of its database that a member has received so far.
+    fn received_bytes(&self, process: Option<&Process>) -> u64 {
         match process.and_then(|process| process.sync) {
             Some((0, since, until)) if until > since => DB_SIZE * (self.now.min(until) - since) / (until - since),
             _ => DB_SIZE,
@@ -324,20 +333,22 @@ impl State {
     pub(super) fn recent_log(&self, host: usize, within: u64) -> RecentLog {
         let target = &self.hosts[host];
         let logged = target.log.iter().map(|(at, text)| ((self.now - at) / 1000, text));
-        let repeated = target.repeats.iter().flat_map(|text| [(0, text); 5]);
+        let repeated = target.repeated_log_lines.iter().flat_map(|text| [(0, text); 5]);
         let lines = logged.chain(repeated).filter(|(age, _)| *age <= within);
         RecentLog { lines: lines.map(|(age, text)| RecentLine { age, text: text.clone() }).collect() }
     }
 
-    /// Lines of the unit's log; a process that logs at debug level has always just said something at it, and pushes what is older out.
+    /// Reads the unit's log. A process at debug level always has a recent debug line, and has pushed older lines out of
+    /// the searched part.
     pub(super) fn read_log(&self, host: usize, since: Option<u64>, lines: u32, contains: Option<&str>) -> LogState {
         let target = &self.hosts[host];
-        let debugs = target.process.as_ref().is_some_and(|process| process.debug);
-        let reach = if debugs { self.now.saturating_sub(FLOOD) } else { 0 };
-        let after = since.map_or(0, |length| self.now.saturating_sub(length)).max(reach);
+        let is_debug = target.process.as_ref().is_some_and(|process| process.debug);
+        let oldest_searched = if is_debug { self.now.saturating_sub(DEBUG_LOG_WINDOW) } else { 0 };
+        let after = since.map_or(0, |length| self.now.saturating_sub(length)).max(oldest_searched);
+
         let pid = target.process.as_ref().map_or(1, |process| process.pid);
         let capnslog = !target.version.log_level_needs_restart();
-        let shape = |at: u64, level: &str, letter: &str, text: &str| {
+        let format_line = |at: u64, level: &str, letter: &str, text: &str| {
             let time = time_at(at, target.skew);
             if capnslog {
                 format!("{time} etcd[{pid}]: {letter} | etcdserver: {text}")
@@ -345,25 +356,31 @@ impl State {
                 format!("{time} etcd[{pid}]: {{\"level\":\"{level}\",\"msg\":\"{text}\"}}")
             }
         };
-        let mut found: Vec<String> =
-            target.log.iter().filter(|(at, _)| *at >= after).map(|(at, text)| shape(*at, "info", "I", text)).collect();
-        if debugs {
-            found.push(shape(self.now, "debug", "D", "applied an entry"));
+
+        let mut found: Vec<String> = target
+            .log
+            .iter()
+            .filter(|(at, _)| *at >= after)
+            .map(|(at, text)| format_line(*at, "info", "I", text))
+            .collect();
+        if is_debug {
+            found.push(format_line(self.now, "debug", "D", "applied an entry"));
         }
+
         found.retain(|line| contains.is_none_or(|text| line.contains(text)));
         let skip = found.len().saturating_sub(lines as usize);
         let first = target.log.first().map(|(at, _)| *at);
         LogState {
             lines: found.split_off(skip),
             from: first.map(|at| time_at(at.max(after), target.skew)),
-            truncated: first.is_some_and(|at| at < reach),
+            truncated: first.is_some_and(|at| at < oldest_searched),
             detected_kind: None,
         }
     }
 }
 
-/// systemd's description of the unit.
-fn states(host: &SimHost) -> (&'static str, &'static str) {
+/// The unit's `ActiveState` and `SubState`.
+fn unit_state(host: &SimHost) -> (&'static str, &'static str) {
     match &host.process {
         Some(process) if process.joined => ("active", "running"),
         Some(_) => ("activating", "start"),

@@ -1,10 +1,10 @@
-//! The data that forks of a world share until one of them changes its own.
+//! Copy-on-write data that forks of a world share.
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-/// A clone costs nothing; the first change after it does.
+/// Cloning is cheap. The first mutation after a clone copies the value.
 #[derive(Clone, Default)]
 pub(super) struct Shared<T>(Arc<T>);
 

@@ -1,4 +1,4 @@
-//! The parts of the world.
+//! The state of the simulated world.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,78 +12,79 @@ use etcdops::host::settings::Setting;
 use etcdops::op::host::{CertificateState, DetachedState, Marker};
 
 use super::data::{MemberData, Snapshot};
-use super::fault::{Mishap, When};
-use super::fault_schedule::News;
+use super::fault::{InjectedFault, When};
+use super::fault_schedule::FaultSchedule;
 use super::files::Files;
 use super::shared::Shared;
 
-/// Seconds since the epoch at which every world begins.
-pub(super) const BEGIN: i64 = 1_795_176_000;
+/// The Unix time at which every world starts.
+pub(super) const START_TIME: i64 = 1_795_176_000;
 
-/// Everything. Times are milliseconds since the world began; hosts are named by their place in `hosts`.
+/// Times are milliseconds since the world started. A host is identified by its index in `hosts`.
 #[derive(Clone, Debug)]
 pub(super) struct State {
     pub(super) now: u64,
     pub(super) cluster: String,
     pub(super) hosts: Vec<SimHost>,
-    /// Contents of data directories, like inodes: never removed, wherever a path moves.
+    /// The contents of all data directories. Like inodes, they keep their index when a path is renamed. None is ever
+    /// removed.
     pub(super) data_dirs: Vec<MemberData>,
-    pub(super) pace: Pace,
-    /// Pairs (lower, higher) of hosts that do not reach each other.
+    pub(super) timing: Timing,
+    /// Pairs of hosts that cannot reach each other, with the lower index first.
     pub(super) cuts: BTreeSet<(usize, usize)>,
-    /// A host that reaches no peer, whatever is healed.
-    pub(super) walled: Option<usize>,
+    /// A host that cannot reach any peer, even after `heal_all`.
+    pub(super) isolated_host: Option<usize>,
     /// Pairs (source, destination) of hosts between which a firewall drops only new peer connections.
     pub(super) blocked: BTreeSet<(usize, usize)>,
     /// Pairs (source, destination) of hosts between which only etcd's own connections fail. A probe from a shell works.
     pub(super) failing_dials: BTreeSet<(usize, usize)>,
-    /// Hosts that the bastion does not reach.
+    /// Hosts that are unreachable from the bastion.
     pub(super) bastion_cuts: BTreeSet<usize>,
-    pub(super) schedule: Vec<(u64, Later)>,
-    /// When something has happened or was changed last.
-    pub(super) stirred: u64,
-    /// Each write with the cluster that acknowledged it.
+    pub(super) schedule: Vec<(u64, ScheduledEvent)>,
+    /// The time of the last event or change.
+    pub(super) last_event_time: u64,
+    /// The number of each acknowledged write, with the ID of the cluster that acknowledged it.
     pub(super) acknowledged: Shared<Vec<(u64, u64)>>,
     pub(super) next_write: u64,
-    /// Writes up to this one distinguish the content of two worlds.
-    pub(super) told_until: Option<u64>,
-    /// A client writes at each call and each passing of time.
-    pub(super) writer: bool,
-    /// The version to which the members are being brought back.
+    /// The last write that [`super::World::state_summary`] includes.
+    pub(super) last_tracked_write: Option<u64>,
+    /// A client writes before each change, and whenever time passes.
+    pub(super) has_writer: bool,
+    /// The target version of a downgrade in progress.
     pub(super) downgrade: Option<Version>,
     pub(super) clients_stopped: bool,
     pub(super) violations: Vec<String>,
-    /// Hosts that the operator took for dead. Nothing can stop what runs on them but themselves.
+    /// Hosts that the operator has declared dead. etcdops cannot stop what runs on them.
     pub(super) declared_dead: BTreeSet<usize>,
-    /// A majority of those that were declared dead has served in parallel to another one.
-    pub(super) dead_served: bool,
+    /// Declared-dead hosts have formed a majority, and served next to another cluster.
+    pub(super) have_dead_hosts_served: bool,
     pub(super) quorum_loss_allowed: bool,
-    pub(super) mishaps: Vec<(usize, When, Mishap)>,
-    pub(super) news: Option<News>,
-    pub(super) changes: usize,
+    pub(super) injected_faults: Vec<(usize, When, InjectedFault)>,
+    pub(super) fault_schedule: Option<FaultSchedule>,
+    pub(super) change_count: usize,
     /// The numbers of the changes that are not markers or copies of the journal.
-    pub(super) changes_of_steps: Vec<usize>,
-    /// A voter has died since the members were asked last.
-    pub(super) unnoticed: bool,
+    pub(super) step_changes: Vec<usize>,
+    /// A voter has died since the last query to etcd.
+    pub(super) has_unnoticed_failure: bool,
     pub(super) killed: bool,
-    /// Waits continue until the next event.
-    pub(super) leaps: bool,
-    /// Calls carried out, one line each; only when asked for.
+    /// Pauses are extended towards the next event.
+    pub(super) skips_idle_time: bool,
+    /// One line for each call, if tracing is enabled.
     pub(super) trace: Option<Vec<String>>,
     /// The duration of each detached change, in milliseconds.
     pub(super) slow_changes: Option<u64>,
     pub(super) next_pid: u32,
     pub(super) alarms: BTreeSet<(u64, String)>,
-    /// The backup store, the oldest first.
+    /// The backup store, oldest first.
     pub(super) backups: Shared<Vec<StoredBackup>>,
-    /// Bytes that are free for them.
+    /// In bytes.
     pub(super) backup_store_free_space: u64,
-    /// What is known of their copies elsewhere.
-    pub(super) sent: Sent,
+    /// The record of off-site copies.
+    pub(super) upload_record: Sent,
     /// The revision up to which every store and every backup is compacted.
     pub(super) compacted: u64,
     /// Bytes of old revisions in every store.
-    pub(super) history: u64,
+    pub(super) history_bytes: u64,
     /// Bytes of free pages in the database of each data directory.
     pub(super) free_pages: BTreeMap<usize, u64>,
     /// Every data directory holds keys of the v2 API.
@@ -97,7 +98,8 @@ pub(super) struct State {
     pub(super) snapshots: Shared<BTreeMap<String, Snapshot>>,
     /// The content of each archive of a data directory in the backup store, by its digest.
     pub(super) archives: Shared<BTreeMap<String, usize>>,
-    /// Data directories out of such an archive: who starts one as a cluster of its own gives up what was written after it.
+    /// Data directories that were unpacked from such an archive. Forcing a new cluster from one abandons all later
+    /// writes.
     pub(super) unpacked: BTreeSet<usize>,
     /// Data directories with a damaged WAL, from which etcd cannot start.
     pub(super) damaged: BTreeSet<usize>,
@@ -110,33 +112,33 @@ pub(super) struct State {
 
 /// Durations, in milliseconds.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Pace {
-    /// From start of a process to its first contact with its peers.
+pub(super) struct Timing {
+    /// From the start of a process to its first contact with its peers.
     pub(super) contact: u64,
-    /// A new member takes the whole database.
+    /// For a new member to receive the whole database.
     pub(super) catch_up: u64,
-    /// A member that was away takes the rest.
+    /// For a returning member to receive the entries that it missed.
     pub(super) resync: u64,
-    /// From loss of a leader to the next election.
+    /// From the loss of a leader to the next election.
     pub(super) election: u64,
 }
 
+/// A scheduled event. The `usize` is the index of its host.
 #[derive(Clone, Debug)]
-pub(super) enum Later {
+pub(super) enum ScheduledEvent {
     HostReturns(usize),
     Heal(usize),
-    /// A detached change ends; host and key.
+    /// The detached change with this key finishes.
     JobEnds(usize, String),
     RevertTimer(usize, String),
-    Agent(usize),
+    AgentRun(usize),
     SpaceReturns(usize),
     SudoReturns(usize),
-    /// The timer that was armed before a stop.
-    StartAgain(usize),
-    /// The other operator ends.
-    OtherLeaves(usize),
-    /// Kubelet starts what has ended.
-    Kubelet(usize),
+    /// The timer that restarts etcd after a temporary stop.
+    RestartTimer(usize),
+    OtherOperatorLeaves(usize),
+    /// Kubelet restarts an etcd that has exited.
+    KubeletRestart(usize),
     /// The watchdog of a stopped control plane checks the run.
     ControlPlaneWatch(usize),
 }
@@ -147,49 +149,49 @@ pub(super) struct SimHost {
     pub(super) up: bool,
     /// How often it has booted.
     pub(super) boots: u32,
-    /// Never comes back.
-    pub(super) scrapped: bool,
+    /// The host never boots again.
+    pub(super) is_destroyed: bool,
     pub(super) ssh: bool,
     pub(super) sudo: bool,
     pub(super) version: Version,
     /// etcd's tools are not installed.
-    pub(super) bare: bool,
+    pub(super) tools_removed: bool,
     /// The host's clock minus the true time, in milliseconds.
     pub(super) skew: i64,
-    /// Those that its etcd is set to use; none: it speaks no TLS.
+    /// The certificates that etcd is configured to use. Empty without TLS.
     pub(super) certificates: Vec<CertificateState>,
-    /// The CAs that its etcd has trusted since its start; `None`: it speaks no TLS.
+    /// The CAs that etcd loaded when it started. `None` without TLS.
     pub(super) trusted: Option<Vec<String>>,
     pub(super) files: Files,
     pub(super) mounts: BTreeSet<String>,
     pub(super) disk_total: u64,
     pub(super) disk_free: u64,
-    /// Directories with disks of their own, and the bytes that are free there.
+    /// The free bytes of each directory that has its own disk.
     pub(super) disks: BTreeMap<String, u64>,
-    /// What failed defragmentations have left, with its size.
-    pub(super) defrag_left: BTreeMap<String, u64>,
+    /// The sizes of the temporary files that failed defragmentations have left, by path.
+    pub(super) defrag_leftovers: BTreeMap<String, u64>,
     pub(super) unit: Unit,
     pub(super) process: Option<Process>,
     pub(super) control_plane: Option<super::control_plane::ControlPlane>,
-    /// There is a configuration management agent, and how to freeze it is configured.
+    /// The host has a configuration management agent, and the inventory says how to freeze it.
     pub(super) agent: bool,
     pub(super) frozen: bool,
-    /// Of the run that has the host's etcd, whatever it calls the cluster.
+    /// The marker of the run that has locked this etcd, under any cluster name.
     pub(super) marker: Option<Marker>,
-    /// Run → the records of its journal, one line each.
+    /// The lines of each run's journal, by run ID.
     pub(super) journals: BTreeMap<String, Shared<Vec<Arc<str>>>>,
     pub(super) summaries: BTreeMap<etcdops::base::id::RunId, Arc<etcdops::cluster::runs::summary::RunSummary>>,
     pub(super) jobs: Shared<BTreeMap<String, Job>>,
-    /// Name → the time at which it ends.
+    /// The time at which each timer fires, by name.
     pub(super) revert_timers: BTreeMap<String, u64>,
     pub(super) overrides: BTreeMap<String, BTreeMap<String, String>>,
     pub(super) log: Shared<Vec<(u64, String)>>,
     /// Messages that etcd logs several times a second.
-    pub(super) repeats: Vec<String>,
+    pub(super) repeated_log_lines: Vec<String>,
     /// The time at which the host automatically starts etcd again.
     pub(super) start_again: Option<u64>,
-    /// The time until which its member reports this list, regardless of later changes.
-    pub(super) old_list: Option<(u64, Vec<Member>)>,
+    /// A member list that the member keeps reporting until this time, regardless of later changes.
+    pub(super) stale_member_list: Option<(u64, Vec<Member>)>,
 }
 
 #[derive(Clone, Debug)]
@@ -201,7 +203,7 @@ pub(super) struct Unit {
     pub(super) file: String,
     pub(super) enabled: bool,
     pub(super) fenced: bool,
-    /// Its files changed since systemd read them.
+    /// The unit files have changed since systemd loaded them.
     pub(super) stale: bool,
     pub(super) failed: bool,
     pub(super) exit_status: Option<i32>,
@@ -215,7 +217,7 @@ pub(super) struct Process {
     pub(super) pid: u32,
     pub(super) started: u64,
     pub(super) version: Version,
-    /// As they were when it started.
+    /// The settings at the start of the process.
     pub(super) settings: Shared<BTreeMap<String, Setting>>,
     /// Its listen addresses, from its settings.
     pub(super) peer_urls: Vec<String>,
@@ -223,18 +225,18 @@ pub(super) struct Process {
     pub(super) data: usize,
     pub(super) member: u64,
     pub(super) cluster: u64,
-    /// It has had a leader since its start: its client port responds.
+    /// It has had a leader since it started, so its client port responds.
     pub(super) joined: bool,
     pub(super) leader: Option<u64>,
     pub(super) leads: bool,
     pub(super) leaderless_since: u64,
-    /// Host → since when its process is connected.
+    /// The time at which each peer connected, by host.
     pub(super) links: BTreeMap<usize, u64>,
-    /// Receives what it lacks: from index, since, until.
+    /// While it catches up: the first missing log index, the start time and the end time.
     pub(super) sync: Option<(usize, u64, u64)>,
     pub(super) in_sync: bool,
     pub(super) debug: bool,
-    /// It cannot get its data directory's lock, or belongs to another cluster than its peers.
+    /// It runs but never serves, for example because another process has locked its data directory.
     pub(super) stuck: bool,
 }
 
@@ -244,9 +246,9 @@ pub(super) struct FileEntry {
     pub(super) content: String,
     pub(super) mode: String,
     pub(super) owner: String,
-    /// Of a data directory: its content.
+    /// For a data directory, its index in [`State::data_dirs`].
     pub(super) data: Option<usize>,
-    /// Of a cold copy: when it was made.
+    /// For an offline copy, its creation time.
     pub(super) modified: Option<i64>,
 }
 
@@ -309,13 +311,13 @@ impl State {
         time_at(self.now, self.hosts[host].skew)
     }
 
-    pub(super) fn say(&mut self, host: usize, line: impl Into<String>) {
+    pub(super) fn log_line(&mut self, host: usize, line: impl Into<String>) {
         let now = self.now;
         self.hosts[host].log.push((now, line.into()));
     }
 }
 
 pub(super) fn time_at(now: u64, skew: i64) -> jiff::Timestamp {
-    let milliseconds = BEGIN * 1000 + i64::try_from(now).unwrap_or(0) + skew;
+    let milliseconds = START_TIME * 1000 + i64::try_from(now).unwrap_or(0) + skew;
     jiff::Timestamp::from_millisecond(milliseconds).unwrap_or_default()
 }

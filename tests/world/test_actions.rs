@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::World;
-use super::state::{Later, State, time_at};
+use super::state::{ScheduledEvent, State, time_at};
 use etcdops::op::host::CertificateState;
 
 impl State {
@@ -21,142 +21,146 @@ impl State {
 }
 
 impl World {
-    pub(super) fn touch<T>(&self, host: &str, change: impl FnOnce(&mut State, usize) -> T) -> T {
+    /// Runs `change` with the index of the host, and then lets the cluster settle.
+    pub(super) fn with_host<T>(&self, host: &str, change: impl FnOnce(&mut State, usize) -> T) -> T {
         let mut state = self.state();
-        let place = state.find(host);
-        let place = place.unwrap_or_else(|| panic!("there is no host {host} in this world"));
-        let response = change(&mut state, place);
+        let index = state.find(host);
+        let index = index.unwrap_or_else(|| panic!("unknown host {host}"));
+        let response = change(&mut state, index);
         state.settle();
         response
     }
 
-    /// The host loses power.
+    /// Cuts the host's power.
     pub fn power_off(&self, host: &str) {
-        self.touch(host, State::power_off);
+        self.with_host(host, State::power_off);
     }
 
-    /// The host boots; an enabled unit starts.
+    /// Boots the host, which starts its unit if that is enabled.
     pub fn power_on(&self, host: &str) {
-        self.touch(host, State::power_on);
+        self.with_host(host, State::power_on);
     }
 
-    /// Nothing reaches the host any more, from the bastion or from other hosts.
+    /// Makes the host unreachable from the bastion and from all other hosts.
     pub fn unplug(&self, host: &str) {
-        self.touch(host, State::unplug);
+        self.with_host(host, State::unplug);
     }
 
-    /// Only the bastion does not reach the host.
+    /// Makes the host unreachable from the bastion only.
     pub fn cut_from_bastion(&self, host: &str) {
-        self.touch(host, |state, place| state.bastion_cuts.insert(place));
+        self.with_host(host, |state, index| state.bastion_cuts.insert(index));
     }
 
-    /// SIGKILL of etcd; systemd starts it again.
+    /// Sends SIGKILL to etcd. systemd restarts it.
     pub fn kill_etcd(&self, host: &str) {
-        self.touch(host, State::kill_process);
+        self.with_host(host, State::kill_process);
     }
 
-    /// For this time the host's member reports the present member list: it applies later changes only afterwards.
-    pub fn keep_list(&self, host: &str, length: Duration) {
+    /// Makes the host's member keep reporting the current member list for this long.
+    pub fn freeze_member_list(&self, host: &str, length: Duration) {
         let members = self.members();
-        self.touch(host, |state, place| {
+        self.with_host(host, |state, index| {
             let until = state.now + super::milliseconds(length);
-            state.hosts[place].old_list = Some((until, members));
+            state.hosts[index].stale_member_list = Some((until, members));
         });
     }
 
-    /// The host's member is called so from now on.
-    pub fn call(&self, host: &str, name: &str) {
+    /// Changes the name of the host's member, and restarts it.
+    pub fn rename_member(&self, host: &str, name: &str) {
         let text = self.read_file(host, super::service::ENV_FILE).unwrap_or_default();
         let line = |line: &str| match line.strip_prefix("ETCD_NAME=") {
             Some(_) => format!("ETCD_NAME=\"{name}\"\n"),
             None => format!("{line}\n"),
         };
         let text: String = text.lines().map(line).collect();
+
         self.write_file(host, super::service::ENV_FILE, &text);
         self.stop_etcd(host);
         self.start_etcd(host);
-        self.pass(Duration::from_secs(30));
+        self.advance(Duration::from_secs(30));
     }
 
-    /// The host does not start etcd at boot.
+    /// Keeps the host from starting etcd at boot.
     pub fn disable(&self, host: &str) {
-        self.touch(host, |state, place| state.hosts[place].unit.enabled = false);
+        self.with_host(host, |state, index| state.hosts[index].unit.enabled = false);
     }
 
     /// Stops etcd as an operator would by hand.
     pub fn stop_etcd(&self, host: &str) {
-        self.touch(host, State::stop_process);
+        self.with_host(host, State::stop_process);
     }
 
-    /// Stopped and fenced, as a recovery leaves it that is given up.
+    /// Stops and fences etcd, as an abandoned recovery leaves it.
     pub fn fence(&self, host: &str) {
-        self.touch(host, |state, place| {
-            state.stop_process(place);
-            state.hosts[place].unit.fenced = true;
+        self.with_host(host, |state, index| {
+            state.stop_process(index);
+            state.hosts[index].unit.fenced = true;
         });
     }
 
     /// Starts the unit as an operator would by hand.
     pub fn start_etcd(&self, host: &str) {
-        self.touch(host, State::start_unit);
+        self.with_host(host, State::start_unit);
     }
 
-    /// The member logs at debug level, as `debug-log on` leaves it, for this long.
-    pub fn debug_log(&self, host: &str, length: Duration) {
+    /// Enables debug logging for this long, as `debug-log on` does.
+    pub fn enable_debug_log(&self, host: &str, length: Duration) {
         let name = "debug-log".to_owned();
-        self.touch(host, |state, place| {
+        self.with_host(host, |state, index| {
             let after = super::milliseconds(length);
             let at = state.now + after;
-            state.hosts[place].revert_timers.insert(name.clone(), at);
-            state.later(after, Later::RevertTimer(place, name.clone()));
-            if state.hosts[place].version.log_level_needs_restart() {
+            state.hosts[index].revert_timers.insert(name.clone(), at);
+            state.schedule_after(after, ScheduledEvent::RevertTimer(index, name.clone()));
+
+            if state.hosts[index].version.log_level_needs_restart() {
                 let settings = [("log-level".to_owned(), "debug".to_owned())].into();
-                state.set_override(place, &name, &settings).expect("an override");
-                state.stop_process(place);
-                state.start_unit(place);
-            } else if let Some(process) = &mut state.hosts[place].process {
+                state.set_override(index, &name, &settings).expect("an override");
+                state.stop_process(index);
+                state.start_unit(index);
+            } else if let Some(process) = &mut state.hosts[index].process {
                 process.debug = true;
-                state.say(place, "globalLogLevel set to \"DEBUG\"");
+                state.log_line(index, "globalLogLevel set to \"DEBUG\"");
             }
         });
-        self.pass(Duration::from_secs(30));
+        self.advance(Duration::from_secs(30));
     }
 
-    /// The override of `debug-log on` is gone, and etcd runs as it was started: the host's timer has come, and waits until it may restart.
-    pub fn lose_debug_log(&self, host: &str) {
-        self.touch(host, |state, place| state.drop_override(place, "debug-log"));
+    /// Removes the override of `debug-log on` without a restart, as the revert timer does while it may not restart
+    /// etcd.
+    pub fn drop_debug_log_override(&self, host: &str) {
+        self.with_host(host, |state, index| state.drop_override(index, "debug-log"));
     }
 
-    /// The content of the data directory is gone (an operator removed it; etcdops never does).
+    /// Simulates an operator who deletes the data. It moves to /lost+found, so that the invariants do not blame
+    /// etcdops.
     pub fn wipe_data(&self, host: &str) {
-        self.touch(host, |state, place| {
-            let copies: Vec<String> = state.hosts[place]
+        self.with_host(host, |state, index| {
+            let data_paths: Vec<String> = state.hosts[index]
                 .files
                 .iter()
                 .filter(|(_, entry)| entry.data.is_some())
                 .map(|(path, _)| path.clone())
                 .collect();
-            for (number, path) in copies.iter().enumerate() {
-                if let Some(entry) = state.hosts[place].files.remove(path) {
-                    state.hosts[place].files.insert(format!("/lost+found/{number}"), entry);
+            for (number, path) in data_paths.iter().enumerate() {
+                if let Some(entry) = state.hosts[index].files.remove(path) {
+                    state.hosts[index].files.insert(format!("/lost+found/{number}"), entry);
                 }
             }
         });
     }
 
-    /// An operator has stopped etcd and renamed its data directory.
-    pub fn put_data_aside(&self, host: &str) {
+    /// Stops etcd, and renames its data directory.
+    pub fn move_data_aside(&self, host: &str) {
         self.stop_etcd(host);
-        self.touch(host, |state, place| {
+        self.with_host(host, |state, index| {
             let data = super::build::DATA_DIR;
-            let _moved = state.hosts[place].rename(data, &format!("{data}.1"));
+            let _moved = state.hosts[index].rename(data, &format!("{data}.1"));
         });
     }
 
-    /// From now on, a directory of the host belongs to another account.
-    pub fn give_dir(&self, host: &str, path: &str, owner: &str) {
-        self.touch(host, |state, place| {
-            if let Some(entry) = state.hosts[place].files.get_mut(path) {
+    pub fn set_dir_owner(&self, host: &str, path: &str, owner: &str) {
+        self.with_host(host, |state, index| {
+            if let Some(entry) = state.hosts[index].files.get_mut(path) {
                 owner.clone_into(&mut entry.owner);
             }
         });
@@ -164,15 +168,14 @@ impl World {
 
     /// Writes a file as an operator would by hand.
     pub fn write_file(&self, host: &str, path: &str, content: &str) {
-        self.touch(host, |state, place| {
+        self.with_host(host, |state, index| {
             let owner = "root:root";
-            state.place(place, path, super::state::FileEntry::file(content, owner));
+            state.put_file(index, path, super::state::FileEntry::file(content, owner));
         });
     }
 
-    /// A file's content.
     pub fn read_file(&self, host: &str, path: &str) -> Option<String> {
-        self.touch(host, |state, place| state.hosts[place].files.get(path).map(|entry| entry.content.clone()))
+        self.with_host(host, |state, index| state.hosts[index].files.get(path).map(|entry| entry.content.clone()))
     }
 
     /// Writes the configuration with which the host's etcd will join the cluster, once it has been added.
@@ -187,15 +190,15 @@ impl World {
         self.write_file(host, super::service::ENV_FILE, &text);
     }
 
-    /// Adds the host's etcd as a member (as a learner, if the version has them) and does nothing else.
-    pub fn list(&self, host: &str) {
-        self.touch(host, |state, _| state.add_by_hand(host, true));
+    /// Adds the host as a member without starting it. It is a learner if the version supports learners.
+    pub fn add_unstarted_member(&self, host: &str) {
+        self.with_host(host, |state, _| state.add_by_hand(host, true));
     }
 
     /// Removes the host's member and does nothing else, as an operator might by hand.
     pub fn remove_by_hand(&self, host: &str) {
-        self.touch(host, |state, place| {
-            let member = state.hosts[place].process.as_ref().expect("etcd runs there").member;
+        self.with_host(host, |state, index| {
+            let member = state.hosts[index].process.as_ref().expect("etcd is running on the host").member;
             let leader = state.leading_host().expect("a leader");
             state.member_remove(leader, member).expect("a removed member");
         });
@@ -204,32 +207,32 @@ impl World {
     /// Adds the host's etcd as a member and waits until it has joined, as an operator would by hand.
     pub fn join(&self, host: &str, learner: bool) {
         self.configure_joiner(host);
-        self.touch(host, |state, place| {
+        self.with_host(host, |state, index| {
             state.add_by_hand(host, learner);
-            state.hosts[place].unit.enabled = true;
-            state.start_unit(place);
+            state.hosts[index].unit.enabled = true;
+            state.start_unit(index);
         });
-        self.pass(Duration::from_secs(30));
+        self.advance(Duration::from_secs(30));
     }
 
-    /// The host is lost for good: `heal_all` does not bring it back.
-    pub fn scrap(&self, host: &str) {
-        self.touch(host, |state, place| {
-            state.power_off(place);
-            state.hosts[place].scrapped = true;
+    /// Powers the host off permanently. `heal_all` does not bring it back.
+    pub fn destroy_host(&self, host: &str) {
+        self.with_host(host, |state, index| {
+            state.power_off(index);
+            state.hosts[index].is_destroyed = true;
         });
-        self.pass(Duration::from_secs(30));
+        self.advance(Duration::from_secs(30));
     }
 
-    /// etcd's tools are not installed there.
-    pub fn take_tools(&self, host: &str) {
-        self.touch(host, |state, place| state.hosts[place].bare = true);
+    /// Uninstalls etcdctl and etcdutl.
+    pub fn remove_tools(&self, host: &str) {
+        self.with_host(host, |state, index| state.hosts[index].tools_removed = true);
     }
 
-    /// The directory is on a separate disk, with this number of free bytes.
-    pub fn give_disk(&self, host: &str, dir: &str, free: u64) {
-        self.touch(host, |state, place| {
-            state.hosts[place].disks.insert(dir.to_owned(), free);
+    /// Puts the directory on a separate disk with this many free bytes.
+    pub fn add_disk(&self, host: &str, dir: &str, free: u64) {
+        self.with_host(host, |state, index| {
+            state.hosts[index].disks.insert(dir.to_owned(), free);
         });
     }
 
@@ -238,11 +241,11 @@ impl World {
     }
 
     pub fn fill_disk(&self, host: &str) {
-        self.touch(host, |state, place| state.hosts[place].disk_free = 0);
+        self.with_host(host, |state, index| state.hosts[index].disk_free = 0);
     }
 
-    /// etcd on the host uses a peer certificate that is valid from so many seconds after this world's begin on, for so many.
-    pub fn certify(&self, host: &str, path: &str, from: i64, length: u32) {
+    /// Gives etcd a peer certificate that becomes valid `from` seconds after the world started, for `length` seconds.
+    pub fn set_peer_certificate(&self, host: &str, path: &str, from: i64, length: u32) {
         let moment = |second| time_at(0, second * 1000);
         let certificate = CertificateState {
             setting: "peer-cert-file".to_owned(),
@@ -252,26 +255,26 @@ impl World {
             fault: None,
             ..CertificateState::default()
         };
-        self.touch(host, |state, place| state.hosts[place].certificates = vec![certificate]);
+        self.with_host(host, |state, index| state.hosts[index].certificates = vec![certificate]);
     }
 
-    /// The lead of the host's clock, in milliseconds.
+    /// Sets how far the host's clock is ahead.
     pub fn skew_clock(&self, host: &str, milliseconds: i64) {
-        self.touch(host, |state, place| state.hosts[place].skew = milliseconds);
+        self.with_host(host, |state, index| state.hosts[index].skew = milliseconds);
     }
 
     pub fn allow_sudo(&self, host: &str, allowed: bool) {
-        self.touch(host, |state, place| state.hosts[place].sudo = allowed);
+        self.with_host(host, |state, index| state.hosts[index].sudo = allowed);
     }
 
     pub fn remove_unit(&self, host: &str) {
-        self.touch(host, |state, place| state.hosts[place].unit.exists = false);
+        self.with_host(host, |state, index| state.hosts[index].unit.exists = false);
     }
 
     /// `systemctl mask etcd`: it cannot be started, and a running process continues.
     pub fn mask_unit(&self, host: &str) {
-        self.touch(host, |state, place| {
-            let unit = &mut state.hosts[place].unit;
+        self.with_host(host, |state, index| {
+            let unit = &mut state.hosts[index].unit;
             (unit.exists, unit.masked) = (false, true);
         });
     }
@@ -279,12 +282,12 @@ impl World {
     /// The longest copy of a run's journal on any host.
     pub fn journal_copy(&self, run: &etcdops::base::id::RunId) -> Option<String> {
         let state = self.state();
-        let copies = state.hosts.iter().filter_map(|host| host.journals.get(run.as_str()));
-        let longest = copies.max_by_key(|lines| lines.len())?;
+        let data_paths = state.hosts.iter().filter_map(|host| host.journals.get(run.as_str()));
+        let longest = data_paths.max_by_key(|lines| lines.len())?;
         Some(longest.iter().flat_map(|line| [&**line, "\n"]).collect())
     }
 
-    /// A backup of this name is in the backup store, taken from the first member that serves.
+    /// Takes a backup from the first member that serves.
     pub fn take_backup(&self, name: &str) {
         let mut state = self.state();
         let endpoints: Vec<String> = state.hosts.iter().map(|host| format!("http://{}:2379", host.name)).collect();
@@ -300,45 +303,46 @@ impl World {
             };
             state.backup_store(&etcdops::op::BackupStoreOp::Take(take)).is_ok()
         });
-        assert!(taken, "no member gives a snapshot");
+        assert!(taken, "no member can provide a snapshot");
     }
 
-    /// The backup store as another program has left it; the oldest comes first.
+    /// Edits the backup store directly. The oldest backup is first.
     pub fn change_backups(&self, change: impl FnOnce(&mut Vec<etcdops::etcd_files::StoredBackup>)) {
         change(&mut self.state().backups);
     }
 
-    /// History is compacted up to the latest revision.
+    /// Compacts up to the latest revision.
     pub fn compact(&self) {
         let mut state = self.state();
         let latest = state.data_dirs.iter().map(|member_data| member_data.applied.revision()).max();
         state.compact_to(latest.unwrap_or_default());
     }
 
-    /// Bytes of the largest database that a member serves from.
+    /// The size of the largest database of a running member, in bytes.
     pub fn largest_database(&self) -> u64 {
         let state = self.state();
         let sizes = (0..state.hosts.len()).map(|host| state.status(host).db_size);
         sizes.max().unwrap_or_default()
     }
 
-    /// Every store holds so many bytes of old revisions.
+    /// Sets the bytes of old revisions in every store.
     pub fn grow_history(&self, bytes: u64) {
-        self.state().history = bytes;
+        self.state().history_bytes = bytes;
     }
 
-    /// Clients keep keys through the v2 API as well.
-    pub fn hold_v2_data(&self) {
+    /// Adds v2 keys to every data directory.
+    pub fn add_v2_data(&self) {
         self.state().v2_data = true;
     }
 
-    /// A cold copy of the host's member is in the backup store, with what the etcdctl of its version makes of v2 data.
-    pub fn copy_offline(&self, name: &str, host: &str) {
+    /// Takes an offline backup of the host's member. Up to 3.4, it includes the output of `etcdctl backup`.
+    pub fn take_offline_backup(&self, name: &str, host: &str) {
         let path = format!("/var/lib/etcdops/earlier/{name}.tar");
         self.stop_etcd(host);
-        self.touch(host, |state, place| {
-            let copied = state.archive_data_dir(place, super::build::DATA_DIR, &path);
-            let sha256 = state.hosts[place].stat(&path).sha256.unwrap_or_default();
+        self.with_host(host, |state, index| {
+            let copied = state.archive_data_dir(index, super::build::DATA_DIR, &path);
+            let sha256 = state.hosts[index].stat(&path).sha256.unwrap_or_default();
+
             let fetch = etcdops::op::backup_store::Fetch {
                 keep_damaged: false,
                 name: name.to_owned(),
@@ -348,43 +352,44 @@ impl World {
                 form: etcdops::etcd_files::Form::DataDir,
                 taken: None,
                 source: etcdops::etcd_files::BackupSource {
-                    version: Some(state.hosts[place].version),
+                    version: Some(state.hosts[index].version),
                     ..etcdops::etcd_files::BackupSource::default()
                 },
                 run: None,
                 step: None,
             };
+
             let fetched = state.backup_store(&etcdops::op::BackupStoreOp::Fetch(fetch));
             let verify = etcdops::op::BackupStoreOp::Verify { name: name.to_owned(), boot: false, run: None };
             let verified = state.backup_store(&verify);
             assert!(copied.is_ok() && fetched.is_ok() && verified.is_ok(), "{copied:?} {fetched:?}");
         });
         self.start_etcd(host);
-        self.pass(Duration::from_secs(30));
+        self.advance(Duration::from_secs(30));
     }
 
-    /// Takes a run's markers away, as `runs abandon` does.
+    /// Removes a run's markers, as `runs abandon` does.
     pub fn abandon(&self, run: &etcdops::base::id::RunId) {
         for host in &mut self.state().hosts {
             host.marker.take_if(|marker| marker.run == *run);
         }
     }
 
-    /// An alarm is raised on the member that runs on the host.
+    /// Raises an alarm for the member that runs on the host.
     pub fn raise_alarm(&self, host: &str, alarm: &str) {
-        self.touch(host, |state, place| {
-            if let Some(process) = &state.hosts[place].process {
+        self.with_host(host, |state, index| {
+            if let Some(process) = &state.hosts[index].process {
                 state.alarms.insert((process.member, alarm.to_owned()));
             }
         });
     }
 
-    /// Detached changes take this long from now on.
+    /// Makes detached changes take this long from now on.
     pub fn slow_changes(&self, length: Option<Duration>) {
         self.state().slow_changes = length.map(super::milliseconds);
     }
 
-    /// A client writes one key; true once it is acknowledged.
+    /// Writes one key as a client. Returns whether the write was acknowledged.
     pub fn write(&self) -> bool {
         let mut state = self.state();
         let done = state.write();

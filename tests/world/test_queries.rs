@@ -7,22 +7,23 @@ use etcdops::cluster::member::{Id, Member};
 use etcdops::cluster::model::{Model, ModelMember};
 
 impl World {
-    /// The host whose member leads.
+    /// The host of the leader.
     pub fn leader(&self) -> Option<String> {
         let state = self.state();
         let leader = state.hosts.iter().find(|host| host.process.as_ref().is_some_and(|process| process.leads));
         leader.map(|host| host.name.clone())
     }
 
-    /// The member on the host, by its data directory's ID, whether it runs or not.
+    /// The ID of the member that runs on the host.
     pub fn member_id(&self, host: &str) -> Option<Id> {
-        self.touch(host, |state, place| {
-            let process = state.hosts[place].process.as_ref();
+        self.with_host(host, |state, index| {
+            let process = state.hosts[index].process.as_ref();
             process.map(|process| Id(process.member))
         })
     }
 
-    /// The member list of the leader, or else of the most advanced member; if none runs, from the data directories.
+    /// The member list of the leader, or else of the most advanced member. If none is running, it comes from the data
+    /// directories.
     pub fn members(&self) -> Vec<Member> {
         let state = self.state();
         let best = state
@@ -30,9 +31,9 @@ impl World {
             .iter()
             .filter_map(|host| host.process.as_ref())
             .max_by_key(|process| (process.leads, state.data_dirs[process.data].commit));
-        let at_rest = (0..state.hosts.len()).filter_map(|host| state.current_data(host));
+        let on_disk = (0..state.hosts.len()).filter_map(|host| state.current_data(host));
         best.map(|process| process.data)
-            .or_else(|| at_rest.max_by_key(|data| state.data_dirs[*data].commit))
+            .or_else(|| on_disk.max_by_key(|data| state.data_dirs[*data].commit))
             .map(|data| state.data_dirs[data].applied.members.values().cloned().collect())
             .unwrap_or_default()
     }
@@ -48,17 +49,18 @@ impl World {
             })
         };
         let cluster_id = state.hosts.iter().find_map(|host| host.process.as_ref()).map(|process| Id(process.cluster));
+
         let members = members
             .into_iter()
             .map(|member| {
-                let on = running(&member);
+                let running_host = running(&member);
                 let configured = state.hosts.iter().find(|host| {
                     member
                         .peer_urls
                         .iter()
-                        .any(|url| state.host_of(url).is_some_and(|place| state.hosts[place].name == host.name))
+                        .any(|url| state.host_of(url).is_some_and(|index| state.hosts[index].name == host.name))
                 });
-                let process = on.and_then(|host| host.process.as_ref());
+                let process = running_host.and_then(|host| host.process.as_ref());
                 ModelMember {
                     id: Some(member.id),
                     name: member.name,
@@ -74,33 +76,33 @@ impl World {
         Model { cluster_id, members, ..Model::default() }
     }
 
-    /// Whether etcd runs on the host, has joined and logs at debug level.
-    pub fn debugging(&self, host: &str) -> bool {
-        self.touch(host, |state, place| {
-            let process = state.hosts[place].process.as_ref();
+    /// Whether etcd is running on the host at debug level.
+    pub fn is_debug_logging(&self, host: &str) -> bool {
+        self.with_host(host, |state, index| {
+            let process = state.hosts[index].process.as_ref();
             process.is_some_and(|process| process.debug)
         })
     }
 
     /// The number of starts of the unit.
-    pub fn starts(&self, host: &str) -> u32 {
-        self.touch(host, |state, place| state.hosts[place].unit.starts)
+    pub fn start_count(&self, host: &str) -> u32 {
+        self.with_host(host, |state, index| state.hosts[index].unit.starts)
     }
 
-    /// The age of this world.
+    /// The time since the world started.
     pub fn time(&self) -> Duration {
         Duration::from_millis(self.state().now)
     }
 
-    /// Which process of which run holds which host.
+    /// Describes each host's marker, with its run and attempt.
     pub fn markers(&self) -> Vec<String> {
         let state = self.state();
-        let mut told = Vec::new();
+        let mut lines = Vec::new();
         for host in &state.hosts {
             let marked = host.marker.iter();
-            told.extend(marked.map(|marker| format!("{}: {} {:?}", host.name, marker.run, marker.attempt())));
+            lines.extend(marked.map(|marker| format!("{}: {} {:?}", host.name, marker.run, marker.attempt())));
         }
-        told
+        lines
     }
 
     /// Names of the backups in the backup store, the oldest first.
@@ -112,22 +114,23 @@ impl World {
     /// The backups that also have an off-site copy.
     pub fn off_site_copies(&self) -> Vec<String> {
         let state = self.state();
-        let there = state.sent.places.values();
-        there.flat_map(|place| place.backups.clone()).collect()
+        let locations = state.upload_record.places.values();
+        locations.flat_map(|location| location.backups.clone()).collect()
     }
 
-    /// The clients' writes until now are part of [`World::essence`] from now on. Later ones are not: their number depends on how long
-    /// everything takes.
-    pub fn tell_content(&self) {
+    /// Includes the writes so far in [`World::state_summary`]. Later writes are left out, because their number depends
+    /// on timing.
+    pub fn track_existing_writes(&self) {
         let mut state = self.state();
-        state.told_until = Some(state.next_write);
+        state.last_tracked_write = Some(state.next_write);
     }
 
-    /// The properties that distinguish two ends of a run: members by host, running processes, settings in force, fences, leftovers, and the
-    /// content kept by each member. Times, IDs of added members, leaders and process numbers are left out.
-    pub fn essence(&self) -> String {
+    /// Summarizes the state by which two runs are compared: members, processes, settings, fences, leftovers, and each
+    /// member's data. Leaves out times, leaders, process IDs and the IDs of added members.
+    pub fn state_summary(&self) -> String {
         use std::fmt::Write as _;
         let mut text = String::new();
+
         let mut members: Vec<String> = self
             .members()
             .into_iter()
@@ -140,8 +143,9 @@ impl World {
         for member in members {
             let _ = writeln!(text, "{member}");
         }
+
         let state = self.state();
-        for (place, host) in state.hosts.iter().enumerate() {
+        for (index, host) in state.hosts.iter().enumerate() {
             let process = host.process.as_ref();
             let _ = writeln!(
                 text,
@@ -160,17 +164,20 @@ impl World {
                 host.marker.iter().map(|marker| &marker.who).collect::<Vec<_>>(),
                 host.archives().count(),
             );
-            let mut settings = state.unit_settings(place);
-            // It contains the name of the run.
+
+            let mut settings = state.unit_settings(index);
+            // The token contains the run ID.
             settings.remove("initial-cluster-token");
             let _ = writeln!(text, "  settings {settings:?}");
-            if let (Some(until), Some(process)) = (state.told_until, process.filter(|process| process.joined)) {
+
+            if let (Some(until), Some(process)) = (state.last_tracked_write, process.filter(|process| process.joined)) {
                 let applied = &state.data_dirs[process.data].applied;
                 let kept = applied.writes.partition_point(|number| *number <= until);
                 let _ = writeln!(text, "  keys: {kept} of {until}, revision raised by {}", applied.bumped);
             }
         }
-        let backups = state.backups.iter().map(|kept| (kept.manifest.how, kept.manifest.is_good()));
+
+        let backups = state.backups.iter().map(|backup| (backup.manifest.how, backup.manifest.is_good()));
         let _ = writeln!(text, "backups {:?}", backups.collect::<Vec<_>>());
         let _ = writeln!(text, "alarms={} clients stopped={}", state.alarms.len(), state.clients_stopped);
         text

@@ -5,11 +5,11 @@ use etcdops::op::host::HostResponse;
 use etcdops::op::{Call, CallError, CallTarget, EtcdOp, Reply};
 
 impl State {
-    pub(super) fn note_call(&mut self, call: &Call, reply: &Result<Reply, CallError>) {
+    pub(super) fn trace_call(&mut self, call: &Call, reply: &Result<Reply, CallError>) {
         if self.trace.is_none() {
             return;
         }
-        let count = if call.to.is_change() { format!("#{} ", self.changes) } else { String::new() };
+        let count = if call.to.is_change() { format!("#{} ", self.change_count) } else { String::new() };
         let end = match reply {
             Ok(Reply::Host(HostResponse::Service(service))) => format!("{} {:?}", service.active, service.main_pid),
             Ok(reply) => {
@@ -18,14 +18,14 @@ impl State {
             }
             Err(error) => format!("{:?}: {}", error.fault, error.message),
         };
-        let line = format!("{:>8} {count}{} on {}: {end}", self.now, describe(call), place(call));
+        let line = format!("{:>8} {count}{} on {}: {end}", self.now, describe(call), describe_target(call));
         if let Some(trace) = &mut self.trace {
             trace.push(line);
         }
     }
 }
 
-pub(super) fn place(call: &Call) -> String {
+pub(super) fn describe_target(call: &Call) -> String {
     match &call.to {
         CallTarget::Host { host, .. } => host.clone(),
         CallTarget::Etcd { endpoint, .. } => endpoint.clone(),

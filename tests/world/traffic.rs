@@ -77,7 +77,8 @@ impl KeyHistory<'_> {
         2 + position as u64 + earlier.map(|span| span.length).sum::<u64>()
     }
 
-    /// The entries up to a revision that compactions have left, the newest first. Of each burst, only the end is listed.
+    /// The entries up to a revision that compactions have left, the newest first. Of each burst, only the end is
+    /// listed.
     fn list_until(self, until: u64) -> Vec<Mutation> {
         let mut all = Vec::new();
         for (position, &number) in self.writes.iter().enumerate() {
@@ -150,14 +151,14 @@ impl World {
         self.state().latent.has_auth = true;
     }
 
-    /// Sends one burst, if the host's member leads.
+    /// Sends one burst, if the host's member is the leader.
     pub fn send_traffic(&self, host: &str, past: Past) {
-        self.touch(host, |state, place| {
-            let Some(leader) = state.hosts[place].process.as_ref().filter(|process| process.leads && process.joined)
+        self.with_host(host, |state, index| {
+            let Some(leader) = state.hosts[index].process.as_ref().filter(|process| process.leads && process.joined)
             else {
                 return;
             };
-            let members: Vec<usize> = leader.links.keys().copied().chain([place]).collect();
+            let members: Vec<usize> = leader.links.keys().copied().chain([index]).collect();
 
             // A refused request takes a Raft index, but no revision.
             let requests = usize::try_from(past.writes).unwrap() + if past.has_refusals { 2 } else { 0 };
@@ -165,21 +166,21 @@ impl World {
             let filler = Entry { term: data.term, change: Change::Noop };
             data.entries.extend(std::iter::repeat_n(filler, requests - 1));
             state.next_write += 1;
-            state.propose(place, Change::Burst(Burst { id: state.next_write, past }));
+            state.propose(index, Change::Burst(Burst { id: state.next_write, past }));
 
             for member in members.into_iter().filter(|_| past.has_raft_snapshots) {
                 let Some(data) = state.current_data(member) else { continue };
                 let data = &mut state.data_dirs[data];
                 data.raft_snapshot = data.commit;
-                data.snapped = true;
+                data.sends_snapshot = true;
             }
         });
     }
 
-    /// What the host's member serves, if it leads.
+    /// The store that the host's member serves, if it is the leader.
     pub fn read_store(&self, host: &str) -> Option<Store> {
-        self.touch(host, |state, place| {
-            let leader = state.hosts[place].process.as_ref().filter(|process| process.leads && process.joined)?;
+        self.with_host(host, |state, index| {
+            let leader = state.hosts[index].process.as_ref().filter(|process| process.leads && process.joined)?;
             let applied = &state.data_dirs[leader.data].applied;
 
             let mut store = Store { revision: applied.revision(), ..Store::default() };

@@ -42,6 +42,7 @@ impl State {
             V2Task::Copy { .. } => self.v2.is_copied = true,
             V2Task::Drop { .. } => (self.v2_data, self.v2.is_dropped) = (false, true),
         }
+
         let mut report = V2Report::default();
         if self.v2_data {
             let keys = KEYS.len() as u64;
@@ -59,7 +60,7 @@ impl State {
 
 impl World {
     pub fn serve_v2_data(&self) {
-        self.hold_v2_data();
+        self.add_v2_data();
         self.state().v2.is_enabled = true;
     }
 

@@ -20,8 +20,8 @@ fn a_cold_copy_is_as_old_as_its_copying_however_late_it_is_fetched() {
     backup.most = backup.events.lock().unwrap().iter().position(copied).unwrap() + 1;
     backup.events = Arc::default();
     assert!(carried_out(&world, &plan, &backup).is_none(), "killed after the copy");
-    world.revive();
-    world.pass(Duration::from_hours(6));
+    world.clear_kill();
+    world.advance(Duration::from_hours(6));
     backup.most = usize::MAX;
     let ending = carried_out(&world, &plan, &backup).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
@@ -62,11 +62,11 @@ fn copies_without_starting_etcd(world: &World, cluster: &ClusterConfig, runbook:
         _ => false,
     };
     let kept = killed_behind(world, &plan, stopped);
-    let starts = world.starts("etcd-1");
+    let starts = world.start_count("etcd-1");
     let ending = carried_out(world, &plan, &kept).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{runbook}: {ending:?}");
-    world.pass(Duration::from_hours(6));
-    assert_eq!(world.starts("etcd-1"), starts, "{runbook} started etcd");
+    world.advance(Duration::from_hours(6));
+    assert_eq!(world.start_count("etcd-1"), starts, "{runbook} started etcd");
     assert_eq!((world.backups().len(), world.markers()), (1, Vec::new()), "{runbook}");
 }
 
@@ -77,7 +77,7 @@ fn an_etcd_that_keeps_crashing_is_not_started_again_after_a_copy() {
             let (world, cluster) = World::of("3.5.30".parse().unwrap(), size).static_pods().build();
             world.damage_wal("etcd-1");
             world.kill_etcd("etcd-1");
-            world.pass(Duration::from_secs(30));
+            world.advance(Duration::from_secs(30));
             copies_without_starting_etcd(&world, &cluster, runbook);
         }
     }

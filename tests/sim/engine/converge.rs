@@ -6,7 +6,7 @@ use super::*;
 fn three(prepare: fn(&World)) -> (World, ClusterConfig) {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).spare(2).build();
     prepare(&world);
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     (world, cluster)
 }
 
@@ -22,7 +22,7 @@ fn converged(members: usize, prepare: fn(&World)) -> String {
     assert!(plan.changes_anything(), "it takes the cluster for one of {members} voters");
     let ending = carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
     let again = planned_for(&world, &cluster, members).unwrap_or_else(|reason| panic!("{reason:#?}"));
     assert!(!again.changes_anything(), "{:#?}", again.steps);
     let listed = world.members();
@@ -34,7 +34,7 @@ fn converged(members: usize, prepare: fn(&World)) -> String {
 
 #[test]
 fn a_learner_that_is_not_needed_leaves_and_no_voter_does() {
-    let never_started = |world: &World| world.list("etcd-4");
+    let never_started = |world: &World| world.add_unstarted_member("etcd-4");
     assert_eq!(converged(3, never_started), "etcd-1 etcd-2 etcd-3");
     let runs = |world: &World| world.join("etcd-4", true);
     assert_eq!(converged(3, runs), "etcd-1 etcd-2 etcd-3");
@@ -51,7 +51,7 @@ fn a_learner_becomes_the_voter_that_is_missing() {
     let runs = |world: &World| world.join("etcd-5", true);
     assert_eq!(converged(4, runs), "etcd-1 etcd-2 etcd-3 etcd-5");
     assert_eq!(converged(5, runs), "etcd-1 etcd-2 etcd-3 etcd-4 etcd-5");
-    let never_started = |world: &World| world.list("etcd-5");
+    let never_started = |world: &World| world.add_unstarted_member("etcd-5");
     assert_eq!(converged(4, never_started), "etcd-1 etcd-2 etcd-3 etcd-5");
     assert_eq!(converged(5, never_started), "etcd-1 etcd-2 etcd-3 etcd-4 etcd-5");
 }
@@ -59,8 +59,8 @@ fn a_learner_becomes_the_voter_that_is_missing() {
 #[test]
 fn another_host_joins_in_place_of_a_learner_whose_host_is_lost() {
     let lost = |world: &World| {
-        world.list("etcd-4");
-        world.scrap("etcd-4");
+        world.add_unstarted_member("etcd-4");
+        world.destroy_host("etcd-4");
     };
     assert_eq!(converged(4, lost), "etcd-1 etcd-2 etcd-3 etcd-5");
 }
@@ -72,11 +72,11 @@ fn a_learner_that_has_stopped_is_not_judged_where_a_voter_is_missing() {
         world.stop_etcd("etcd-4");
     });
     let id = world.members().into_iter().find(|member| member.learner).unwrap().id;
-    let changes = world.changes();
+    let changes = world.change_count();
     let refusals = planned_for(&world, &cluster, 4).unwrap_err();
     let [refusal] = refusals.as_slice() else { panic!("{refusals:#?}") };
     assert!(refusal.reason.contains("etcd-4 is an unreachable learner"), "{refusal:?}");
     let hint = refusal.hint.as_deref().unwrap_or_default();
     assert!(hint.contains(&format!("etcdops remove-member {id}")), "{hint}");
-    assert_eq!(world.changes(), changes);
+    assert_eq!(world.change_count(), changes);
 }

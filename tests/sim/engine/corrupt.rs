@@ -14,7 +14,7 @@ fn diverged(size: usize, hosts: &[&str]) -> (World, ClusterConfig) {
         world.make_leader(host);
     }
     world.raise_alarm("etcd-2", "CORRUPT");
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     (world, cluster)
 }
 
@@ -130,7 +130,7 @@ fn a_new_member_is_not_started_after_a_diverged_member_has_become_leader() {
             told(&setting.0, &plan, At::Begins(step), |world| world.make_leader("etcd-1")).failed.unwrap();
         assert!(reason.contains("the leader, etcd-1, is not in the majority"), "{reason}");
         assert!(format!("{reason}{hint:?}").contains("etcdops move-leader etcd-2"), "{reason} {hint:?}");
-        assert_eq!(setting.0.starts("etcd-6"), 0);
+        assert_eq!(setting.0.start_count("etcd-6"), 0);
     }
 }
 
@@ -152,7 +152,7 @@ fn a_leftover_alarm_or_a_dead_member_does_not_prevent_a_replacement() {
     run(&agreeing, "replace-member", json!({ "member": "etcd-2", "host": "etcd-4" }));
     let one_dead = diverged(3, &[]);
     one_dead.0.stop_etcd("etcd-3");
-    one_dead.0.pass(Duration::from_secs(30));
+    one_dead.0.advance(Duration::from_secs(30));
     let expected = ["Not compared: etcd-3", "etcdops replace-member etcd-3"];
     assert_refused(&one_dead, "remove-member", json!({ "member": "etcd-2" }), &expected);
     run(&one_dead, "replace-member", json!({ "member": "etcd-3" }));

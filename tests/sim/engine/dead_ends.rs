@@ -29,7 +29,7 @@ fn a_lost_quorum_is_blamed_on_the_dead_member_and_not_on_the_joiner() {
         assert!(told.seconds < 75, "{step}: {} s", told.seconds);
         assert!(text.contains("etcd-2 is down") && !text.contains("remove-member etcd-3"), "{step}: {text}");
         world.power_on("etcd-2");
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
         assert!(world.write(), "{step}");
     }
 }
@@ -39,9 +39,9 @@ fn a_host_that_dies_at_any_change_of_its_join_is_not_waited_for() {
     let (world, plan) = plan_join(2);
     let undisturbed = world.fork();
     let usual = told(&undisturbed, &plan, At::Begins("none"), |_| {}).seconds;
-    for change in undisturbed.changes_of_steps(world.changes() + 1) {
+    for change in undisturbed.step_changes_since(world.change_count() + 1) {
         let world = world.fork();
-        world.inject(change, crate::world::When::After, crate::world::Mishap::HostDies(None));
+        world.inject(change, crate::world::When::After, crate::world::InjectedFault::HostDies(None));
         let told = told(&world, &plan, At::Begins("none"), |_| {});
         assert!(told.seconds < usual + 55, "change {change}: {} s, {:?}", told.seconds, told.ending);
         assert!(world.write(), "the others serve");
@@ -73,8 +73,12 @@ fn a_planned_reboot_is_waited_for_until_its_timeout() {
     let plan = planned(&world, &cluster, "reboot", &BTreeMap::from([("hosts".to_owned(), json!("etcd-3"))])).unwrap();
     let undisturbed = world.fork();
     is_done(&told(&undisturbed, &plan, At::Begins("none"), |_| {}));
-    let reboot = undisturbed.changes_of_steps(world.changes() + 1)[0];
-    world.inject(reboot, crate::world::When::After, crate::world::Mishap::Unplugged(Some(Duration::from_secs(400))));
+    let reboot = undisturbed.step_changes_since(world.change_count() + 1)[0];
+    world.inject(
+        reboot,
+        crate::world::When::After,
+        crate::world::InjectedFault::Unplugged(Some(Duration::from_secs(400))),
+    );
     let told = told(&world, &plan, At::Begins("none"), |_| {});
     is_done(&told);
     assert!(told.seconds >= 400);

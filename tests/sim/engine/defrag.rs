@@ -11,7 +11,7 @@ const USED: u64 = 1 << 30;
 fn world(free: u64) -> (World, ClusterConfig) {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     world.grow_history(USED);
-    world.give_disk("etcd-2", DATA, free);
+    world.add_disk("etcd-2", DATA, free);
     (world, cluster)
 }
 
@@ -30,7 +30,7 @@ fn a_database_that_does_not_fit_on_the_disk_a_second_time_is_not_touched() {
     let refusals = planned(&world, &cluster, "defrag", &all(false)).expect_err("a refusal");
     assert_eq!(refusals.len(), 1, "{refusals:#?}");
     assert!(refusals[0].reason.contains("etcd-2 has only 1 GiB free for /var/lib/etcd/default"), "{refusals:#?}");
-    assert_eq!(world.changes(), 0);
+    assert_eq!(world.change_count(), 0);
     // A compaction makes it small enough.
     is_done(&run(&world, &cluster, true, &[]));
 }
@@ -93,7 +93,7 @@ fn full() -> (World, ClusterConfig) {
         world.write_file(host, "/etc/default/etcd", &format!("{text}ETCD_QUOTA_BACKEND_BYTES=10000\n"));
         world.stop_etcd(host);
         world.start_etcd(host);
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
     }
     world.raise_alarm("etcd-1", "NOSPACE");
     (world, cluster)

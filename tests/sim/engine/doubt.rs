@@ -73,7 +73,7 @@ fn a_change_that_outlasts_its_call_is_waited_for_and_not_begun_beside_itself() {
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}\n{:#?}", &events[1..]);
     let begun = |event: &&Event| matches!(event.kind, EventKind::CallStarted { .. });
     assert_eq!(events.iter().filter(begun).count(), 1, "{:#?}", &events[1..]);
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 /// The world, but a look at a file is never answered.
@@ -172,7 +172,7 @@ fn an_etcd_that_ended_after_its_start_is_started_again_at_resume() {
     let ending = carried_out(&world, &plan, &kept).unwrap();
     let events = kept.events.lock().unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}\n{:#?}", &events[1..]);
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 /// A copy of the data of a stopped etcd.
@@ -189,12 +189,12 @@ fn an_etcd_that_runs_again_after_its_stop_is_stopped_again_at_resume() {
     let stopped = |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step == "stop");
     let kept = killed_behind(&world, &plan, stopped);
     world.start_etcd("etcd-2");
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
 
     let ending = carried_out(&world, &plan, &kept).unwrap();
     let events = kept.events.lock().unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}\n{:#?}", &events[1..]);
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -203,12 +203,12 @@ fn nothing_works_on_the_data_of_an_etcd_that_runs_again() {
     let plan = trial(&world, COLD);
     let told = told(&world, &plan, At::Begins("copy"), |world| {
         world.start_etcd("etcd-2");
-        world.pass(Duration::from_secs(5));
+        world.advance(Duration::from_secs(5));
     });
     assert_eq!(told.ending.outcome, RunOutcome::Failed, "{:?}", told.ending);
     let (reason, _) = told.failed.unwrap();
     assert!(reason.contains("etcd-2: may still be running: unit is active"), "{reason}");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 /// Goes on when etcd-2 has come back without its disk: etcd is not started there, and it is said why.
@@ -216,11 +216,11 @@ fn nothing_works_on_the_data_of_an_etcd_that_runs_again() {
 fn is_not_started_empty(world: &World, plan: &Plan, kept: &KeptJournal) {
     world.stop_etcd("etcd-2");
     world.wipe_data("etcd-2");
-    let starts = world.starts("etcd-2");
+    let starts = world.start_count("etcd-2");
     let ending = carried_out(world, plan, kept).unwrap();
     let events = kept.events.lock().unwrap();
     assert_ne!(ending.outcome, RunOutcome::Done, "{:#?}", &events[1..]);
-    assert_eq!(world.starts("etcd-2"), starts, "{ending:?}\n{:#?}", &events[1..]);
+    assert_eq!(world.start_count("etcd-2"), starts, "{ending:?}\n{:#?}", &events[1..]);
     let reason = events.iter().any(|record| match &record.kind {
         EventKind::CallEnded { end: CallEnd::Failed { why: reason, .. }, .. } => {
             reason.starts_with("a safety check failed before this step: etcd-2 has no data in ")

@@ -18,8 +18,8 @@ type Fault = (&'static str, fn(&World));
 /// Faults on etcd-2 that leave the cluster serving.
 const FAULTS: &[Fault] = &[
     ("none", |_| {}),
-    ("link between followers", |world| world.sever("etcd-2", "etcd-3")),
-    ("link to the leader", |world| world.sever("etcd-2", "etcd-1")),
+    ("link between followers", |world| world.partition_hosts("etcd-2", "etcd-3")),
+    ("link to the leader", |world| world.partition_hosts("etcd-2", "etcd-1")),
     ("isolated", |world| world.isolate_from_peers("etcd-2")),
     ("stopped", |world| world.stop_etcd("etcd-2")),
     ("powered off", |world| world.power_off("etcd-2")),
@@ -49,7 +49,7 @@ fn with_fault(size: usize, fault: fn(&World)) -> Setting {
     assert!(world.write());
     world.make_leader("etcd-1");
     fault(&world);
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     (world, cluster)
 }
 
@@ -66,7 +66,7 @@ fn plan((world, cluster): &Setting, runbook: &str, parameters: Value, accept: &[
 #[track_caller]
 fn refusal(setting: &Setting, runbook: &str, parameters: Value) -> Refusal {
     let mut refusals = plan(setting, runbook, parameters, &[]).err().unwrap_or_else(|| panic!("{runbook} is planned"));
-    assert_eq!((refusals.len(), setting.0.changes()), (1, 0), "{runbook}: {refusals:#?}");
+    assert_eq!((refusals.len(), setting.0.change_count()), (1, 0), "{runbook}: {refusals:#?}");
     refusals.remove(0)
 }
 
@@ -75,7 +75,7 @@ fn run(world: &World, plan: PlanResult) {
     let plan = plan.unwrap_or_else(|reason| panic!("{reason:#?}"));
     let ending = carried_out(world, &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 /// A stop that is planned is harmless. A stop that is refused has a reason that `health` shows too.
@@ -102,7 +102,7 @@ fn assert_agreement(name: &str, setting: &Setting, health: &Health, host: &str) 
         (Ok(_), None) => {
             let world = setting.0.fork();
             world.stop_etcd(host);
-            world.pass(Duration::from_secs(30));
+            world.advance(Duration::from_secs(30));
             assert!(world.write(), "{name}: the cluster has no quorum without {host}");
         }
     }
@@ -143,7 +143,7 @@ fn a_stopped_member_with_a_database_but_no_wal_is_not_called_empty() {
 
 #[test]
 fn a_cut_link_refuses_everything_that_takes_the_third_member_away() {
-    let setting = with_fault(3, |world| world.sever("etcd-2", "etcd-3"));
+    let setting = with_fault(3, |world| world.partition_hosts("etcd-2", "etcd-3"));
     for (runbook, parameters) in [
         ("stop", json!({ "hosts": "etcd-1" })),
         // The leader comes last, so the whole plan must be checked.
@@ -171,12 +171,12 @@ fn a_link_that_is_cut_during_the_run_stops_it_before_the_next_restart() {
     let setting = with_fault(3, |_| {});
     let plan = plan(&setting, "restart", json!({ "hosts": "etcd-2" }), &[]).unwrap();
     setting.0.make_leader("etcd-2");
-    setting.0.sever("etcd-1", "etcd-3");
-    let starts = setting.0.starts("etcd-2");
+    setting.0.partition_hosts("etcd-1", "etcd-3");
+    let starts = setting.0.start_count("etcd-2");
     let ended = told(&setting.0, &plan, At::Begins("restart"), |world| world.make_leader("etcd-2"));
     let (reason, _) = ended.failed.unwrap();
     assert!(reason.contains("etcd-1 and etcd-3 cannot reach each other"), "{reason}");
-    assert_eq!(setting.0.starts("etcd-2"), starts);
+    assert_eq!(setting.0.start_count("etcd-2"), starts);
 }
 
 #[test]

@@ -11,7 +11,7 @@ fn restarting_three_members_one_by_one_ends_well() {
     let ending = carried_out(&world, &plan, &kept).unwrap();
     let events = kept.events.lock().unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}\n{events:#?}");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -26,11 +26,11 @@ fn killed_at_every_record_and_resumed_reaches_the_same_end() {
         let mut kept = KeptJournal::until(most);
         assert!(carried_out(&world, &plan, &kept).is_none(), "killed at record {most}");
         kept.most = usize::MAX;
-        world.revive();
+        world.clear_kill();
         let ending = carried_out(&world, &plan, &kept).unwrap();
         let events = kept.events.lock().unwrap();
         assert_eq!(ending.outcome, RunOutcome::Done, "killed at {most}: {ending:?}\n{:#?}", &events[1..]);
-        assert_eq!(world.check_promises(), Vec::<String>::new(), "killed at {most}");
+        assert_eq!(world.check_invariants(), Vec::<String>::new(), "killed at {most}");
     }
 }
 
@@ -67,7 +67,7 @@ fn a_host_that_another_tool_has_thawed_is_frozen_again_before_the_next_step() {
         })
         .collect();
     assert_eq!(attempts, [1, 2], "frozen again, under a number of its own");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_plan_tells_what_its_hosts_will_take_back_by_themselves() {
     let (world, cluster) = World::of("3.5.30".parse().unwrap(), 3).build();
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     assert_eq!(plan.notes, Vec::<String>::new());
-    world.debug_log("etcd-2", Duration::from_mins(30));
+    world.enable_debug_log("etcd-2", Duration::from_mins(30));
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     let [note] = plan.notes.as_slice() else {
         panic!("{:?}", plan.notes);

@@ -13,7 +13,7 @@ const MEMBERS: [&str; 3] = ["etcd-1", "etcd-2", "etcd-3"];
 /// Three members whose certificate files are named after their hosts, and the fresh host etcd-4.
 fn secure_cluster(more_settings: &str) -> (World, ClusterConfig) {
     let (world, mut cluster) = World::of("3.5.35".parse().unwrap(), 3).spare(1).build();
-    world.secure(100);
+    world.enable_tls(100);
     for host in MEMBERS {
         let stem = format!("/etc/etcd/peer-{host}");
         world.write_file(host, &format!("{stem}.crt"), &world.read_file(host, "/etc/etcd/server.crt").unwrap());
@@ -43,10 +43,10 @@ fn join(world: &World, cluster: &ClusterConfig) {
 /// The reason and the hint.
 #[track_caller]
 fn read_refusal(world: &World, cluster: &ClusterConfig) -> String {
-    let changes = world.changes();
+    let changes = world.change_count();
     let refusals = plan_join(world, cluster).unwrap_err();
     let [refusal] = refusals.as_slice() else { panic!("{refusals:#?}") };
-    assert_eq!(world.changes(), changes);
+    assert_eq!(world.change_count(), changes);
     format!("{}\n{}", refusal.reason, refusal.hint.as_deref().unwrap_or_default())
 }
 

@@ -31,7 +31,7 @@ fn each_listener_is_proved_in_effect_before_the_next_step() {
         order,
         ["write", "restart", "peers", "in_effect", "update", "write_new", "restart", "peers", "new_in_effect", "tell"]
     );
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 /// The written setting is reverted by hand, and etcd starts with the old one.
@@ -44,7 +44,7 @@ fn take_back(world: &World) {
     world.stop_etcd("etcd-3");
     world.start_etcd("etcd-3");
     // A run reuses what it saw of a unit a moment ago, and no real restart is that fast.
-    world.pass(Duration::from_secs(1));
+    world.advance(Duration::from_secs(1));
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn add_line(world: &World, host: &str, line: &str) -> usize {
 fn refusals(world: &World, cluster: &ClusterConfig, name: &str, parameters: &BTreeMap<String, Value>) -> Vec<Refusal> {
     let prepared = planned(world, cluster, name, parameters);
     let refusals = prepared.err().unwrap_or_else(|| panic!("{name} is planned"));
-    assert_eq!(world.changes(), 0, "{name}");
+    assert_eq!(world.change_count(), 0, "{name}");
     refusals
 }
 
@@ -36,7 +36,7 @@ fn ends_well(world: &World, cluster: &ClusterConfig, name: &str, parameters: &BT
     let kept = KeptJournal::until(usize::MAX);
     let ending = carried_out(world, &plan, &kept).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{name}: {ending:?}\n{:#?}", kept.events.lock().unwrap());
-    assert_eq!(world.check_promises(), Vec::<String>::new(), "{name}");
+    assert_eq!(world.check_invariants(), Vec::<String>::new(), "{name}");
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_line_that_comes_after_the_plan_stops_the_run() {
     let told = format!("{:?}", kept.events.lock().unwrap());
     assert!(told.contains("has ETCD_FORCE_NEW_CLUSTER: the next start"), "{told}");
     assert_eq!(world.members().len(), 3);
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -96,9 +96,9 @@ fn a_restart_takes_away_what_an_upgrade_that_was_given_up_has_left() {
         timeout: Span::seconds(10),
     };
     world.drive(world.perform(&call, &NoProgress)).unwrap().unwrap();
-    assert!(world.essence().contains("snapshot-count"));
+    assert!(world.state_summary().contains("snapshot-count"));
     ends_well(&world, &cluster, "restart", &restart_all());
-    assert!(!world.essence().contains("snapshot-count"), "{}", world.essence());
+    assert!(!world.state_summary().contains("snapshot-count"), "{}", world.state_summary());
 }
 
 #[test]
@@ -110,7 +110,7 @@ fn a_unit_that_starts_etcd_through_a_shell_is_configured_in_its_environment_file
     }
     world.stop_etcd("etcd-3");
     world.wipe_data("etcd-3");
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     let parameters = with(&[("member", json!("etcd-3")), ("take_backup", json!(false))]);
     ends_well(&world, &cluster, "replace-member", &parameters);
     let parameters = with(&[("host", json!("etcd-4")), ("take_backup", json!(false))]);
@@ -135,10 +135,10 @@ fn lines_that_set_nothing_are_no_reason_to_refuse() {
 fn members_that_share_a_name_get_names_for_the_one_that_joins() {
     let (world, cluster) = world();
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
-        world.call(host, "default");
+        world.rename_member(host, "default");
     }
     world.stop_etcd("etcd-3");
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     let parameters = with(&[("member", json!("etcd-3")), ("host", json!("etcd-4")), ("take_backup", json!(false))]);
     ends_well(&world, &cluster, "replace-member", &parameters);
     let listed = world.read_file("etcd-4", ENV).unwrap();
@@ -157,7 +157,7 @@ fn a_member_is_replaced_with_the_smallest_inventory() {
     }
     world.stop_etcd("etcd-3");
     world.wipe_data("etcd-3");
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     let parameters = with(&[("member", json!("etcd-3")), ("take_backup", json!(false))]);
     ends_well(&world, &cluster, "replace-member", &parameters);
     assert_eq!(world.members().iter().filter(|member| member.started()).count(), 3);

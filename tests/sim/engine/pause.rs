@@ -36,7 +36,7 @@ fn run_until_paused(world: &World, plan: &Plan, kept: &KeptJournal, acknowledged
 #[test]
 fn only_the_acknowledgment_of_the_shown_step_continues_the_run() {
     let (world, plan) = plan_swap(RUNBOOK);
-    let (before, kept) = (world.essence(), KeptJournal::until(usize::MAX));
+    let (before, kept) = (world.state_summary(), KeptJournal::until(usize::MAX));
 
     // An acknowledgment counts only after the instruction was shown.
     let ending = run_until_paused(&world, &plan, &kept, Some(SWAP));
@@ -45,15 +45,15 @@ fn only_the_acknowledgment_of_the_shown_step_continues_the_run() {
     assert!(text.contains("(in 1h59m), when the host starts etcd again") && text.contains("(in 7h59m)"), "{text}");
 
     for acknowledged in [None, Some("frozen/stopped/other")] {
-        world.pass(Duration::from_mins(10));
+        world.advance(Duration::from_mins(10));
         run_until_paused(&world, &plan, &kept, acknowledged);
         assert!(!is_running(&world, "etcd-2") && !world.markers().is_empty());
     }
 
     let ending = carried_out_acknowledging(&world, &plan, &kept, Some(SWAP)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-    world.pass(Duration::from_mins(1));
-    assert_eq!(world.essence(), before);
+    world.advance(Duration::from_mins(1));
+    assert_eq!(world.state_summary(), before);
 }
 
 #[test]
@@ -74,15 +74,15 @@ fn no_kill_skips_the_manual_step() {
                 Some(ending) if ending.outcome == RunOutcome::Done => break,
                 Some(ending) => assert!(ending.is_paused && !is_running(&world, "etcd-2"), "{last_record}: {ending:?}"),
                 None => {
-                    world.revive();
+                    world.clear_kill();
                     (kept.most, was_killed) = (usize::MAX, true);
                 }
             }
         }
 
         assert!(acknowledgments > 0, "killed at record {last_record}");
-        world.pass(Duration::from_mins(1));
-        assert_eq!(world.essence(), start.essence(), "killed at record {last_record}");
+        world.advance(Duration::from_mins(1));
+        assert_eq!(world.state_summary(), start.state_summary(), "killed at record {last_record}");
         if !was_killed {
             assert!(last_record > 20);
             return;
@@ -95,13 +95,13 @@ fn a_hold_that_expired_during_the_pause_is_acquired_again() {
     let (world, plan) = plan_swap(RUNBOOK);
     let kept = KeptJournal::until(usize::MAX);
     run_until_paused(&world, &plan, &kept, None);
-    world.pass(Duration::from_hours(3));
+    world.advance(Duration::from_hours(3));
     assert!(is_running(&world, "etcd-2"));
 
-    let starts = world.starts("etcd-2");
+    let starts = world.start_count("etcd-2");
     let ending = carried_out_acknowledging(&world, &plan, &kept, Some(SWAP)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-    assert_eq!(world.starts("etcd-2"), starts + 1);
+    assert_eq!(world.start_count("etcd-2"), starts + 1);
 }
 
 #[test]
@@ -116,10 +116,10 @@ steps:
     run_until_paused(&world, &plan, &kept, None);
 
     world.power_off("etcd-3");
-    let starts = world.starts("etcd-2");
+    let starts = world.start_count("etcd-2");
     let ending = carried_out_acknowledging(&world, &plan, &kept, Some("swap")).unwrap();
     assert!(ending.outcome == RunOutcome::Failed && ending.text().contains("etcd-3"), "{ending:?}");
-    assert_eq!(world.starts("etcd-2"), starts);
+    assert_eq!(world.start_count("etcd-2"), starts);
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn the_member_between_two_that_cannot_connect_is_not_stopped() {
             world.block_new_connections(&one, &other);
             world.block_new_connections(&other, &one);
         } else {
-            world.sever(&one, &other);
+            world.partition_hosts(&one, &other);
         }
         let report = report(&world, &cluster);
         assert_eq!(codes(&report), [Code::PeerLinkDown]);
@@ -51,7 +51,7 @@ fn the_member_between_two_that_cannot_connect_is_not_stopped() {
             };
             assert!(format!("{refusals:?}").contains("cannot reach each other"), "{runbook}: {refusals:#?}");
         }
-        assert_eq!(world.changes(), 0);
+        assert_eq!(world.change_count(), 0);
         assert!(planned(&world, &cluster, "stop", &on(&one)).is_ok(), "the other two keep the quorum");
     }
 }
@@ -86,7 +86,7 @@ fn a_cut_link_is_the_only_reported_cause_of_a_member_without_a_leader() {
     let (world, cluster) = world();
     let [_, one, _] = roles(&world);
     world.isolate_from_peers(&one);
-    world.pass(Duration::from_secs(10));
+    world.advance(Duration::from_secs(10));
     let report = report(&world, &cluster);
     assert_eq!(codes(&report), [Code::PeerLinkDown], "{report:#?}");
     assert!(report.problems().all(|problem| problem.text.contains("without a leader")), "{report:#?}");
@@ -110,7 +110,7 @@ fn a_rolling_restart_stops_at_a_member_that_the_others_cannot_reach() {
     let [leader, first, second] = roles(&world);
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     world.block_new_connections(&leader, &first);
-    let starts = || [&leader, &first, &second].map(|host| world.starts(host));
+    let starts = || [&leader, &first, &second].map(|host| world.start_count(host));
     let before = starts();
     let kept = KeptJournal::until(usize::MAX);
     let ending = carried_out(&world, &plan, &kept).unwrap();
@@ -127,7 +127,7 @@ fn a_member_that_is_down_does_not_hold_up_the_start_of_another() {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 5).build();
     world.stop_etcd("etcd-4");
     world.stop_etcd("etcd-5");
-    world.pass(Duration::from_secs(10));
+    world.advance(Duration::from_secs(10));
     assert!(!codes(&report(&world, &cluster)).contains(&Code::PeerLinkDown));
     let plan = planned(&world, &cluster, "start", &on("etcd-4")).unwrap();
     assert_eq!(carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap().outcome, RunOutcome::Done);

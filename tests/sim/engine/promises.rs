@@ -59,8 +59,8 @@ const FAULTS: [(Fault, Promise); 6] = [
     (|world| world.drop_large_packets("etcd-2"), Promise::Availability),
     (|world| world.corrupt("etcd-2"), Promise::Data),
     (|world| world.raise_alarm("etcd-2", "NOSPACE"), Promise::Availability),
-    (|world| world.fail_dials_of_etcd("etcd-2", "etcd-3"), Promise::Quorum),
-    (|world| world.fail_dials_of_etcd("etcd-3", "etcd-2"), Promise::Quorum),
+    (|world| world.block_etcd_connections("etcd-2", "etcd-3"), Promise::Quorum),
+    (|world| world.block_etcd_connections("etcd-3", "etcd-2"), Promise::Quorum),
     (|world| world.crash_control_plane("etcd-2"), Promise::Clients),
 ];
 
@@ -71,20 +71,20 @@ fn a_broken_promise_stops_the_run_before_the_next_member() {
             let (world, cluster) = cluster(version, 3);
             world.add_control_planes();
             let plan = rolling_restart(&world, &cluster);
-            let starts = world.starts("etcd-3");
+            let starts = world.start_count("etcd-3");
 
             let living = world.fork();
             let run = told(&living, &plan, At::Begins("[etcd-2]/await/reached/peers"), fault);
             assert_eq!(run.ending.outcome, RunOutcome::Failed, "{version} {promise:?}");
             assert!(run.ending.causes[0].starts_with("Promised: "), "{:?}", run.ending);
-            assert_eq!(living.starts("etcd-3"), starts);
+            assert_eq!(living.start_count("etcd-3"), starts);
 
             // The same fault while the run is not running, after the first member has been verified.
             let kept = killed_behind(&world, &plan, |kind| matches!(kind, EventKind::Verified { .. }));
             fault(&world);
             assert_breaks(&world, &plan, &kept, promise);
             assert_breaks(&world, &plan, &kept, promise);
-            assert_eq!(world.starts("etcd-3"), starts);
+            assert_eq!(world.start_count("etcd-3"), starts);
         }
     }
 }
@@ -97,9 +97,9 @@ fn a_problem_from_before_the_run_does_not_fail_it() {
             world.add_control_planes();
             fault(&world);
             let (starts, plan) =
-                (world.starts("etcd-2"), plan(&world, &cluster, "restart", json!({ "hosts": "etcd-2" })));
+                (world.start_count("etcd-2"), plan(&world, &cluster, "restart", json!({ "hosts": "etcd-2" })));
             assert_finishes(&world, &plan, &KeptJournal::until(usize::MAX));
-            assert_eq!(world.starts("etcd-2"), starts + 1);
+            assert_eq!(world.start_count("etcd-2"), starts + 1);
         }
     }
 }
@@ -134,7 +134,7 @@ fn an_only_member_that_returns_without_its_data_fails_the_run_even_after_new_wri
         world.stop_etcd("etcd-1");
         world.wipe_data("etcd-1");
         world.start_etcd("etcd-1");
-        world.pass(Duration::from_secs(10));
+        world.advance(Duration::from_secs(10));
         write(&world, new_writes);
         assert_breaks(&world, &plan, &kept, Promise::Data);
     }
@@ -172,7 +172,7 @@ fn a_new_member_that_blocks_all_writes_is_stopped_and_joins_after_resume() {
 
         assert_finishes(&world, &plan, &kept);
         assert_eq!(world.model().healthy_voters(), 4);
-        assert_eq!(world.check_promises(), Vec::<String>::new());
+        assert_eq!(world.check_invariants(), Vec::<String>::new());
     }
 }
 
@@ -202,10 +202,10 @@ fn an_outage_that_is_over_by_the_next_checkpoint_fails_the_run() {
     let plan = plan(&start, &cluster, "reboot", json!({ "hosts": "etcd-2" }));
     is_done(&told(&start.fork(), &plan, At::Begins("none"), |_| {}));
     // Another voter is down for most of the reboot.
-    let outage = crate::world::Mishap::BystanderDies(Some(Duration::from_secs(30)));
+    let outage = crate::world::InjectedFault::OtherVoterDies(Some(Duration::from_secs(30)));
     let endings = (1..20).map(|change| {
         let world = start.fork();
-        world.inject(start.changes() + change, crate::world::When::After, outage);
+        world.inject(start.change_count() + change, crate::world::When::After, outage);
         (carried_out(&world, &plan, &KeptJournal::until(usize::MAX)).unwrap(), world)
     });
     let mut noticed = endings.filter(|(ending, _)| ending.text().contains("had no leader for at least"));
@@ -217,8 +217,8 @@ fn an_outage_that_is_over_by_the_next_checkpoint_fails_the_run() {
 fn a_link_that_only_etcd_cannot_use_refuses_a_stop_that_depends_on_it() {
     let (world, cluster) = cluster("3.5.35", 3);
     world.make_leader("etcd-1");
-    world.fail_dials_of_etcd("etcd-2", "etcd-3");
-    world.fail_dials_of_etcd("etcd-3", "etcd-2");
+    world.block_etcd_connections("etcd-2", "etcd-3");
+    world.block_etcd_connections("etcd-3", "etcd-2");
     let refusals = planned(&world, &cluster, "restart", &restart_all()).unwrap_err();
     assert!(refusals[0].reason.contains("logs that it cannot connect"), "{refusals:?}");
 }
@@ -255,7 +255,7 @@ fn a_cluster_that_was_down_must_serve_the_data_that_its_disks_had() {
         write(&world, 20);
         world.stop_etcd("etcd-1");
         if runbook == "recover-put-back" {
-            world.put_data_aside("etcd-1");
+            world.move_data_aside("etcd-1");
         }
         let plan = plan(&world, &cluster, runbook, parameters);
         let sound = KeptJournal::until(usize::MAX);

@@ -9,7 +9,7 @@ const BILLION: u64 = 1_000_000_000;
 fn kubernetes() -> (World, ClusterConfig) {
     let (world, cluster) = World::of("3.5.35".parse().unwrap(), 3).build();
     world.allow_quorum_loss();
-    world.hold_kubernetes_data();
+    world.add_kubernetes_data();
     (world, cluster)
 }
 
@@ -93,7 +93,7 @@ fn old_data_is_raised_only_if_it_lacks_writes() {
     assert!(world.write());
     world.take_backup("own");
     for host in HOSTS {
-        world.put_data_aside(host);
+        world.move_data_aside(host);
     }
     let complete = plan(&world, &cluster, "recover-put-back", json!({}));
     assert!(!raises(&complete) && !told(&complete).contains("revision"), "{}", told(&complete));

@@ -27,7 +27,7 @@ fn recovered(world: &World, cluster: &ClusterConfig, runbook: &str, parameters: 
     let events = kept.events.lock().unwrap();
     let last = &events[events.len().saturating_sub(9)..];
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}\n{last:#?}");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
     *plan
 }
 
@@ -145,7 +145,7 @@ fn an_empty_spare_host_is_left_alone_by_a_recovery_from_a_survivor() {
 fn with_v2_data_a_host_without_etcd_does_not_join() {
     let (world, cluster) = World::of("3.4.23".parse().unwrap(), 3).build();
     world.allow_quorum_loss();
-    world.copy_offline("v2", "etcd-1");
+    world.take_offline_backup("v2", "etcd-1");
     world.stop_etcd("etcd-3");
     world.remove_unit("etcd-3");
     recovered(&world, &cluster, "recover-from-v2-backup", &[("backup", "v2"), ("host", "etcd-1")]);
@@ -212,13 +212,13 @@ fn a_large_cold_copy_is_fetched_without_delaying_the_members() {
 #[test]
 fn debug_logging_on_the_survivor_does_not_block_a_recovery() {
     let (world, cluster) = backed_up();
-    world.debug_log("etcd-1", Duration::from_hours(24));
+    world.enable_debug_log("etcd-1", Duration::from_hours(24));
     for host in ["etcd-2", "etcd-3"] {
         world.stop_etcd(host);
         world.wipe_data(host);
     }
     recovered(&world, &cluster, "recover-from-survivor", &[]);
-    assert!(world.debugging("etcd-1"), "it lasts as long as was asked for");
+    assert!(world.is_debug_logging("etcd-1"), "it lasts as long as was asked for");
 }
 
 #[test]
@@ -349,7 +349,7 @@ fn what_only_an_old_proof_vouches_for_is_put_aside_and_restored_again() {
     world.write_file("etcd-1", &proof, "");
     let ending = carried_out(&world, &plan, &kept).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
     assert!(world.read_file("etcd-1", &Restore::unverified_path(into)).is_some());
     assert!(world.read_file("etcd-2", &Restore::unverified_path(into)).is_none());
 }

@@ -33,14 +33,14 @@ fn refused(world: &World, prepared: PlanResult, words: &[&str]) -> Vec<Refusal> 
     for word in words {
         assert!(all.iter().any(|one| one.contains(word)), "{word}: {all:#?}");
     }
-    assert_eq!(world.changes(), 0);
+    assert_eq!(world.change_count(), 0);
     refusals
 }
 
 #[test]
 fn too_little_disk_where_the_data_lies_and_a_wrong_clock_are_told_at_once() {
     let (world, cluster) = world();
-    world.give_disk("etcd-4", "/var/lib/etcd", 1 << 20);
+    world.add_disk("etcd-4", "/var/lib/etcd", 1 << 20);
     world.skew_clock("etcd-4", 120_000);
     let refusals = refused(
         &world,
@@ -54,8 +54,8 @@ fn too_little_disk_where_the_data_lies_and_a_wrong_clock_are_told_at_once() {
 fn a_data_directory_that_the_inventory_does_not_know_is_the_one_that_counts() {
     let (world, cluster) = world();
     world.write_file("etcd-4", ENV, "ETCD_DATA_DIR=/srv/etcd\n");
-    world.give_dir("etcd-4", "/srv", "etcd:etcd");
-    world.give_disk("etcd-4", "/srv", 1 << 20);
+    world.set_dir_owner("etcd-4", "/srv", "etcd:etcd");
+    world.add_disk("etcd-4", "/srv", 1 << 20);
     let prepared = planned(&world, &cluster, "add-member", &adding());
     refused(&world, prepared, &["etcd-4 has only 1 MiB free for /srv/etcd"]);
 }
@@ -63,7 +63,7 @@ fn a_data_directory_that_the_inventory_does_not_know_is_the_one_that_counts() {
 #[test]
 fn no_etcd_is_stopped_for_a_copy_for_which_there_is_no_room() {
     let (world, cluster) = world();
-    world.give_disk("etcd-3", "/var/lib/etcdops", 4096);
+    world.add_disk("etcd-3", "/var/lib/etcdops", 4096);
     let copy = planned(&world, &cluster, "backup-offline", &with(&[("host", "etcd-3")]));
     refused(&world, copy, &["etcd-3 has only 4 KiB free for /var/lib/etcdops"]);
     world.set_backup_store_free_space(4096);
@@ -71,7 +71,7 @@ fn no_etcd_is_stopped_for_a_copy_for_which_there_is_no_room() {
     refused(&world, copy, &["this machine has only 4 KiB free for backups"]);
     world.allow_quorum_loss();
     for host in ["etcd-1", "etcd-2"] {
-        world.scrap(host);
+        world.destroy_host(host);
     }
     world.stop_etcd("etcd-3");
     let survivor = planned(&world, &cluster, "recover-from-survivor", &with(&[("survivor", "etcd-3")]));
@@ -86,13 +86,13 @@ fn a_host_that_is_off_is_named_with_the_next_command() {
     let first = |kind: &EventKind| matches!(kind, EventKind::StepEnded { step, .. } if step.ends_with("/back"));
     let off = world.fork();
     off.power_off("etcd-3");
-    off.pass(Duration::from_secs(30));
+    off.advance(Duration::from_secs(30));
     let upgrade = planned(&off, &cluster, "upgrade", &with(&[("to", "3.5.35")]));
     refused(&off, upgrade, &["all members must be up", "if etcd-3 is permanently lost: etcdops replace-member etcd-3"]);
 
     let kept = killed_behind(&world, &restart, first);
     world.power_off("etcd-3");
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     let ending = carried_out(&world, &restart, &kept).unwrap();
     let abandon = format!("etcdops runs abandon {}", restart.run);
     assert!(ending.text().contains("power on etcd-3") && ending.text().contains(&abandon), "{ending:?}");
@@ -105,7 +105,7 @@ fn no_program_is_sent_to_a_disk_that_etcd_needs() {
     let upgrade = |free: u64| {
         let (world, cluster) = World::of("3.5.16".parse().unwrap(), 3).build();
         let cluster = ClusterConfig { install: install.clone(), ..cluster };
-        world.give_disk("etcd-2", "/", free);
+        world.add_disk("etcd-2", "/", free);
         let mut parameters = with(&[("to", "3.5.35")]);
         parameters.insert("take_backup".to_owned(), json!(false));
         let prepared = planned(&world, &cluster, "upgrade", &parameters);
@@ -155,7 +155,7 @@ fn a_joined_member_that_lost_its_data_is_not_started_empty() {
     let (world, cluster) = world();
     // One that was only added has nothing yet.
     world.configure_joiner("etcd-4");
-    world.list("etcd-4");
+    world.add_unstarted_member("etcd-4");
     assert!(planned(&world, &cluster, "start", &with(&[("hosts", "etcd-4")])).is_ok());
     let text = world.read_file("etcd-3", ENV).unwrap();
     let joined = text.replace("CLUSTER_STATE=\"new\"", "CLUSTER_STATE=\"existing\"");
@@ -239,7 +239,7 @@ fn no_plan_touches_a_host_whose_ssh_leads_to_another_member() {
 fn a_removed_member_is_not_started_again() {
     let (world, cluster) = world();
     world.remove_by_hand("etcd-3");
-    world.pass(Duration::from_secs(10));
+    world.advance(Duration::from_secs(10));
     for name in ["start", "restart"] {
         let prepared = planned(&world, &cluster, name, &with(&[("hosts", "etcd-3")]));
         let words = ["the member on etcd-3 was removed from the cluster", "etcdops add-member etcd-3"];
@@ -329,11 +329,11 @@ fn a_member_that_only_this_machine_cannot_see_is_not_taken_for_dead() {
     let text = moved.read_file("etcd-3", ENV).unwrap().replace("http://etcd-3:2379", "http://10.0.0.3:2379");
     moved.write_file("etcd-3", ENV, &text);
     moved.kill_etcd("etcd-3");
-    moved.pass(Duration::from_secs(30));
+    moved.advance(Duration::from_secs(30));
     let asked = replacing(&moved);
     assert!(asked.contains("etcd-3 may still be alive"), "{asked}");
     world.stop_etcd("etcd-3");
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     let told = replacing(&world);
     assert!(told.contains("etcdops start etcd-3") && !told.contains("alive"), "{told}");
 }
@@ -358,10 +358,10 @@ fn a_certificate_that_has_ended_is_found_before_a_recovery_stops_anything() {
     world.take_backup("2026-11-20-1200-k3f9-take");
     let none = BTreeMap::new();
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
-        world.certify(host, "/etc/etcd/peer.pem", 0, DAY);
+        world.set_peer_certificate(host, "/etc/etcd/peer.pem", 0, DAY);
     }
     assert!(planned(&world, &cluster, "recover-from-backup", &none).is_ok());
-    world.certify("etcd-2", "/etc/etcd/peer.pem", -i64::from(DAY), DAY / 2);
+    world.set_peer_certificate("etcd-2", "/etc/etcd/peer.pem", -i64::from(DAY), DAY / 2);
     let prepared = planned(&world, &cluster, "recover-from-backup", &none);
     let words = ["etcd-2: /etc/etcd/peer.pem, its peer-cert-file, was valid until "];
     let refusals = refused(&world, prepared, &words);
@@ -371,7 +371,7 @@ fn a_certificate_that_has_ended_is_found_before_a_recovery_stops_anything() {
     assert_eq!(plan.accepted, accepted);
 
     // By the host's own clock, not by ours: that one is a minute slow, and the certificate is new.
-    world.certify("etcd-2", "/etc/etcd/peer.pem", 0, DAY);
+    world.set_peer_certificate("etcd-2", "/etc/etcd/peer.pem", 0, DAY);
     world.skew_clock("etcd-2", -50_000 - i64::try_from(world.time().as_millis()).unwrap());
     let prepared = planned(&world, &cluster, "recover-from-backup", &none);
     refused(&world, prepared, &["is valid only from 2026-11-20T"]);
@@ -420,7 +420,7 @@ fn a_blank_host_is_refused_once_and_the_advised_removal_works() {
         for change in [World::stop_etcd, World::wipe_data, World::remove_unit] {
             change(&world, "etcd-3");
         }
-        world.pass(Duration::from_secs(5));
+        world.advance(Duration::from_secs(5));
         let member = with(&[("member", "etcd-3")]);
         let refusals =
             refused(&world, planned(&world, &cluster, "replace-member", &member), &["etcdops remove-member etcd-3"]);
@@ -444,7 +444,7 @@ fn a_member_whose_host_was_reinstalled_without_etcd_is_replaced_by_another() {
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     let names: BTreeSet<String> = world.members().into_iter().map(|member| member.name).collect();
     assert_eq!(names, BTreeSet::from(["etcd-1", "etcd-2", "etcd-4"].map(str::to_owned)));
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 /// Members whose names and URLs lead to no host of the inventory, or to two.
@@ -456,7 +456,7 @@ fn strangely_called() -> (World, ClusterConfig) {
         let text = world.read_file(&host, ENV).unwrap();
         let elsewhere = format!("ADVERTISE_CLIENT_URLS=\"http://m{number}.internal:");
         world.write_file(&host, ENV, &text.replace(&advertises, &elsewhere));
-        world.call(&host, &format!("m{number}"));
+        world.rename_member(&host, &format!("m{number}"));
         let place = &mut cluster.hosts[number - 1];
         place.peer_url = None;
         if let Shell::Ssh { destination, .. } = &mut place.shell {
@@ -473,7 +473,7 @@ fn a_stop_costs_the_quorum_also_where_only_its_answers_tell_on_which_host_a_memb
     let ending = carried_out(&world.fork(), &plan, &KeptJournal::until(usize::MAX)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     world.stop_etcd("etcd-3");
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     let prepared = planned(&world, &cluster, "stop", &with(&[("hosts", "etcd-1")]));
     let refusals = refused(&world, prepared, &["quorum would be lost"]);
     assert_eq!(refusals[0].accept.as_deref(), Some("quorum"));
@@ -488,7 +488,7 @@ fn a_quorum_that_is_out_of_sight_is_neither_taken_for_lost_nor_put_at_stake() {
         let here = format!("http://{host}:2379");
         world.write_file(host, ENV, &text.replace(&here, "http://10.0.0.9:2379"));
         world.kill_etcd(host);
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
     }
     for name in ["restart", "stop"] {
         let prepared = planned(&world, &cluster, name, &with(&[("hosts", "etcd-1")]));

@@ -4,7 +4,7 @@ use etcdops::engine::event::CallEnd;
 use etcdops::engine::run::left_behind;
 
 use super::*;
-use crate::world::{Mishap, When};
+use crate::world::{InjectedFault, When};
 
 const LOST: &str = "The cluster lost quorum when etcd-2 stopped";
 
@@ -24,7 +24,7 @@ fn doomed(runbook: &str, parameters: Value) -> (World, Box<Plan>) {
     let plan = planned(&world, &cluster, runbook, &serde_json::from_value(parameters).unwrap()).unwrap();
     let with_failure = |change: usize| {
         let fork = world.fork();
-        fork.inject(change, When::After, Mishap::BystanderDies(None));
+        fork.inject(change, When::After, InjectedFault::OtherVoterDies(None));
         fork
     };
     let is_reverted = |change: &usize| {
@@ -45,13 +45,13 @@ fn position(kept: &KeptJournal, wanted: impl Fn(&EventKind) -> bool) -> usize {
 
 #[track_caller]
 fn assert_as_before(world: &World) {
-    let essence = world.essence();
+    let essence = world.state_summary();
     let host = essence.lines().find(|line| line.starts_with("etcd-2:")).unwrap();
     for part in ["runs=true", "enabled=true", "frozen=false", "markers=[]"] {
         assert!(host.contains(part), "{host}");
     }
     assert!(world.write(), "the cluster has no quorum");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -67,10 +67,10 @@ fn the_member_is_started_again_and_the_run_fails_without_holding_anything() {
         assert_eq!(left_behind::list_blockers(&plan, &state(&plan, &kept)), Vec::<String>::new());
 
         world.heal_all();
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
         let ending = carried_out(&world, &plan, &kept).unwrap();
         assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
-        world.pass(Duration::from_secs(3600));
+        world.advance(Duration::from_secs(3600));
         assert_eq!(world.member_id("etcd-2").is_none(), runbook == "stop", "the host is frozen again");
     }
 }
@@ -87,13 +87,13 @@ fn a_run_that_is_killed_during_the_revert_finishes_it_when_resumed() {
         for most in first..=last {
             let (world, mut kept) = (start.fork(), KeptJournal::until(most));
             assert!(carried_out(&world, &plan, &kept).is_none(), "it is killed");
-            world.revive();
+            world.clear_kill();
             kept.most = usize::MAX;
             let ending = carried_out(&world, &plan, &kept).unwrap();
             assert!(ending.text().contains("Quorum is restored"), "{runbook}, record {most}: {ending:?}");
             assert!(state(&plan, &kept).has_reverted_stop());
             assert_as_before(&world);
-            assert_eq!(world.starts("etcd-2"), start.starts("etcd-2") + 1, "{runbook}, record {most}");
+            assert_eq!(world.start_count("etcd-2"), start.start_count("etcd-2") + 1, "{runbook}, record {most}");
         }
     }
 }

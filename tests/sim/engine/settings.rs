@@ -73,10 +73,10 @@ fn invalid_changes_are_refused_before_the_first_restart() {
         ("3.5.35", "", "force-new-cluster=true", "etcdops recover"),
     ] {
         let (world, cluster) = configured_with(version, lines);
-        let changes = world.changes();
+        let changes = world.change_count();
         let refusals = plan(&world, &cluster, words).err().unwrap_or_else(|| panic!("{words} is accepted"));
         assert!(format!("{refusals:?}").contains(expected), "{words}: {refusals:#?}");
-        assert_eq!(world.changes(), changes);
+        assert_eq!(world.change_count(), changes);
     }
 }
 
@@ -90,7 +90,7 @@ fn only_members_that_differ_are_restarted_and_the_leader_is_last() {
     }
     world.stop_etcd("etcd-2");
     world.start_etcd("etcd-2");
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     assert_eq!(restarted(&plan(&world, &cluster, "max-txn-ops=256").unwrap()), ["etcd-3", "etcd-1"]);
     is_done(&run(&world, &cluster, "max-txn-ops=256"));
     assert!(values(&world, "max-txn-ops").iter().all(|value| value.as_deref() == Some("256")));
@@ -115,7 +115,7 @@ fn a_member_that_does_not_come_back_is_rolled_back_and_stops_the_run() {
             assert_eq!(told.ending.outcome, RunOutcome::Failed);
             let (reason, _) = told.failed.unwrap();
             assert!(reason.contains(expected) && reason.contains("previous configuration was restored"), "{reason}");
-            world.pass(Duration::from_secs(30));
+            world.advance(Duration::from_secs(30));
             assert_eq!(values(&world, "snapshot-count"), [None, None, None]);
             assert_eq!(values(&world, "name"), HOSTS.map(|host| Some(host.to_owned())), "all members run");
             assert!(world.write());
@@ -159,7 +159,7 @@ fn with_spares(members: &str, spare: &str) -> (World, ClusterConfig) {
         append(&world, host, members);
         world.stop_etcd(host);
         world.start_etcd(host);
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
     }
     append(&world, "etcd-4", spare);
     (world, cluster)
@@ -197,7 +197,7 @@ fn rejoining_members_inherit_from_the_survivor() {
         world.stop_etcd(host);
         world.wipe_data(host);
     }
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
     let plan = planned(&world, &cluster, "recover-from-survivor", &[("survivor".to_owned(), json!("etcd-1"))].into());
     assert_inherits(&world, plan, ["etcd-2", "etcd-3"]);
 }

@@ -43,25 +43,25 @@ fn the_first_process_halts_before_its_next_change_and_says_who_took_its_run_over
     };
     first = KeptJournal { events: Arc::default(), most: places[1] };
     assert!(live(&world, &plan, &first, (1, false)).is_none(), "it is made to wait");
-    world.revive();
+    world.clear_kill();
     first.most = usize::MAX;
 
     let mut second =
         KeptJournal { events: Arc::new(Mutex::new(first.events.lock().unwrap().clone())), most: places[1] + 6 };
     assert!(live(&world, &plan, &second, (2, false)).is_none(), "it is killed as well");
-    world.revive();
+    world.clear_kill();
 
-    let (starts, markers) = (world.starts("etcd-2"), world.markers());
+    let (starts, markers) = (world.start_count("etcd-2"), world.markers());
     let ending = live(&world, &plan, &first, (1, true)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Stopped, "{ending:?}");
     assert!(ending.text().contains("op@bastion-2 took over this run"), "{ending:?}");
-    assert_eq!((world.starts("etcd-2"), world.markers()), (starts, markers));
+    assert_eq!((world.start_count("etcd-2"), world.markers()), (starts, markers));
 
     second.most = usize::MAX;
     let ending = live(&world, &plan, &second, (3, false)).unwrap();
     assert_eq!(ending.outcome, RunOutcome::Done, "{ending:?}");
     assert_eq!(world.markers(), Vec::<String>::new());
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 
     // A process that comes too late finds the run finished.
     let ending = live(&world, &plan, &first, (1, true)).unwrap();
@@ -75,7 +75,7 @@ fn one_plan_is_not_begun_twice_at_the_same_time() {
     let plan = planned(&world, &cluster, "restart", &restart_all()).unwrap();
     let first = KeptJournal::until(6);
     assert!(live(&world, &plan, &first, (1, false)).is_none(), "it is made to wait");
-    world.revive();
+    world.clear_kill();
     let markers = world.markers();
     assert_eq!(markers.len(), 3, "{markers:?}");
 

@@ -37,7 +37,7 @@ fn a_setting_that_the_new_binary_rejects_refuses_the_plan() {
     let reason = &refusals[0].reason;
     assert!(reason.contains(&format!("etcd-2: --vendor-acl-file ({ENV_FILE} line {line})")), "{reason}");
     assert!(!reason.contains("image-tag"), "{reason}");
-    assert_eq!(world.changes(), 0);
+    assert_eq!(world.change_count(), 0);
 }
 
 #[test]

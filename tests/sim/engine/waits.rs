@@ -93,7 +93,7 @@ fn a_joiner_that_gets_on_slowly_is_waited_for_beyond_the_bound() {
     let told = told(&world, &plan, RECEIVES, |_| {});
     is_done(&told);
     assert!(timeout * 5 < takes && told.seconds >= 1200, "{} s", told.seconds);
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn waited_out(version: &str, step: &'static str, refusal: &str, hand: fn(&World)
     assert!(trace.iter().any(|line| line.contains(refusal)), "etcd has not refused:\n{}", trace.join("\n"));
     is_done(&told);
     assert_eq!(world.model().healthy_voters(), 4);
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -149,7 +149,7 @@ fn an_addition_waits_until_a_restarted_member_counts_as_healthy() {
         waited_out(version, "new/join/joined/add", "unhealthy cluster", |world| {
             world.kill_etcd("etcd-3");
             // It answers, and is connected for less than five seconds.
-            world.pass(Duration::from_secs(2));
+            world.advance(Duration::from_secs(2));
         });
     }
 }
@@ -189,7 +189,7 @@ fn an_addition_waits_until_the_url_of_a_member_just_removed_may_come_back() {
         waited_out(version, "new/join/joined/add", "member not found", |world| {
             // Both within one second, in which the same URL has the same ID.
             let begun = u64::try_from(world.now().as_millisecond() % 1000).unwrap();
-            world.pass(Duration::from_millis(1000 - begun));
+            world.advance(Duration::from_millis(1000 - begun));
             let endpoint = format!("http://{}:2379", world.leader().unwrap());
             let ask = |op| {
                 let to = CallTarget::Etcd { endpoint: endpoint.clone(), op };

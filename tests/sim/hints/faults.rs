@@ -5,7 +5,7 @@ use std::time::Duration;
 use etcdops::session::Exit;
 
 use super::bastion::Bastion;
-use crate::world::{DataFile, Mishap, When, World};
+use crate::world::{DataFile, InjectedFault, When, World};
 
 /// A cluster at the time of a fault.
 pub struct Scene<'a> {
@@ -31,9 +31,9 @@ impl Scene<'_> {
 
     /// Runs a command for the affected host. From this change on, its connections fail until it has ended.
     fn interrupt(&self, command: &str, at_change: usize) {
-        let first = self.world.changes() + at_change;
+        let first = self.world.change_count() + at_change;
         for change in first..first + 500 {
-            self.world.inject(change, When::Before, Mishap::Refused);
+            self.world.inject(change, When::Before, InjectedFault::Refused);
         }
         let ran = self.bastion.run(&["etcdops", command, &self.hosts[0], "--yes"]);
         assert_ne!(ran.exit, Exit::Done, "{}", ran.stderr);
@@ -139,8 +139,8 @@ fn corrupt_with_alarm(scene: &Scene<'_>) {
 }
 
 fn expire_certificates(scene: &Scene<'_>) {
-    scene.world.secure(1);
-    scene.world.pass(Duration::from_secs(86_400));
+    scene.world.enable_tls(1);
+    scene.world.advance(Duration::from_secs(86_400));
 }
 
 fn configure_force(world: &World, host: &str) {
@@ -162,11 +162,13 @@ pub static FAULTS: &[Fault] = &[
     fault("disabled", |scene| scene.each(&[World::disable])).repaired(|scene| scene.each(&[World::enable])),
     // Hosts and the network
     fault("powered-off", |scene| scene.each(&[World::power_off])).repaired(heal),
-    fault("host-lost", |scene| scene.each(&[World::scrap])).only(not_all),
+    fault("host-lost", |scene| scene.each(&[World::destroy_host])).only(not_all),
     fault("unplugged", |scene| scene.each(&[World::unplug])).repaired(heal),
     fault("cut-from-bastion", |scene| scene.each(&[World::cut_from_bastion])).repaired(heal),
     fault("cut-from-peers", |scene| scene.each(&[World::isolate_from_peers])).repaired(heal),
-    fault("one-link-cut", |scene| scene.world.sever("etcd-1", &scene.hosts[0])).repaired(heal).only(one_of_several),
+    fault("one-link-cut", |scene| scene.world.partition_hosts("etcd-1", &scene.hosts[0]))
+        .repaired(heal)
+        .only(one_of_several),
     fault("disk-full", |scene| scene.each(&[World::fill_disk])).repaired(heal),
     fault("disk-full-and-restarted", |scene| scene.each(&[World::fill_disk, World::stop_etcd, World::start_etcd]))
         .repaired(heal),
@@ -181,7 +183,7 @@ pub static FAULTS: &[Fault] = &[
     fault("host-rebuilt", |scene| scene.each(&[World::stop_etcd, World::wipe_data, World::remove_unit]))
         .destructive()
         .only(one_of_three_or_more),
-    fault("data-moved-aside", |scene| scene.each(&[World::put_data_aside])),
+    fault("data-moved-aside", |scene| scene.each(&[World::move_data_aside])),
     fault("wal-corrupt", |scene| scene.each(&[World::stop_etcd, World::damage_wal, World::start_etcd])).destructive(),
     fault("wal-deleted", |scene| scene.each(&[|world, host| world.delete_data_file(host, DataFile::Wal)])),
     fault("cloned", |scene| scene.each(&[|world, host| world.clone_data(host, "etcd-1")])).destructive().only(not_all),
@@ -200,7 +202,7 @@ pub static FAULTS: &[Fault] = &[
     // Membership
     fault("removed", |scene| scene.each(&[World::remove_by_hand])).only(one_of_several),
     fault("learner", |scene| scene.world.join(&scene.spare, true)).on_spare(),
-    fault("unstarted", |scene| scene.world.list(&scene.spare)).on_spare(),
+    fault("unstarted", |scene| scene.world.add_unstarted_member(&scene.spare)).on_spare(),
     fault("learner-stopped", |scene| {
         scene.world.join(&scene.spare, true);
         scene.world.stop_etcd(&scene.spare);
@@ -221,7 +223,7 @@ pub static FAULTS: &[Fault] = &[
     fault("fenced", |scene| scene.each(&[World::fence])),
     fault("frozen", |scene| scene.each(&[World::stop_etcd, World::leave_frozen])).with_agent().only(once),
     fault("power-loss-during-replace", |scene| {
-        scene.world.inject(scene.world.changes() + 20, When::After, Mishap::HostDies(None));
+        scene.world.inject(scene.world.change_count() + 20, When::After, InjectedFault::HostDies(None));
         scene.bastion.run(&["etcdops", "replace-member", &scene.hosts[0], "--yes"]);
     })
     .repaired(heal)

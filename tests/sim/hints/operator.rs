@@ -54,7 +54,7 @@ impl<'a> Operator<'a> {
             {
                 self.transcript += "(a person repairs the fault)\n";
                 repair();
-                self.world.pass(SETTLE);
+                self.world.advance(SETTLE);
                 continue;
             }
             let mut steps: Vec<Step> = steps.into_iter().filter(|step| !self.done.contains(&step.argv)).collect();
@@ -121,7 +121,7 @@ impl<'a> Operator<'a> {
             return Err(self.failure(&format!("the command ended with {:?}", ran.exit)));
         }
         self.done.push(argv);
-        self.world.pass(SETTLE);
+        self.world.advance(SETTLE);
         Ok(())
     }
 

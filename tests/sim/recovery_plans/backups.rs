@@ -47,7 +47,7 @@ fn etcdops_builds_the_data_directories_only_if_no_tool_fits() {
     ] {
         let (world, cluster) = backed_up(version);
         for host in cluster.hosts.iter().filter(|_| !has_tools) {
-            world.take_tools(&host.name);
+            world.remove_tools(&host.name);
         }
         let is_raised = parameters != json!({});
         let plan = Asked { parameters, ..Asked::default() }.planned(&world, &cluster);

@@ -14,7 +14,7 @@ fn old_data_leaves_full_disks_before_anything_is_restored_and_the_plan_says_so()
     world.make_dir("etcd-2", "/srv/old");
     // Enough for new data, once the old is gone.
     for host in ["etcd-1", "etcd-3"] {
-        world.give_disk(host, "/var/lib/etcd/", 120 << 20);
+        world.add_disk(host, "/var/lib/etcd/", 120 << 20);
     }
     let refusal = Asked::default().refused(&world, &cluster, "etcd-1 has only 120 MiB free");
     assert!(refusal.hint.unwrap().contains("--old-data-to HOST:PATH"));
@@ -51,7 +51,7 @@ fn old_data_leaves_full_disks_before_anything_is_restored_and_the_plan_says_so()
     let asks = list_questions(&plan, &State::default());
     assert!(matches!(asks.as_slice(), [only] if matches!(only.kind, QuestionKind::TypedPlan(_))), "{asks:?}");
 
-    world.give_disk("etcd-2", "/srv", 1 << 20);
+    world.add_disk("etcd-2", "/srv", 1 << 20);
     let refusal = asked("/srv/old").refused(&world, &cluster, "etcd-2 has only 1 MiB free for /srv/old");
     assert!(refusal.hint.unwrap().contains("another host or directory"));
     asked("/srv/none").refused(&world, &cluster, "etcd-2:/srv/none does not exist");
@@ -64,7 +64,7 @@ fn old_data_of_another_cluster_than_the_last_returns_only_if_that_is_named() {
     let mut id = None;
     world.change_backups(|all| id = all[0].manifest.source.cluster_id);
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
-        world.put_data_aside(host);
+        world.move_data_aside(host);
     }
     let asked = |parameters| Asked {
         runbook: "recover-put-back",
@@ -87,11 +87,11 @@ fn old_data_returns_to_a_host_that_rebooted_and_started_empty() {
     let (world, cluster) = backed_up(V35);
     world.allow_quorum_loss();
     for host in ["etcd-1", "etcd-2", "etcd-3"] {
-        world.put_data_aside(host);
+        world.move_data_aside(host);
     }
     world.power_off("etcd-2");
     world.heal_all();
-    world.pass(std::time::Duration::from_secs(30));
+    world.advance(std::time::Duration::from_secs(30));
     let asked = Asked { runbook: "recover-put-back", parameters: json!({}), ..Asked::default() };
     let plan = asked.planned(&world, &cluster);
     assert!(saw(&plan, "old_copies").contains(".1 on etcd-2"), "{}", saw(&plan, "old_copies"));

@@ -26,7 +26,7 @@ fn an_upgrade_names_the_spare_hosts_that_keep_their_version() {
 #[test]
 fn an_upgrade_does_not_claim_v2_keys_that_no_member_serves() {
     let (world, cluster) = World::of(V35, 3).build();
-    world.hold_v2_data();
+    world.add_v2_data();
     upgrade().refused(&world, &cluster, "may have v2 data (/app)");
 }
 
@@ -35,7 +35,7 @@ fn a_start_is_suggested_instead_of_a_replacement_only_if_etcd_did_not_crash() {
     let replace = Asked { runbook: "replace-member", parameters: json!({"member": "etcd-3"}), ..Asked::default() };
     let (world, cluster) = World::of(V35, 3).build();
     let suggests_start = |world: &World| {
-        world.pass(Duration::from_secs(60));
+        world.advance(Duration::from_secs(60));
         loss(&replace.planned(world, &cluster)).contains("etcdops start")
     };
     let stopped = world.fork();
@@ -64,7 +64,7 @@ fn fencing_all_members_needs_the_cluster_name_even_if_none_responds() {
 fn a_restore_says_when_it_turns_authentication_off() {
     let (world, cluster) = backed_up(V35);
     assert!(world.write());
-    world.pass(Duration::from_secs(60));
+    world.advance(Duration::from_secs(60));
     world.take_backup("newer");
     let warns = |authentication| {
         let remembered = LastKnownState { authentication, ..LastKnownState::default() };

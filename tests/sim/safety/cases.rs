@@ -8,7 +8,7 @@ mod repeated;
 
 use std::time::Duration;
 
-use crate::world::{Ending as End, Mishap, When, World};
+use crate::world::{InjectedFault, RunStatus, When, World};
 use etcdops::engine::event::RunOutcome;
 use etcdops::engine::run::confirmation::{QuestionKind, list_questions};
 use etcdops::engine::run::driver::RunResult;
@@ -25,25 +25,25 @@ use super::harness::{
 use super::{SETTLE_TIME, Sweep};
 
 /// The faults to inject at each change. Those without a duration last until the test heals them.
-pub(super) const CHANGE_FAULTS: [(When, Mishap); 18] = [
-    (When::Before, Mishap::Refused),
-    (When::Before, Mishap::Silence),
-    (When::After, Mishap::Silence),
-    (When::Before, Mishap::HostDies(None)),
-    (When::After, Mishap::HostDies(None)),
-    (When::After, Mishap::HostDies(Some(Duration::from_secs(20)))),
-    (When::Before, Mishap::BystanderDies(None)),
-    (When::After, Mishap::BystanderDies(None)),
-    (When::Before, Mishap::Cut(None)),
-    (When::After, Mishap::Cut(None)),
-    (When::Before, Mishap::Cut(Some(Duration::from_secs(20)))),
-    (When::Before, Mishap::Unplugged(None)),
-    (When::After, Mishap::Unplugged(Some(Duration::from_secs(20)))),
-    (When::Before, Mishap::DiskFull(None)),
-    (When::Before, Mishap::SudoRefused(None)),
-    (When::Before, Mishap::OtherOperator(None)),
-    (When::Before, Mishap::Killed),
-    (When::After, Mishap::Killed),
+pub(super) const CHANGE_FAULTS: [(When, InjectedFault); 18] = [
+    (When::Before, InjectedFault::Refused),
+    (When::Before, InjectedFault::NoResponse),
+    (When::After, InjectedFault::NoResponse),
+    (When::Before, InjectedFault::HostDies(None)),
+    (When::After, InjectedFault::HostDies(None)),
+    (When::After, InjectedFault::HostDies(Some(Duration::from_secs(20)))),
+    (When::Before, InjectedFault::OtherVoterDies(None)),
+    (When::After, InjectedFault::OtherVoterDies(None)),
+    (When::Before, InjectedFault::CutFromBastion(None)),
+    (When::After, InjectedFault::CutFromBastion(None)),
+    (When::Before, InjectedFault::CutFromBastion(Some(Duration::from_secs(20)))),
+    (When::Before, InjectedFault::Unplugged(None)),
+    (When::After, InjectedFault::Unplugged(Some(Duration::from_secs(20)))),
+    (When::Before, InjectedFault::DiskFull(None)),
+    (When::Before, InjectedFault::SudoRefused(None)),
+    (When::Before, InjectedFault::OtherOperator(None)),
+    (When::Before, InjectedFault::Killed),
+    (When::After, InjectedFault::Killed),
 ];
 
 const SLOW_CHANGE_DURATION: Duration = Duration::from_secs(3);
@@ -63,8 +63,8 @@ impl Sweep<'_> {
         let result = continue_run(&world, self.confirmation, &journal, Interruption::None);
 
         let case = "continued from the middle checkpoint";
-        if !is_done(result.as_ref()) || world.changes() + 1 != self.changes.end {
-            let text = format!("{result:?} after {} changes, expected {}", world.changes(), self.changes.end - 1);
+        if !is_done(result.as_ref()) || world.change_count() + 1 != self.changes.end {
+            let text = format!("{result:?} after {} changes, expected {}", world.change_count(), self.changes.end - 1);
             return self.tally.fail(self.scenario, case, &text, Some(&journal));
         }
 
@@ -81,7 +81,7 @@ impl Sweep<'_> {
             let world = checkpoint.world.fork();
             // Resume half of the runs immediately, and the others after a delay.
             if position % 2 == 0 {
-                world.pass(SETTLE_TIME);
+                world.advance(SETTLE_TIME);
             }
             self.check_resume(&world, &self.journal.prefix(position), &format!("killed at record {position}"));
         }
@@ -102,7 +102,7 @@ impl Sweep<'_> {
                 let outcome = result.as_ref().map(|result| result.outcome);
                 let mentions_lock = |text: String| text.contains("etcdops runs abandon") && text.contains("lock");
                 let is_reported = result.as_ref().is_some_and(|result| mentions_lock(result.text()));
-                if !is_reported && !world.marked_by(&self.plan.run).is_empty() {
+                if !is_reported && !world.hosts_locked_by(&self.plan.run).is_empty() {
                     let text = format!("the result does not say that the hosts stay locked: {result:?}");
                     self.tally.fail(self.scenario, &case, &text, Some(&journal));
                 }
@@ -126,14 +126,14 @@ impl Sweep<'_> {
         for number in 0..questions {
             self.tally.count_case();
             let world = self.scenario.world.fork();
-            let before = world.essence();
-            let changes = world.changes();
+            let before = world.state_summary();
+            let changes = world.change_count();
             let journal = MemoryJournal::default();
 
             let result = run_and_decline(&world, self.plan, &journal, number);
             let has_started = result.is_some() || !journal.events().is_empty();
 
-            if has_started || world.essence() != before || world.changes() != changes {
+            if has_started || world.state_summary() != before || world.change_count() != changes {
                 let case = format!("declined at question {number}");
                 self.tally.fail(self.scenario, &case, "the run started or changed the world", Some(&journal));
             }
@@ -145,7 +145,7 @@ impl Sweep<'_> {
         for change in self.changes.clone().filter(|_| self.sample_next_case()) {
             let (world, journal) = self.restore_checkpoint(|_, checkpoint| checkpoint.changes < change);
             world.slow_changes(Some(SLOW_CHANGE_DURATION));
-            world.inject(change, When::Before, Mishap::Killed);
+            world.inject(change, When::Before, InjectedFault::Killed);
             let result = continue_run(&world, self.confirmation, &journal, Interruption::None);
 
             let case = format!("killed in the middle of change {change}, which takes {SLOW_CHANGE_DURATION:?}");
@@ -178,12 +178,12 @@ impl Sweep<'_> {
     /// Injects one fault at one change.
     pub(super) fn check_single_faults(&self) {
         for change in self.changes.clone() {
-            for (when, mishap) in CHANGE_FAULTS.into_iter().filter(|_| self.sample_next_case()) {
+            for (when, fault) in CHANGE_FAULTS.into_iter().filter(|_| self.sample_next_case()) {
                 let (world, journal) = self.restore_checkpoint(|_, checkpoint| checkpoint.changes < change);
-                world.inject(change, when, mishap);
+                world.inject(change, when, fault);
                 let result = continue_run(&world, self.confirmation, &journal, Interruption::None);
-                let case = format!("{mishap:?} {when:?} change {change}");
-                self.heal_and_check(&world, &journal, result.as_ref(), &case, causes_reboot(mishap));
+                let case = format!("{fault:?} {when:?} change {change}");
+                self.heal_and_check(&world, &journal, result.as_ref(), &case, causes_reboot(fault));
             }
         }
     }
@@ -199,7 +199,7 @@ impl Sweep<'_> {
     ) {
         let leftover = LeftoverLock::on_unreachable_hosts(world, &self.plan.run, result);
         world.heal_all();
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
 
         if rebooted && self.scenario.undone_by_reboot {
             self.check_invariants_only(world, case);
@@ -229,7 +229,7 @@ impl Sweep<'_> {
 
     /// The resumed run must succeed, or refer the operator to `recover`.
     fn check_stranded(&self, world: &World, journal: &MemoryJournal, case: &str) {
-        world.revive();
+        world.clear_kill();
         let result = run_or_resume(world, self.confirmation, journal, Interruption::None);
         if is_done(result.as_ref()) {
             return self.check_success(world, journal, case);
@@ -246,7 +246,7 @@ impl Sweep<'_> {
     /// compared.
     fn check_invariants_only(&self, world: &World, case: &str) {
         self.tally.count_case();
-        let violations = world.check_end(End::Unfinished, self.scenario.kept_overrides);
+        let violations = world.check_final_state(RunStatus::Unfinished, self.scenario.kept_overrides);
         if !violations.is_empty() {
             self.tally.fail(self.scenario, case, &violations.join("; "), None);
         }
@@ -254,7 +254,7 @@ impl Sweep<'_> {
 
     /// Resumes the run in a new process. It must succeed.
     fn check_resume(&self, world: &World, journal: &MemoryJournal, case: &str) {
-        world.revive();
+        world.clear_kill();
         let result = run_or_resume(world, self.confirmation, journal, Interruption::None);
         if is_done(result.as_ref()) {
             return self.check_success(world, journal, case);
@@ -271,7 +271,7 @@ impl Sweep<'_> {
     /// The first run's marker may block the retry only if `leftover` justifies it. The error must then suggest `runs
     /// abandon`.
     fn check_retry(&self, world: &World, case: &str, leftover: &LeftoverLock) {
-        world.revive();
+        world.clear_kill();
 
         let plan_and_run = |attempt| match self.scenario.job().plan(world, attempt) {
             Ok(plan) => {
@@ -291,7 +291,7 @@ impl Sweep<'_> {
         if is_done(result.as_ref()) {
             // A reboot has already done the work. The retry changes nothing, so the old marker does not block it.
             if let Ok(reason) = leftover.reason
-                && !world.marked_by(&self.plan.run).is_empty()
+                && !world.hosts_locked_by(&self.plan.run).is_empty()
             {
                 *self.tally.abandoned.lock().unwrap().entry(reason).or_default() += 1;
                 world.abandon(&self.plan.run);
@@ -326,24 +326,24 @@ impl Sweep<'_> {
             return;
         }
         for change in self.changes.clone() {
-            for mishap in [Mishap::OldMemberReturns, Mishap::OldMembersReturn] {
+            for fault in [InjectedFault::OldMemberReturns, InjectedFault::OldMembersReturn] {
                 if !self.sample_next_case() {
                     continue;
                 }
 
                 let (world, journal) = self.restore_checkpoint(|_, checkpoint| checkpoint.changes < change);
-                world.inject(change, When::Before, mishap);
-                let case = format!("{mishap:?} before change {change}");
+                world.inject(change, When::Before, fault);
+                let case = format!("{fault:?} before change {change}");
                 let mut result = continue_run(&world, self.confirmation, &journal, Interruption::None);
 
-                world.pass(SETTLE_TIME);
+                world.advance(SETTLE_TIME);
                 for _ in 0..2 {
                     if !is_done(result.as_ref()) && !is_auto_abandoned(result.as_ref()) {
-                        world.revive();
+                        world.clear_kill();
                         result = run_or_resume(&world, self.confirmation, &journal, Interruption::None);
                     }
                 }
-                world.pass(SETTLE_TIME);
+                world.advance(SETTLE_TIME);
 
                 self.check_outcome_with_returned_members(&world, &journal, result, &case);
             }
@@ -358,11 +358,11 @@ impl Sweep<'_> {
         case: &str,
     ) {
         self.tally.count_case();
-        let mut violations = world.check_end(End::Unfinished, self.scenario.kept_overrides);
+        let mut violations = world.check_final_state(RunStatus::Unfinished, self.scenario.kept_overrides);
         let result = result.expect("the run is not killed");
 
         let dead = &self.plan.dead;
-        let outcome = match (is_done(Some(&result)), world.dead_served()) {
+        let outcome = match (is_done(Some(&result)), world.have_dead_hosts_served()) {
             (true, false) => "done",
             (true, true) => "done while declared-dead hosts served",
             (false, false) => "stopped",
@@ -370,7 +370,7 @@ impl Sweep<'_> {
         };
         *self.tally.returned.lock().unwrap().entry(outcome).or_default() += 1;
 
-        if world.dead_served() {
+        if world.have_dead_hosts_served() {
             let questions = list_questions(self.plan, &State::default());
             let needs_typed_name = questions.iter().any(|question| matches!(question.kind, QuestionKind::TypedPlan(_)));
             let text = short::render(self.plan, &View::new(1000, Paint::PLAIN), true);
@@ -414,10 +414,10 @@ impl Sweep<'_> {
     }
 
     fn compare_final_state(&self, world: &World, journal: &MemoryJournal, case: &str) {
-        world.pass(SETTLE_TIME);
-        let mut violations = world.check_end(End::Done, self.scenario.kept_overrides);
+        world.advance(SETTLE_TIME);
+        let mut violations = world.check_final_state(RunStatus::Done, self.scenario.kept_overrides);
 
-        let end = world.essence();
+        let end = world.state_summary();
         if end != self.expected_state {
             violations.push(format!("the final state differs:\n{}", diff_lines(&self.expected_state, &end)));
         }
@@ -429,8 +429,8 @@ impl Sweep<'_> {
 }
 
 /// Whether healing the fault reboots a host.
-fn causes_reboot(mishap: Mishap) -> bool {
-    matches!(mishap, Mishap::HostDies(_) | Mishap::BystanderDies(_))
+fn causes_reboot(fault: InjectedFault) -> bool {
+    matches!(fault, InjectedFault::HostDies(_) | InjectedFault::OtherVoterDies(_))
 }
 
 fn diff_lines(one: &str, other: &str) -> String {

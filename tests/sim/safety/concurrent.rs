@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::world::Ending as End;
+use crate::world::RunStatus;
 use etcdops::cluster::version::Version;
 use etcdops::engine::event::{EventKind, RunOutcome};
 use etcdops::engine::runbook::catalogue::Catalogue;
@@ -46,7 +46,7 @@ fn only_one_of_two_concurrent_recoveries_proceeds() {
 
             let context =
                 |index: usize| format!("{scenario}, {delay:?} later: {results:#?}\n{}", journals[index].text());
-            let violations = world.check_end(End::Done, scenario.kept_overrides);
+            let violations = world.check_final_state(RunStatus::Done, scenario.kept_overrides);
             assert_eq!(violations, Vec::<String>::new(), "{}", context(0));
 
             let done = results.each_ref().map(|result| result.outcome == RunOutcome::Done);

@@ -44,7 +44,9 @@ fn the_plan_warns_about_an_even_number_of_voters() {
     let grown = render_plan(3, |_| {}, "add-member", json!({ "host": "etcd-4", "take_backup": false }));
     assert!(grown.contains(EVEN_VOTERS_WARNING), "{grown}");
     let dead = json!({ "member": "etcd-3", "host": "etcd-4", "take_backup": false });
-    for text in [render_removal(4, |_| {}), render_plan(3, |world| world.scrap("etcd-3"), "replace-member", dead)] {
+    for text in
+        [render_removal(4, |_| {}), render_plan(3, |world| world.destroy_host("etcd-3"), "replace-member", dead)]
+    {
         assert!(!text.contains("tolerate no more") && !text.contains(NO_TOLERANCE_WARNING), "{text}");
     }
 }
@@ -52,14 +54,14 @@ fn the_plan_warns_about_an_even_number_of_voters() {
 #[test]
 fn the_plan_warns_if_it_leaves_no_voter_to_spare() {
     let stopped = render_plan(3, |_| {}, "stop", json!({ "hosts": "etcd-3" }));
-    for text in [render_removal(3, |_| {}), render_removal(4, |world| world.scrap("etcd-1")), stopped] {
+    for text in [render_removal(3, |_| {}), render_removal(4, |world| world.destroy_host("etcd-1")), stopped] {
         assert!(text.contains(NO_TOLERANCE_WARNING), "{text}");
     }
 
     let restarted = render_plan(3, |_| {}, "restart", json!({ "hosts": "etcd-3" }));
     // The backup does not cause this state.
     let (world, cluster) = World::of(VERSION, 3).build();
-    world.scrap("etcd-3");
+    world.destroy_host("etcd-3");
     let backup = plan(&world, &cluster, "backup", json!({})).unwrap();
     for text in [restarted, short::render(&backup, &View::new(200, Paint::PLAIN), true)] {
         assert!(!text.contains(NO_TOLERANCE_WARNING), "{text}");
@@ -75,7 +77,7 @@ fn restarting_the_only_voter_needs_the_cluster_name() {
 
 #[test]
 fn a_healthy_member_is_identified_by_its_host_if_others_share_its_name() {
-    let rename = |world: &World| (1..=3).for_each(|number| world.call(&format!("etcd-{number}"), "default"));
+    let rename = |world: &World| (1..=3).for_each(|number| world.rename_member(&format!("etcd-{number}"), "default"));
     let text = render_plan(3, rename, "replace-member", json!({ "member": "etcd-3", "take_backup": false }));
     assert!(text.lines().next().unwrap().contains("etcd-3"), "{text}");
     assert!(text.lines().any(|line| line.starts_with("  ! ") && line.contains("etcd-3")), "{text}");

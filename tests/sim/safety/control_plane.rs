@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::world::{Ending as End, Mishap, When, World};
+use crate::world::{InjectedFault, RunStatus, When, World};
 use etcdops::cluster::version::Version;
 use etcdops::engine::event::EventKind;
 use etcdops::engine::plan::types::Plan;
@@ -23,7 +23,7 @@ impl Sweep<'_> {
         {
             self.tally.count_case();
             let world = checkpoint.world.fork();
-            world.pass(Duration::from_secs(IDLE_MINUTES * 60 + 1));
+            world.advance(Duration::from_secs(IDLE_MINUTES * 60 + 1));
             let held = world.held_control_planes();
             if !held.is_empty() {
                 let case = format!("killed at record {position}, never resumed");
@@ -78,7 +78,7 @@ fn a_failed_recovery_starts_the_control_plane_again() {
     // The last changes are the start itself.
     for change in changes.iter().take(changes.len() / 2).step_by(3) {
         let world = scenario.world.fork();
-        world.inject(*change, When::Before, Mishap::BystanderDies(None));
+        world.inject(*change, When::Before, InjectedFault::OtherVoterDies(None));
         failures += usize::from(!is_done(
             run_or_resume(&world, &confirmation, &MemoryJournal::default(), Interruption::None).as_ref(),
         ));
@@ -105,12 +105,12 @@ fn an_api_server_that_came_back_too_early_does_not_keep_its_cache() {
         let world = checkpoints[stops].world.fork();
         world.power_off("etcd-1");
         world.power_on("etcd-1");
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
         assert!(!world.held_control_planes().contains(&"etcd-1".to_owned()));
 
         let result = continue_with(&world, &confirmation, &journal.prefix(stops), Interruption::None);
         assert!(is_done(result.as_ref()), "{result:?}");
-        assert_eq!(world.check_end(End::Done, &[]), [""; 0]);
+        assert_eq!(world.check_final_state(RunStatus::Done, &[]), [""; 0]);
     }
 }
 

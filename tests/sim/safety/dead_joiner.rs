@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::world::{Ending as End, World};
+use crate::world::{RunStatus, World};
 use etcdops::engine::event::EventKind;
 use etcdops::engine::runbook::catalogue::Catalogue;
 use serde_json::{Value, json};
@@ -75,6 +75,6 @@ fn a_host_that_dies_while_joining_does_not_block_the_others() {
 
         let voters = world.members().into_iter().filter(|member| !member.learner).count();
         assert_eq!(voters, 2, "{scenario}");
-        assert_eq!(world.check_end(End::Unfinished, &[]), Vec::<String>::new(), "{scenario}");
+        assert_eq!(world.check_final_state(RunStatus::Unfinished, &[]), Vec::<String>::new(), "{scenario}");
     }
 }

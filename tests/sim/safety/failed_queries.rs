@@ -120,8 +120,8 @@ fn run_to_end(scenario: &Scenario, plan: &Plan, injection: Option<&Injection>) -
     let journal = MemoryJournal::default();
     world.allow_quorum_loss();
     let result = run_with_transport(&world, &FaultyTransport::new(&world, injection), plan, &journal);
-    world.pass(super::SETTLE_TIME);
-    is_done(result.as_ref()).then(|| (world.essence(), journal))
+    world.advance(super::SETTLE_TIME);
+    is_done(result.as_ref()).then(|| (world.state_summary(), journal))
 }
 
 fn plan_with(scenario: &Scenario, transport: &FaultyTransport<'_>) -> Result<Plan, Vec<Refusal>> {

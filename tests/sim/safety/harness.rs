@@ -180,7 +180,7 @@ impl Observer<'_> {
 
         observed.checkpoints.push(Checkpoint {
             world: self.world.fork(),
-            changes: self.world.changes(),
+            changes: self.world.change_count(),
             between_steps: matches!(event.kind, EventKind::StepStarted { .. }),
         });
     }

@@ -56,8 +56,8 @@ fn member_names(world: &World) -> Vec<String> {
 /// The member on host etcd-1 is named etcd-3, and the member on host etcd-3 is named etcd-b.
 fn cluster_with_swapped_names() -> (World, ClusterConfig) {
     let (world, cluster) = World::of(VERSION, 4).build();
-    world.call("etcd-3", "etcd-b");
-    world.call("etcd-1", "etcd-3");
+    world.rename_member("etcd-3", "etcd-b");
+    world.rename_member("etcd-1", "etcd-3");
     assert_eq!(member_names(&world), ["etcd-2", "etcd-3", "etcd-4", "etcd-b"]);
     (world, cluster)
 }
@@ -80,8 +80,8 @@ fn remove_member_does_not_confuse_a_host_with_a_member_of_that_name() {
 #[test]
 fn an_ambiguous_member_is_refused_with_the_ids_to_use() {
     let assert_refused = |world: &World, cluster: &ClusterConfig, runbook: &str, identifier: &str| {
-        let before = world.essence();
-        let changes = world.changes();
+        let before = world.state_summary();
+        let changes = world.change_count();
         let mut parameters = json!({ "member": identifier, "take_backup": false });
         if runbook == "update-member" {
             parameters["peer_url"] = json!("http://etcd-3:2390");
@@ -98,7 +98,7 @@ fn an_ambiguous_member_is_refused_with_the_ids_to_use() {
             assert!(refusal.reason.contains(&id) && refusal.reason.contains(host), "{refusal:?}");
             assert!(refusal.hint.as_ref().unwrap().contains(&id), "{refusal:?}");
         }
-        assert_eq!((world.essence(), world.changes()), (before, changes));
+        assert_eq!((world.state_summary(), world.change_count()), (before, changes));
     };
 
     // `etcd-3` is the name of one member, and the host of another.
@@ -106,7 +106,7 @@ fn an_ambiguous_member_is_refused_with_the_ids_to_use() {
     // Two members have the same name.
     let (twins, twin_cluster) = World::of(VERSION, 3).build();
     for host in ["etcd-1", "etcd-3"] {
-        twins.call(host, "twin");
+        twins.rename_member(host, "twin");
     }
 
     for runbook in ["remove-member", "replace-member", "update-member", "promote-member"] {
@@ -121,7 +121,7 @@ fn restart_selects_members_by_host() {
     let plan = plan(&world, &cluster, "restart", json!({ "hosts": "etcd-1,etcd-3" })).unwrap();
     let (result, text) = run_plan(&world, &plan);
     assert!(is_done(result.as_ref()), "{result:?}\n{text}");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn a_removal_waits_until_every_member_has_applied_it() {
         let (world, cluster) = World::of(VERSION, 4).build();
         let parameters = json!({ "member": "etcd-4", "take_backup": false });
         let plan = plan(&world, &cluster, "remove-member", parameters).unwrap();
-        world.keep_list("etcd-2", Duration::from_secs(seconds));
+        world.freeze_member_list("etcd-2", Duration::from_secs(seconds));
         run_plan(&world, &plan)
     };
 

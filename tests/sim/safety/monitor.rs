@@ -35,7 +35,7 @@ pub fn find_unexpected_warnings(
     let departed = summary::summarize_run(plan, &state).changes.departed;
 
     let after = after.fork();
-    after.pass(LONGEST_TIMER);
+    after.advance(LONGEST_TIMER);
     let mut found = collect_warnings(scenario, &after, &departed);
     found.retain(|problem| !is_requested(scenario, &after, problem.code));
 

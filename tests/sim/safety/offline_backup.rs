@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::world::Ending as End;
+use crate::world::RunStatus;
 use etcdops::base::duration::Span;
 use etcdops::engine::event::EventKind;
 use etcdops::engine::plan::types::{Plan, PlannedCall};
@@ -30,9 +30,9 @@ impl Sweep<'_> {
         for (position, checkpoint) in self.checkpoints.iter().enumerate().skip(1) {
             self.tally.count_case();
             let world = checkpoint.world.fork();
-            world.pass(longest + MARGIN);
+            world.advance(longest + MARGIN);
 
-            let mut violations = world.check_end(End::Unfinished, self.scenario.kept_overrides);
+            let mut violations = world.check_final_state(RunStatus::Unfinished, self.scenario.kept_overrides);
             let down = stops.iter().filter(|(host, _)| world.member_id(host).is_none());
             violations.extend(down.map(|(host, _)| format!("etcd on {host} is still stopped")));
             if !violations.is_empty() {

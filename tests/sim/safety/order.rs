@@ -90,7 +90,7 @@ fn restarts_go_one_by_one_the_leader_last_and_each_is_back_before_the_next() {
         for turn in &turns {
             turn.assert_cluster_state(3, version);
         }
-        assert_eq!(hosts.map(|host| world.starts(host)), [2; 3], "{version}: each host must restart once");
+        assert_eq!(hosts.map(|host| world.start_count(host)), [2; 3], "{version}: each host must restart once");
     }
 }
 
@@ -123,12 +123,12 @@ fn starts_go_one_by_one_and_wait_for_no_quorum_in_between() {
         let turns = run_and_list_turns(&world, &cluster, "start", &hosts, "start");
         assert_eq!(order(&turns), hosts, "{version}");
         for (index, turn) in turns.iter().enumerate() {
-            let started = hosts.map(|host| turn.world.starts(host) - 1);
+            let started = hosts.map(|host| turn.world.start_count(host) - 1);
             let before = [0, 1, 2].map(|other| u32::from(other < index));
             assert_eq!(started, before, "{version}: when {} is started", turn.host);
         }
 
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
         assert_eq!(world.model().healthy_voters(), 3, "{version}");
     }
 }
@@ -141,7 +141,7 @@ fn starts_wait_for_each_member_while_there_is_a_quorum() {
         for host in hosts {
             world.stop_etcd(host);
         }
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
 
         let turns = run_and_list_turns(&world, &cluster, "start", &hosts, "/start");
         assert_eq!(order(&turns), hosts, "{version}");

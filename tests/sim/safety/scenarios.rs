@@ -147,7 +147,7 @@ const DEFAULT: Variant = Variant {
 /// Destroys these hosts permanently, even if that loses quorum.
 fn destroy_hosts(world: &World, numbers: RangeInclusive<usize>) {
     world.allow_quorum_loss();
-    numbers.for_each(|number| world.scrap(&host(number)));
+    numbers.for_each(|number| world.destroy_host(&host(number)));
 }
 
 fn host(number: usize) -> String {
@@ -250,8 +250,8 @@ impl Variant {
         (self.inventory)(&mut cluster);
         (self.prepare)(&world, size);
 
-        world.tell_content();
-        world.leap();
+        world.track_existing_writes();
+        world.skip_idle_time();
         let dead = (self.dead)(size);
         world.declare_dead(&dead);
 

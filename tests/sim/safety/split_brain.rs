@@ -18,12 +18,12 @@ const SIDES: [&[&str]; 2] = [&["etcd-1", "etcd-2"], &["etcd-3"]];
 fn prepare_split_brain(fenced: &[&str]) -> (World, Plan) {
     let (world, cluster) = World::of("3.6.16".parse().unwrap(), 3).build();
     world.allow_quorum_loss();
-    world.wall_off("etcd-3");
+    world.isolate_permanently("etcd-3");
     world.configure_force_new_cluster("etcd-3", true);
     world.stop_etcd("etcd-3");
     world.start_etcd("etcd-3");
     world.configure_force_new_cluster("etcd-3", false);
-    world.pass(Duration::from_secs(30));
+    world.advance(Duration::from_secs(30));
 
     let plan = plan(&world, &cluster, "stop", json!({ "hosts": fenced, "fence": true })).unwrap();
     (world, plan)
@@ -39,7 +39,7 @@ fn resume_and_check(world: &World, plan: &Plan, fenced: &[&str], journal: &Memor
 
 #[track_caller]
 fn assert_fenced(world: &World, fenced: &[&str], case: &str) {
-    let state = world.essence();
+    let state = world.state_summary();
     for host in SIDES.concat() {
         let line = state.lines().find(|line| line.starts_with(&format!("{host}: "))).unwrap();
         let is_fenced = fenced.contains(&host);
@@ -79,17 +79,17 @@ fn a_side_is_fenced_after_every_fault_at_every_change() {
         let undisturbed = initial_world.fork();
         run_or_resume(&undisturbed, &auto_confirm(&plan), &MemoryJournal::default(), Interruption::None);
 
-        for change in initial_world.changes() + 1..=undisturbed.changes() {
-            for (when, mishap) in CHANGE_FAULTS {
+        for change in initial_world.change_count() + 1..=undisturbed.change_count() {
+            for (when, fault) in CHANGE_FAULTS {
                 let world = initial_world.fork();
                 let mut journal = MemoryJournal::default();
-                let case = format!("{mishap:?} {when:?} change {change}");
-                world.inject(change, when, mishap);
+                let case = format!("{fault:?} {when:?} change {change}");
+                world.inject(change, when, fault);
                 let result = run_or_resume(&world, &auto_confirm(&plan), &journal, Interruption::None);
 
-                world.revive();
+                world.clear_kill();
                 world.heal_all();
-                world.pass(Duration::from_secs(30));
+                world.advance(Duration::from_secs(30));
 
                 if is_done(result.as_ref()) {
                     assert_fenced(&world, fenced, &case);

@@ -93,7 +93,7 @@ fn the_forecast_of_a_start_counts_a_member_that_only_lacks_a_quorum() {
     for host in ["etcd-2", "etcd-3"] {
         world.stop_etcd(host);
     }
-    world.pass(Duration::from_secs(10));
+    world.advance(Duration::from_secs(10));
 
     let plan = plan(&world, &cluster, "start", json!({ "hosts": "etcd-3" })).unwrap();
     let text = short::render(&plan, &View::new(200, Paint::PLAIN), true);
@@ -161,14 +161,14 @@ fn debug_logging_starts_nothing_that_is_stopped() {
     }) {
         let (world, cluster) = World::of(version, 5).build();
         if runbook == "debug-log-off" {
-            (1..=5).for_each(|number| world.debug_log(&format!("etcd-{number}"), Duration::from_hours(4)));
+            (1..=5).for_each(|number| world.enable_debug_log(&format!("etcd-{number}"), Duration::from_hours(4)));
         }
         world.stop_etcd("etcd-1");
-        let starts = world.starts("etcd-1");
+        let starts = world.start_count("etcd-1");
 
         let plan = plan(&world, &cluster, runbook, json!({})).unwrap();
         let text = run_to_success(&world, &plan).text();
-        assert_eq!(world.starts("etcd-1"), starts, "{version} {runbook}\n{text}");
+        assert_eq!(world.start_count("etcd-1"), starts, "{version} {runbook}\n{text}");
         assert_eq!(world.model().healthy_voters(), 4, "{version} {runbook}");
 
         let warnings = plan.summary.warnings.iter().filter(|text| text.contains("etcd is not running on etcd-1"));
@@ -179,7 +179,7 @@ fn debug_logging_starts_nothing_that_is_stopped() {
 #[test]
 fn an_absent_host_does_not_prevent_debug_logging_on_the_others() {
     let (world, cluster) = World::of(VERSIONS[0], 3).build();
-    world.scrap("etcd-2");
+    world.destroy_host("etcd-2");
     let refusals = plan(&world, &cluster, "debug-log-on", json!({})).unwrap_err();
     let hint = refusals[0].hint.clone().unwrap_or_default();
     assert!(hint.ends_with("to skip etcd-2, name only the other hosts: etcd-1 etcd-3"), "{refusals:#?}");

@@ -152,7 +152,7 @@ fn a_host_on_which_a_recovery_has_failed_is_avoided_for_an_hour() {
         cluster.expect(0, "recover --full", 1, "");
         cluster.expect(0, "runs abandon", 0, "");
 
-        cluster.testbed.world.pass(std::time::Duration::from_mins(minutes));
+        cluster.testbed.world.advance(std::time::Duration::from_mins(minutes));
 
         let plan = cluster.testbed.run(0, &["recover", "--plan"]).output;
         assert_eq!(plan.contains("--without etcd-1"), is_avoided, "{plan}");

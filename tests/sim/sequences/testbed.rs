@@ -48,7 +48,7 @@ impl Simulation {
     pub fn new(setup: Setup, home: &Path) -> Self {
         let version = [Version::new(3, 4, 23), Version::new(3, 5, 35), Version::new(3, 6, 16)];
         let (world, _) = World::of(version[usize::from(setup.minor - 4)], setup.members).spare(2).build();
-        world.leap();
+        world.skip_idle_time();
         world.make_dir(&host(setup.members + 1), "/var/tmp");
         if setup.past.has_auth {
             world.enable_auth();
@@ -57,7 +57,7 @@ impl Simulation {
         world.take_backup("nightly");
         let neighbor = host(setup.neighbor());
         world.start_own_cluster(&neighbor);
-        world.pass(Duration::from_secs(30));
+        world.advance(Duration::from_secs(30));
         assert!((0..7).all(|_| world.write_on_leader(&neighbor).is_some()));
         let (bastion, image) = (Bastion::new(home, &world), world.fork());
         let simulation = Self {
@@ -155,7 +155,7 @@ impl Testbed for Simulation {
     }
 
     fn settle(&mut self) {
-        self.world.pass(Duration::from_secs(10));
+        self.world.advance(Duration::from_secs(10));
     }
 
     fn write(&mut self, count: usize) -> Writes {

@@ -23,7 +23,7 @@ fn the_log_level_is_set_live_up_to_3_4_and_not_at_all_later() {
         };
         let live = !version.log_level_needs_restart();
         assert_eq!(response.status, if live { 204 } else { 404 }, "{version}");
-        assert_eq!(world.debugging("etcd-1"), live, "{version}");
+        assert_eq!(world.is_debug_logging("etcd-1"), live, "{version}");
     }
 }
 
@@ -33,16 +33,16 @@ fn an_override_counts_from_the_next_start_and_its_lease_takes_it_back() {
     let settings = [("log-level".to_owned(), "debug".to_owned())].into();
     let name = || "debug-log".to_owned();
     on(&world, "etcd-2", op::SetOverride { name: name(), settings }.into()).unwrap();
-    assert!(!world.debugging("etcd-2"));
+    assert!(!world.is_debug_logging("etcd-2"));
     let lease =
         op::ArmRevertTimer { name: name(), after: Span::seconds(60), turn: Span::seconds(0), round: Span::seconds(15) };
     on(&world, "etcd-2", lease.into()).unwrap();
     on(&world, "etcd-2", op::Restart.into()).unwrap();
     pass(&world, 20);
-    assert!(world.debugging("etcd-2") && service(&world, "etcd-2").revert_timers.contains_key("debug-log"));
+    assert!(world.is_debug_logging("etcd-2") && service(&world, "etcd-2").revert_timers.contains_key("debug-log"));
     pass(&world, 60);
-    assert!(!world.debugging("etcd-2") && service(&world, "etcd-2").overrides.is_empty());
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert!(!world.is_debug_logging("etcd-2") && service(&world, "etcd-2").overrides.is_empty());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn two_majorities_and_lost_writes_are_noticed() {
     world.start_etcd("etcd-2");
     world.start_etcd("etcd-3");
     pass(&world, 10);
-    assert!(world.check_promises().iter().any(|text| text.contains("two majorities")));
+    assert!(world.check_invariants().iter().any(|text| text.contains("two majorities")));
 }
 
 #[test]
@@ -109,7 +109,7 @@ fn a_stale_survivor_that_is_forced_has_lost_writes() {
     world.start_etcd("etcd-3");
     pass(&world, 5);
     assert_eq!(world.model().voter_count(), 1);
-    assert!(world.check_promises().iter().any(|text| text.contains("acknowledged writes are lost")));
+    assert!(world.check_invariants().iter().any(|text| text.contains("acknowledged writes are lost")));
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn renames_never_land_on_something_and_mount_points_stay() {
     on(&world, "etcd-1", aside.into()).unwrap();
     let service_state = service(&world, "etcd-1");
     assert!(service_state.data_dir_empty && service_state.data_dir_is_mount);
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
     let onto = op::Rename { from: "/var/lib/etcd/default/aside".to_owned(), to: path() };
     assert!(on(&world, "etcd-1", onto.into()).unwrap_err().message.contains("already exists"));
 }
@@ -153,25 +153,25 @@ fn a_file_that_somebody_else_has_changed_is_not_written_over() {
 
 #[test]
 fn misfortunes_strike_before_or_after_the_effect() {
-    for (when, mishap, stopped, maybe_done) in [
-        (When::Before, Mishap::Refused, false, false),
-        (When::Before, Mishap::Silence, false, true),
-        (When::After, Mishap::Silence, true, true),
-        (When::After, Mishap::Cut(None), true, true),
+    for (when, fault, stopped, maybe_done) in [
+        (When::Before, InjectedFault::Refused, false, false),
+        (When::Before, InjectedFault::NoResponse, false, true),
+        (When::After, InjectedFault::NoResponse, true, true),
+        (When::After, InjectedFault::CutFromBastion(None), true, true),
     ] {
         let (world, _) = World::of(V3535, 3).build();
-        world.inject(1, when, mishap);
+        world.inject(1, when, fault);
         let error = on(&world, "etcd-3", STOP).unwrap_err();
-        assert_eq!(error.maybe_done, maybe_done, "{mishap:?}");
+        assert_eq!(error.maybe_done, maybe_done, "{fault:?}");
         world.heal_all();
-        assert_eq!(!service(&world, "etcd-3").is_active(), stopped, "{mishap:?}");
+        assert_eq!(!service(&world, "etcd-3").is_active(), stopped, "{fault:?}");
     }
     let (world, _) = World::of(V3535, 3).build();
-    world.inject(1, When::After, Mishap::Killed);
+    world.inject(1, When::After, InjectedFault::Killed);
     let call =
         Call { to: CallTarget::Host { host: "etcd-3".to_owned(), op: STOP, tag: None }, timeout: Span::seconds(10) };
     assert!(world.drive(world.perform(&call, &NoProgress)).is_none());
-    world.revive();
+    world.clear_kill();
     assert!(!service(&world, "etcd-3").is_active());
 }
 
@@ -194,14 +194,14 @@ fn pauses_at_the_same_time_end_in_their_order() {
 fn a_slow_change_outlives_the_caller() {
     let (world, _) = World::of(V3535, 3).build();
     world.slow_changes(Some(Duration::from_secs(5)));
-    world.inject(1, When::Before, Mishap::Killed);
+    world.inject(1, When::Before, InjectedFault::Killed);
     let tag = etcdops::op::Tag { run: "2026-11-20-1304-k3f9".parse().unwrap(), key: "stop.1".to_owned() };
     let call = Call {
         to: CallTarget::Host { host: "etcd-3".to_owned(), op: STOP, tag: Some(tag.clone()) },
         timeout: Span::seconds(30),
     };
     assert!(world.drive(world.perform(&call, &NoProgress)).is_none());
-    world.revive();
+    world.clear_kill();
     let query = || op::Detached { tag: tag.clone() };
     let running = on(&world, "etcd-3", query().into()).unwrap();
     assert!(format!("{running:?}").contains("Running") && service(&world, "etcd-3").is_active());

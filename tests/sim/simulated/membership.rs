@@ -13,7 +13,7 @@ fn the_leader_dies_and_another_is_elected_after_a_while() {
     pass(&world, 3);
     assert!(world.leader().is_some_and(|next| next != leader));
     assert!(world.write());
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn learners_exist_from_3_4_on_one_at_a_time_and_are_promoted_in_sync_only() {
     let promote = |world: &World| rpc(world, "etcd-2", EtcdOp::MemberPromote { id });
     assert!(refusal(promote(&world)).contains("in sync with leader"));
     on(&world, "etcd-4", start(true)).unwrap();
-    world.pass(Duration::from_millis(1500));
+    world.advance(Duration::from_millis(1500));
     assert!(refusal(promote(&world)).contains("in sync with leader"), "it still receives the database");
     pass(&world, 10);
     assert!(refusal(read(&world, "etcd-4")).contains("rpc not supported for learner"));
@@ -143,7 +143,7 @@ fn removed_members_exit_and_stay_out() {
     on(&world, "etcd-3", start(false)).unwrap();
     pass(&world, 5);
     assert!(!service(&world, "etcd-3").is_active(), "its data still says who it was");
-    assert_eq!(world.check_promises(), Vec::<String>::new());
+    assert_eq!(world.check_invariants(), Vec::<String>::new());
 }
 
 #[test]

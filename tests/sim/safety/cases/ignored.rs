@@ -2,7 +2,7 @@
 
 use super::super::Sweep;
 use super::super::harness::{Interruption, continue_run, is_done};
-use crate::world::{Ending as End, Mishap, When};
+use crate::world::{InjectedFault, RunStatus, When};
 
 impl Sweep<'_> {
     /// `changes` are the numbers of the changes that the steps make.
@@ -10,7 +10,7 @@ impl Sweep<'_> {
         let interval = if self.sample_interval == 1 || self.scenario_index == 0 { 1 } else { 4 };
         for &change in changes.iter().skip(self.scenario_index % interval).step_by(interval) {
             let (world, journal) = self.restore_checkpoint(|_, checkpoint| checkpoint.changes < change);
-            world.inject(change, When::Before, Mishap::Ignored);
+            world.inject(change, When::Before, InjectedFault::Ignored);
             let result = continue_run(&world, self.confirmation, &journal, Interruption::None);
             let case = format!("change {change} reports success and does nothing");
 
@@ -20,7 +20,7 @@ impl Sweep<'_> {
             }
 
             self.tally.count_case();
-            let violations = world.check_end(End::Unfinished, self.scenario.kept_overrides);
+            let violations = world.check_final_state(RunStatus::Unfinished, self.scenario.kept_overrides);
             if !violations.is_empty() {
                 self.tally.fail(self.scenario, &case, &violations.join("; "), Some(&journal));
             }

@@ -1,6 +1,6 @@
 //! A run is adopted while its original process is still alive.
 
-use crate::world::{Mishap, When, World};
+use crate::world::{InjectedFault, When, World};
 use etcdops::engine::event::{CallEnd, EventKind};
 
 use super::super::Sweep;
@@ -19,8 +19,8 @@ impl Sweep<'_> {
 
             let adopted = MemoryJournal::parse(copy.as_bytes());
             // Skip the changes that write its markers and its copies of the journal.
-            let change = world.changes() + 2 * hosts + 1 + number % 3;
-            world.inject(change, When::Before, Mishap::Killed);
+            let change = world.change_count() + 2 * hosts + 1 + number % 3;
+            world.inject(change, When::Before, InjectedFault::Killed);
             let case =
                 format!("adopted from a live process before record {number}, which continues at change {change}");
             if is_done(run_or_resume(&world, self.confirmation, &adopted, Interruption::None).as_ref()) {
@@ -28,12 +28,12 @@ impl Sweep<'_> {
                 continue;
             }
 
-            world.revive();
+            world.clear_kill();
             let undisturbed = world.fork();
             let began = world.time();
             let calls_before = count_calls(&original);
             let result = continue_run(&world, self.confirmation, &original, Interruption::None);
-            undisturbed.pass(world.time().checked_sub(began).unwrap());
+            undisturbed.advance(world.time().checked_sub(began).unwrap());
 
             if calls_before != count_calls(&original)
                 || self.observable_state(&world) != self.observable_state(&undisturbed)
@@ -50,7 +50,7 @@ impl Sweep<'_> {
 
     /// Everything that a run can change.
     fn observable_state(&self, world: &World) -> (String, Vec<String>, Option<String>) {
-        (world.essence(), world.markers(), world.journal_copy(&self.plan.run))
+        (world.state_summary(), world.markers(), world.journal_copy(&self.plan.run))
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::world::{Ending as End, Mishap, When, World};
+use crate::world::{InjectedFault, RunStatus, When, World};
 use etcdops::engine::run::driver::RunResult;
 
 use super::super::harness::{Interruption, KillPoints, MemoryJournal, is_auto_abandoned, is_done, run_or_resume};
@@ -29,10 +29,10 @@ impl Sweep<'_> {
             }
 
             self.tally.count_case();
-            world.revive();
+            world.clear_kill();
             // Resume most attempts immediately, and some after a delay.
             if kill_points.count().is_multiple_of(8) {
-                world.pass(SETTLE_TIME);
+                world.advance(SETTLE_TIME);
             }
         };
 
@@ -69,7 +69,7 @@ impl Sweep<'_> {
                 break result;
             }
 
-            world.revive();
+            world.clear_kill();
             (fault.inject)(&world, &hosts[kill_points.count() % hosts.len()].name);
             let result = run_next_attempt();
             self.tally.count_cases(2);
@@ -93,31 +93,32 @@ impl Sweep<'_> {
     /// faults.
     pub(in super::super) fn check_repeated_faults(&self) {
         let interval = (self.sample_interval / 8).max(1);
-        for (number, (when, mishap)) in (self.sample_counter.get()..).zip(CHANGE_FAULTS) {
-            if number.is_multiple_of(interval) && !(causes_reboot(mishap) && self.scenario.undone_by_reboot) {
-                self.inject_repeatedly(when, mishap);
+        for (number, (when, fault)) in (self.sample_counter.get()..).zip(CHANGE_FAULTS) {
+            if number.is_multiple_of(interval) && !(causes_reboot(fault) && self.scenario.undone_by_reboot) {
+                self.inject_repeatedly(when, fault);
             }
         }
     }
 
-    fn inject_repeatedly(&self, when: When, mishap: Mishap) {
+    fn inject_repeatedly(&self, when: When, fault: InjectedFault) {
         let Some((world, journal)) = self.state_after_first_change() else { return };
         let result = loop {
-            let before = world.struck();
-            world.strike_next(when, mishap);
+            let before = world.faulted_change_count();
+            world.inject_at_next_new_change(when, fault);
             let result = run_or_resume(&world, self.confirmation, &journal, Interruption::None);
 
             heal_and_wait(&world);
             if self.is_stranded(&world) {
                 return;
             }
-            if is_done(result.as_ref()) || is_auto_abandoned(result.as_ref()) || world.struck() == before {
+            if is_done(result.as_ref()) || is_auto_abandoned(result.as_ref()) || world.faulted_change_count() == before
+            {
                 break result;
             }
             self.tally.count_case();
         };
 
-        let case = format!("{mishap:?} {when:?} each of {} changes", world.struck());
+        let case = format!("{fault:?} {when:?} each of {} changes", world.faulted_change_count());
         self.check_result(&world, &journal, result.as_ref(), &case);
     }
 
@@ -142,16 +143,16 @@ impl Sweep<'_> {
     /// own data, and the run must leave nothing behind.
     fn check_auto_abandoned(&self, world: &World, journal: &MemoryJournal, case: &str) {
         self.tally.count_case();
-        world.pass(SETTLE_TIME);
+        world.advance(SETTLE_TIME);
 
         let rebooted = self.scenario.world.fork();
         self.scenario.cluster.hosts.iter().for_each(|host| rebooted.power_off(&host.name));
         rebooted.heal_all();
-        rebooted.pass(SETTLE_TIME);
+        rebooted.advance(SETTLE_TIME);
         world.forget_writes_lost_in(&rebooted);
 
         let ids = |world: &World| world.members().iter().map(|member| member.id).collect::<Vec<_>>();
-        let mut violations = world.check_end(End::Done, &[]);
+        let mut violations = world.check_final_state(RunStatus::Done, &[]);
         if world.leader().is_none() || ids(world) != ids(&rebooted) {
             violations.push("the run abandoned itself, but the original members do not serve".to_owned());
         }
@@ -162,7 +163,7 @@ impl Sweep<'_> {
 }
 
 fn heal_and_wait(world: &World) {
-    world.revive();
+    world.clear_kill();
     world.heal_all();
-    world.pass(HEAL_TIME);
+    world.advance(HEAL_TIME);
 }

@@ -48,7 +48,7 @@ fn check_voters(world: &World, size: usize) -> Option<String> {
 }
 
 pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
-    let secure = Variant { sizes: &[1, 3], prepare: |world, _| world.secure(OLD_VALIDITY_DAYS), ..DEFAULT };
+    let secure = Variant { sizes: &[1, 3], prepare: |world, _| world.enable_tls(OLD_VALIDITY_DAYS), ..DEFAULT };
     Some(match name {
         "renew-certificates" => vec![
             Variant { label: "of all", check_end: |world| check_certificates(world, "first", &["first"]), ..secure },
@@ -64,7 +64,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 parameters: |_| json!({ "ending_in": "10d" }),
                 ..secure
             },
-            Variant { label: "that etcd made itself", prepare: |world, _| world.secure_automatically(), ..secure },
+            Variant { label: "that etcd made itself", prepare: |world, _| world.enable_auto_tls(), ..secure },
             Variant {
                 label: "without the key of the authority",
                 sizes: &[3],
@@ -98,7 +98,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
             let two = Variant {
                 label: "of two",
                 prepare: |world, _| {
-                    world.secure(OLD_VALIDITY_DAYS);
+                    world.enable_tls(OLD_VALIDITY_DAYS);
                     world.trust_next_ca();
                 },
                 check_end: |world| {
@@ -137,7 +137,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 sizes: &[3],
                 spares: 1,
                 applies_to: |_, version| version == Version::new(3, 5, 35),
-                prepare: |world, size| world.list(&host(size + 1)),
+                prepare: |world, size| world.add_unstarted_member(&host(size + 1)),
                 parameters: |_| json!({ "members": 3, "take_backup": false }),
                 check_end: |world| check_voters(world, 3),
                 ..DEFAULT

@@ -21,11 +21,11 @@ pub(super) fn enable_debug_logging(world: &World, size: usize) {
     if size <= 2 {
         world.allow_quorum_loss();
     }
-    (1..=size).for_each(|number| world.debug_log(&host(number), DEBUG_LOG_DURATION));
+    (1..=size).for_each(|number| world.enable_debug_log(&host(number), DEBUG_LOG_DURATION));
 }
 
 pub(super) fn check_debug_logging_is_off(world: &World) -> Option<String> {
-    let state = world.essence();
+    let state = world.state_summary();
     let leftover = state.lines().find(|line| line.contains("debug=true") || line.contains("debug-log"));
     leftover.map(str::to_owned)
 }
@@ -64,7 +64,7 @@ fn v2_migrations() -> Vec<Variant> {
         Variant {
             label: "while the v2 API is disabled",
             applies_to: |_, version| version.series() == (3, 5),
-            prepare: |world, _| world.hold_v2_data(),
+            prepare: |world, _| world.add_v2_data(),
             refused: |_, _| true,
             refusal: "the v2 API is disabled",
             ..SERVED
@@ -195,7 +195,7 @@ fn keys(name: &str) -> Option<Vec<Variant>> {
 
 /// Checks that all members run 3.6.16, and that no downgrade is in progress.
 fn check_not_downgraded(world: &World) -> Option<String> {
-    let state = world.essence();
+    let state = world.state_summary();
     let older = state.lines().find(|line| line.contains("version=") && !line.contains("version=3.6.16"));
     older.map(str::to_owned).or_else(|| world.downgrade().map(|to| format!("a downgrade to {to} is in progress")))
 }
@@ -205,7 +205,7 @@ const UPGRADE: Variant = Variant {
     sizes: &[3],
     inventory: |cluster| cluster.install = Some(Install::Binaries(BINARY_DIR.to_owned())),
     check_end: |world| {
-        let state = world.essence();
+        let state = world.state_summary();
         let leftover = state.lines().find(|line| line.contains("raft-snapshot") || line.contains("version=3.3"));
         leftover.map(str::to_owned)
     },
@@ -280,7 +280,7 @@ fn upgrades(name: &str) -> Option<Vec<Variant>> {
                 applies_to: |_, version| version == Version::new(3, 5, 35),
                 refused: |_, _| true,
                 refusal: "v2 data (/app)",
-                prepare: |world, _| world.hold_v2_data(),
+                prepare: |world, _| world.add_v2_data(),
                 parameters: |_| json!({ "to": "3.6" }),
                 ..UPGRADE
             },
@@ -368,7 +368,7 @@ fn fenced() -> Vec<Variant> {
             },
             parameters: all_hosts,
             check_end: |world| {
-                let state = world.essence();
+                let state = world.state_summary();
                 state.contains("fenced=true").then(|| "a host is still fenced".to_owned())
             },
             ..DEFAULT
@@ -432,7 +432,7 @@ fn logging(name: &str) -> Option<Vec<Variant>> {
                     applies_to: |_, version| version.log_level_needs_restart(),
                     prepare: |world, size| {
                         enable_debug_logging(world, size);
-                        (1..=size).for_each(|number| world.lose_debug_log(&host(number)));
+                        (1..=size).for_each(|number| world.drop_debug_log_override(&host(number)));
                     },
                     ..on_all
                 },
@@ -514,7 +514,7 @@ fn backups(name: &str) -> Option<Vec<Variant>> {
             Variant {
                 label: "while another one is down",
                 sizes: &[3],
-                prepare: |world, size| world.scrap(&host(size)),
+                prepare: |world, size| world.destroy_host(&host(size)),
                 parameters: |_| json!({ "host": "etcd-1" }),
                 ..DEFAULT
             },

@@ -26,7 +26,7 @@ pub(super) fn variants(name: &str) -> Option<Variant> {
     Some(match name {
         "recover-from-backup" => Variant {
             prepare: |world, _| {
-                world.hold_patroni_data();
+                world.add_patroni_data();
                 world.take_backup(BACKUP);
             },
             ..WITH_LEADER_KEY
@@ -34,7 +34,7 @@ pub(super) fn variants(name: &str) -> Option<Variant> {
         "recover-from-survivor" => Variant {
             recovers: true,
             prepare: |world, size| {
-                world.hold_patroni_data();
+                world.add_patroni_data();
                 destroy_hosts(world, 2..=size);
             },
             dead: |size| (2..=size).map(host).collect(),
@@ -42,11 +42,11 @@ pub(super) fn variants(name: &str) -> Option<Variant> {
         },
         "recover-put-back" => Variant {
             prepare: |world, size| {
-                world.hold_patroni_data();
+                world.add_patroni_data();
                 world.take_backup(BACKUP);
                 world.change_backups(|all| all[0].manifest.content.revision += 500);
                 world.allow_quorum_loss();
-                (1..=size).map(host).for_each(|host| world.put_data_aside(&host));
+                (1..=size).map(host).for_each(|host| world.move_data_aside(&host));
             },
             ..WITH_LEADER_KEY
         },

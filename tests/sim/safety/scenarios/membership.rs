@@ -56,7 +56,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 sizes: &[2, 3, 4, 5, 6, 7],
                 refused: |size, _| size == 2,
                 refusal: "quorum",
-                prepare: |world, size| world.scrap(&host(size)),
+                prepare: |world, size| world.destroy_host(&host(size)),
                 parameters: last_member,
                 ..DEFAULT
             },
@@ -65,7 +65,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 sizes: &[3],
                 refused: |_, _| true,
                 refusal: "quorum survives the removal of",
-                prepare: |world, _| world.scrap("etcd-1"),
+                prepare: |world, _| world.destroy_host("etcd-1"),
                 parameters: last_member,
                 ..DEFAULT
             },
@@ -84,7 +84,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 spares: 1,
                 refused: |size, _| size == 2,
                 refusal: "quorum",
-                prepare: |world, size| world.scrap(&host(size)),
+                prepare: |world, size| world.destroy_host(&host(size)),
                 parameters: |size| json!({ "member": host(size), "host": host(size + 1), "take_backup": with_backup(size) }),
                 ..DEFAULT
             },
@@ -112,7 +112,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 agent: false,
                 prepare: |world, size| {
                     world.stop_etcd(&host(size));
-                    world.give_dir(&host(size), "/var/lib/etcd", "root:root");
+                    world.set_dir_owner(&host(size), "/var/lib/etcd", "root:root");
                 },
                 parameters: |size| json!({ "member": host(size), "take_backup": false }),
                 ..DEFAULT
@@ -173,7 +173,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 sizes: &[1, 2, 3, 4, 5, 6],
                 spares: 1,
                 applies_to: |size, version| size > 1 || version.has_learners(),
-                prepare: |world, size| world.list(&host(size + 1)),
+                prepare: |world, size| world.add_unstarted_member(&host(size + 1)),
                 parameters: |size| json!({ "host": host(size + 1), "take_backup": false }),
                 ..DEFAULT
             },
@@ -189,7 +189,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 spares: 1,
                 refused: |_, _| true,
                 refusal: "/var/lib/etcd",
-                prepare: |world, size| world.give_dir(&host(size + 1), "/var/lib/etcd", "root:root"),
+                prepare: |world, size| world.set_dir_owner(&host(size + 1), "/var/lib/etcd", "root:root"),
                 parameters: |size| json!({ "host": host(size + 1), "take_backup": false }),
                 ..DEFAULT
             },
@@ -199,7 +199,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 spares: 1,
                 refused: |size, version| size == 3 || !version.add_needs_only_quorum(),
                 refusal: "etcd refuses to add a member while",
-                prepare: |world, size| world.scrap(&host(size)),
+                prepare: |world, size| world.destroy_host(&host(size)),
                 parameters: |size| json!({ "host": host(size + 1), "take_backup": false }),
                 ..DEFAULT
             },
@@ -241,7 +241,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 label: "by one that is dead",
                 sizes: &[3, 4, 5, 6, 7],
                 agent: false,
-                prepare: |world, size| world.scrap(&host(size)),
+                prepare: |world, size| world.destroy_host(&host(size)),
                 parameters: |size| json!({ "member": host(size) }),
                 ..DEFAULT
             },

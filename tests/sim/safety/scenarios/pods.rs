@@ -128,7 +128,7 @@ pub(super) fn with_control_planes(name: &str) -> Option<Variant> {
             sizes: &[1],
             prepare: |world, _| {
                 world.allow_quorum_loss();
-                world.put_data_aside("etcd-1");
+                world.move_data_aside("etcd-1");
                 world.add_control_planes();
             },
             ..NODES

@@ -49,7 +49,7 @@ fn check_old_data_moved(world: &World, archive_host: &str) -> Option<String> {
 
 /// Checks that any alarm in the restored data was disarmed.
 fn check_no_alarm(world: &World) -> Option<String> {
-    let none = world.essence().contains("alarms=0");
+    let none = world.state_summary().contains("alarms=0");
     (!none).then(|| "an alarm is still active".to_owned())
 }
 
@@ -115,8 +115,8 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
                     world.make_dir("etcd-2", OLD_DATA_DIR);
-                    world.take_tools("etcd-1");
-                    world.take_tools("etcd-3");
+                    world.remove_tools("etcd-1");
+                    world.remove_tools("etcd-3");
                 },
                 parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD_DATA_DIR }),
                 check_end: |world| check_old_data_moved(world, "etcd-2"),
@@ -141,7 +141,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
                     world.make_dir("etcd-2", OLD_DATA_DIR);
-                    world.link_log("etcd-1");
+                    world.symlink_wal("etcd-1");
                 },
                 parameters: |_| json!({ "old_data_on": "etcd-2", "old_data_path": OLD_DATA_DIR }),
                 ..DEFAULT
@@ -151,8 +151,8 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 sizes: &[3],
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
-                    world.take_tools("etcd-1");
-                    world.take_tools("etcd-3");
+                    world.remove_tools("etcd-1");
+                    world.remove_tools("etcd-3");
                 },
                 ..DEFAULT
             },
@@ -162,7 +162,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 spares: 1,
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
-                    world.take_tools("etcd-1");
+                    world.remove_tools("etcd-1");
                 },
                 parameters: |_| json!({ "members": "etcd-1" }),
                 ..DEFAULT
@@ -174,7 +174,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 spares: 1,
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
-                    world.take_tools("etcd-1");
+                    world.remove_tools("etcd-1");
                     world.remove_unit(&host(size + 1));
                 },
                 parameters: |_| json!({ "members": "etcd-1" }),
@@ -186,7 +186,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 applies_to: |_, version| version == NEWEST,
                 prepare: |world, size| {
                     world.take_backup(BACKUP);
-                    (1..=size).for_each(|number| world.take_tools(&host(number)));
+                    (1..=size).for_each(|number| world.remove_tools(&host(number)));
                 },
                 ..DEFAULT
             },
@@ -249,7 +249,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 refusal: "data of the v2 API on etcd-1, etcd-2, etcd-3",
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
-                    world.hold_v2_data();
+                    world.add_v2_data();
                 },
                 ..DEFAULT
             },
@@ -260,7 +260,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 refusal: "etcd-2: /etc/etcd/peer.pem, its peer-cert-file, was valid until",
                 prepare: |world, _| {
                     world.take_backup(BACKUP);
-                    world.certify("etcd-2", "/etc/etcd/peer.pem", -86_400, 3_600);
+                    world.set_peer_certificate("etcd-2", "/etc/etcd/peer.pem", -86_400, 3_600);
                 },
                 ..DEFAULT
             },
@@ -288,7 +288,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 recovers: true,
                 prepare: |world, size| {
                     world.allow_quorum_loss();
-                    (1..=size).map(host).for_each(|host| world.put_data_aside(&host));
+                    (1..=size).map(host).for_each(|host| world.move_data_aside(&host));
                 },
                 ..DEFAULT
             },
@@ -305,7 +305,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 label: "while it serves",
                 sizes: &[3],
                 applies_to: |_, version| version < Version::new(3, 5, 0),
-                prepare: |world, _| world.copy_offline(BACKUP, "etcd-2"),
+                prepare: |world, _| world.take_offline_backup(BACKUP, "etcd-2"),
                 parameters: |_| json!({ "backup": BACKUP }),
                 ..DEFAULT
             },
@@ -315,7 +315,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 recovers: true,
                 applies_to: |_, version| version < Version::new(3, 5, 0),
                 prepare: |world, size| {
-                    world.copy_offline(BACKUP, "etcd-1");
+                    world.take_offline_backup(BACKUP, "etcd-1");
                     destroy_hosts(world, 2..=size);
                 },
                 parameters: |_| json!({ "backup": BACKUP, "host": "etcd-1" }),
@@ -327,8 +327,8 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 sizes: &[3],
                 applies_to: |_, version| version == Version::new(3, 5, 35),
                 prepare: |world, _| {
-                    world.hold_v2_data();
-                    world.copy_offline(BACKUP, "etcd-2");
+                    world.add_v2_data();
+                    world.take_offline_backup(BACKUP, "etcd-2");
                 },
                 parameters: |_| json!({ "backup": BACKUP }),
                 ..DEFAULT
@@ -433,7 +433,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 prepare: |world, size| {
                     world.allow_quorum_loss();
                     world.stop_etcd("etcd-1");
-                    world.pass(SETTLE_TIME);
+                    world.advance(SETTLE_TIME);
                     destroy_hosts(world, 3..=size);
                     world.start_etcd("etcd-1");
                 },
@@ -448,7 +448,7 @@ pub(super) fn variants(name: &str) -> Option<Vec<Variant>> {
                 refusal: "etcd-3: /etc/etcd/peer.pem, its peer-cert-file, was valid until",
                 prepare: |world, size| {
                     wipe(world, 2..=size);
-                    world.certify("etcd-3", "/etc/etcd/peer.pem", -86_400, 3_600);
+                    world.set_peer_certificate("etcd-3", "/etc/etcd/peer.pem", -86_400, 3_600);
                 },
                 ..DEFAULT
             },

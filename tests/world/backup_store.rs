@@ -1,4 +1,4 @@
-//! The backup store of the bastion, held as values.
+//! Simulates the backup store on the bastion, without any files.
 
 use super::data::Snapshot;
 use super::disk::HostError;
@@ -20,14 +20,14 @@ use etcdops::procedures::recovery::source::Conversion;
 /// The path of this backup store.
 const DIR: &str = "/srv/backups/sim";
 
-/// The place with copies, if the inventory names one.
+/// The off-site location, if the inventory has one.
 pub const OFF_SITE: &str = "s3://copies/etcd";
 
-/// Bytes that are usually free there.
+/// The default free space of the backup store, in bytes.
 pub(super) const FREE_SPACE: u64 = 1 << 40;
 
-/// Bytes of a small snapshot.
-const SIZE: u64 = 20_512;
+/// In bytes.
+const SNAPSHOT_SIZE: u64 = 20_512;
 
 impl State {
     pub(super) fn backup_store(&mut self, op: &BackupStoreOp) -> Result<BackupStoreResponse, CallError> {
@@ -48,29 +48,29 @@ impl State {
             BackupStoreOp::FreeSpace => return Ok(BackupStoreResponse::FreeSpace(self.backup_store_free_space)),
             BackupStoreOp::CompareKeys(compare) => return self.compare_keys(compare),
             BackupStoreOp::RestoreKeys(restore) => return self.restore_keys(restore),
-            BackupStoreOp::Tool { name } => return Ok(BackupStoreResponse::Tool(self.lent(name))),
-            BackupStoreOp::UploadRecord => return Ok(BackupStoreResponse::UploadRecord(self.sent.clone())),
+            BackupStoreOp::Tool { name } => return Ok(BackupStoreResponse::Tool(self.find_local_tool(name))),
+            BackupStoreOp::UploadRecord => return Ok(BackupStoreResponse::UploadRecord(self.upload_record.clone())),
             BackupStoreOp::OffSiteCopies => return Ok(BackupStoreResponse::OffSiteCopies(Vec::new())),
             BackupStoreOp::SyncOffSite { .. } => {
                 let good: Vec<StoredBackup> =
                     self.backups.iter().filter(|backup| backup.manifest.is_good()).cloned().collect();
-                self.sent.places.insert(OFF_SITE.to_owned(), SentTo::of(&good));
+                self.upload_record.places.insert(OFF_SITE.to_owned(), SentTo::of(&good));
             }
             BackupStoreOp::Take(take) | BackupStoreOp::SaveHistory(take) => self.take_backup(take)?,
             BackupStoreOp::Fetch(fetch) => self.fetch_backup(fetch)?,
             BackupStoreOp::Verify { name, boot, run } => {
                 let at = self.bastion_time();
                 let boot = boot.then(|| BootVerification::NotTried("no etcd here".to_owned()));
-                let manifest = self.kept(name, &op.description())?;
+                let manifest = self.find_manifest(name, &op.description())?;
                 manifest.verified = Some(Verified { at, run: run.clone(), digest: None, boot });
             }
             BackupStoreOp::Add(add) => {
                 let manifest = self.manifest(&add.name, How::Added);
-                self.keep(manifest);
+                self.store_backup(manifest);
             }
             BackupStoreOp::Salvage(salvage) => {
-                let manifest = self.salvaged(salvage)?;
-                self.keep(manifest);
+                let manifest = self.salvage_data(salvage)?;
+                self.store_backup(manifest);
                 return Ok(BackupStoreResponse::Found(self.backups.last().cloned().map(Box::new)));
             }
             BackupStoreOp::Extract { from, name } => self.extract(from, name, &op.description())?,
@@ -82,7 +82,7 @@ impl State {
                 self.convert(from, Conversion::Rewind(*revision), &op.description())?;
             }
             BackupStoreOp::Copy { name, .. } | BackupStoreOp::Download { name } => {
-                self.kept(name, &op.description())?;
+                self.find_manifest(name, &op.description())?;
             }
             BackupStoreOp::Remove { names } => self.remove_backups(names),
         }
@@ -96,7 +96,7 @@ impl State {
         Some(self.data_dirs[*self.archives.get(&manifest.sha256)?].applied.key_history())
     }
 
-    fn kept(&mut self, name: &str, what: &str) -> Result<&mut Manifest, CallError> {
+    fn find_manifest(&mut self, name: &str, what: &str) -> Result<&mut Manifest, CallError> {
         let found = self.backups.iter_mut().find(|backup| backup.manifest.name == name);
         found
             .map(|backup| &mut backup.manifest)
@@ -104,7 +104,7 @@ impl State {
     }
 
     /// Makes the database of a data directory restorable under this digest.
-    fn keep_database(&mut self, data: usize, sha256: String) {
+    fn save_database_as_snapshot(&mut self, data: usize, sha256: String) {
         let data = &self.data_dirs[data];
         let writes = data.applied.writes.clone();
         let bumped = data.applied.bumped;
@@ -120,11 +120,12 @@ impl State {
 
     /// Adds the database of an archived data directory as a backup of its own.
     fn extract(&mut self, from: &str, name: &str, what: &str) -> Result<(), CallError> {
-        let archive = self.kept(from, what)?.clone();
+        let archive = self.find_manifest(from, what)?.clone();
         let sha256 = format!("{}-db", archive.sha256);
         if let Some(data) = self.archives.get(&archive.sha256).copied() {
-            self.keep_database(data, sha256.clone());
+            self.save_database_as_snapshot(data, sha256.clone());
         }
+
         let extracted = Extracted {
             from: from.to_owned(),
             applied_entries: 0,
@@ -133,7 +134,7 @@ impl State {
             logical: false,
             ..Extracted::default()
         };
-        self.keep(Manifest {
+        self.store_backup(Manifest {
             name: name.to_owned(),
             form: Form::Database,
             file: "snapshot.db".to_owned(),
@@ -147,7 +148,7 @@ impl State {
 
     /// Adds a changed copy of a backup.
     fn convert(&mut self, from: &str, conversion: Conversion, what: &str) -> Result<(), CallError> {
-        let source = StoredBackup::new(self.kept(from, what)?.clone(), String::new());
+        let source = StoredBackup::new(self.find_manifest(from, what)?.clone(), String::new());
         let mut copy = Manifest { run: None, ..conversion.preview(&source).manifest };
 
         if let Conversion::Rewind(revision) = conversion {
@@ -157,21 +158,23 @@ impl State {
             self.snapshots.insert(copy.sha256.clone(), snapshot);
         }
 
-        self.keep(copy);
+        self.store_backup(copy);
         Ok(())
     }
 
     fn remove_backups(&mut self, names: &[String]) {
         let newest = self.backups.iter().rev().find(|backup| backup.manifest.is_good());
         let newest = newest.map(|backup| backup.manifest.clone());
-        // A newly taken and verified backup is the only permission to remove others.
+
+        // Backups may be removed only after a run has taken and verified a new one.
         match newest {
             Some(newest) if names.contains(&newest.name) => {
-                self.violate(format!("the newest verified backup, {}, was removed", newest.name));
+                self.record_violation(format!("the newest verified backup, {}, was removed", newest.name));
             }
             Some(newest) if newest.run.is_some() => {}
-            _ => self.violate(format!("{names:?} were removed, and no backup was taken before")),
+            _ => self.record_violation(format!("{names:?} were removed without taking a backup first")),
         }
+
         self.backups.retain(|backup| !names.contains(&backup.manifest.name));
     }
 
@@ -187,7 +190,7 @@ impl State {
             run: None,
             step: None,
             file: "snapshot.db".to_owned(),
-            size: SIZE,
+            size: SNAPSHOT_SIZE,
             sha256: String::new(),
             blake3: None,
             reader: None,
@@ -205,7 +208,7 @@ impl State {
         }
     }
 
-    /// Alarms and the keys of Kubernetes are in the database of every member.
+    /// Adds the properties that all members' databases share: alarms, clients and authentication.
     fn with_alarms(&self, content: BackupContent) -> BackupContent {
         let clients = Some(ClientData {
             kubernetes: self.kubernetes,
@@ -215,8 +218,8 @@ impl State {
         BackupContent { alarms: self.alarm_names(), clients, auth: self.latent.has_auth, ..content }
     }
 
-    /// One name, one backup: the same one again replaces it.
-    fn keep(&mut self, manifest: Manifest) {
+    /// Replaces any backup of the same name.
+    fn store_backup(&mut self, manifest: Manifest) {
         self.backups.retain(|backup| backup.manifest.name != manifest.name);
         let path = format!("{DIR}/{}/{}", manifest.name, manifest.file);
         self.backups.push(StoredBackup::new(manifest, path));
@@ -226,10 +229,11 @@ impl State {
         self.rpc(&take.endpoint, if take.without_quorum { &EtcdOp::Status } else { &EtcdOp::LinearizableRead })?;
         let what = "take a snapshot";
         let host = self.serving_host(&take.endpoint, what)?;
-        let frozen = self.freeze_content(host);
-        let (Some(process), Some(sha256)) = (&self.hosts[host].process, frozen) else {
+        let snapshot = self.save_snapshot(host);
+        let (Some(process), Some(sha256)) = (&self.hosts[host].process, snapshot) else {
             return Err(refused(Fault::Refused, what, &take.endpoint, "no process"));
         };
+
         let data = &self.data_dirs[process.data];
         let source = BackupSource {
             cluster_id: Some(Id(process.cluster)),
@@ -248,12 +252,12 @@ impl State {
             verified: Some(Verified { at: self.bastion_time(), run: take.run.clone(), digest: None, boot: None }),
             ..self.manifest(&take.name, How::Live)
         };
-        self.keep(manifest);
+        self.store_backup(manifest);
         Ok(())
     }
 
     /// The content of the data directory on the first host.
-    fn salvaged(&mut self, salvage: &Salvage) -> Result<Manifest, CallError> {
+    fn salvage_data(&mut self, salvage: &Salvage) -> Result<Manifest, CallError> {
         let what = "salvage damaged data";
         let mut found = None;
         for from in &salvage.from {
@@ -262,14 +266,15 @@ impl State {
             let host = host.ok_or_else(|| refused(Fault::Connect, what, name, "No route to host (os error 113)"))?;
             let data = self.hosts[host].files.get(&from.data).and_then(|entry| entry.data);
             if self.hosts[host].process.as_ref().is_some_and(|process| Some(process.data) == data) {
-                self.violate(format!("the data of a member that runs was read on {name}"));
+                self.record_violation(format!("the data of a running member was read on {name}"));
             }
             found = found.or(data);
         }
+
         let data = found.ok_or_else(|| refused(Fault::Refused, what, "this machine", "no key could be read"))?;
         let content = self.with_alarms(content(&self.data_dirs[data]));
         let sha256 = etcdops::base::hash::sha256_hex(salvage.name.as_bytes());
-        self.keep_database(data, sha256.clone());
+        self.save_database_as_snapshot(data, sha256.clone());
         Ok(Manifest {
             sha256,
             run: salvage.run.clone(),
@@ -288,23 +293,27 @@ impl State {
             .find(&fetch.host)
             .filter(|host| self.hosts[*host].up && self.bastion_reaches(*host))
             .ok_or_else(|| refused(Fault::Connect, &what, &fetch.host, "No route to host (os error 113)"))?;
+
         let target = &self.hosts[host];
         let archived = match (target.files.get(&fetch.path), target.database(&fetch.path)) {
             (Some(file), _) => file.data,
             (None, Some(_)) if target.process.is_some() => {
-                self.violate(format!("the database of a member that runs was copied on {}", fetch.host));
+                self.record_violation(format!("the database of a running member was copied on {}", fetch.host));
                 return Err(refused(Fault::Refused, &what, &fetch.host, "etcd runs"));
             }
             (None, Some(data)) => Some(data),
             (None, None) => return Err(refused(Fault::Missing, &what, &fetch.host, "No such file or directory")),
         };
-        let content = archived.map(|data| with_log(&self.data_dirs[data])).unwrap_or_default();
+
+        let content = archived.map(|data| content_with_log(&self.data_dirs[data])).unwrap_or_default();
         let content = self.with_alarms(content);
         let identity = archived.map(|data| (Id(self.data_dirs[data].member), Id(self.data_dirs[data].cluster)));
-        // Up to 3.4 the host's etcdctl makes a backup with IDs of its own next to it.
-        let old = fetch.source.version.is_some_and(|version| version < Version::new(3, 5, 0));
-        let forced =
-            archived.filter(|_| old && fetch.form == Form::DataDir).map(|data| forced_ids(&self.data_dirs[data]));
+        // Up to 3.4, the host also runs `etcdctl backup`, which generates new IDs.
+        let has_v2_backup = fetch.source.version.is_some_and(|version| version < Version::new(3, 5, 0));
+        let forced = archived
+            .filter(|_| has_v2_backup && fetch.form == Form::DataDir)
+            .map(|data| forced_ids(&self.data_dirs[data]));
+
         let manifest = Manifest {
             run: fetch.run.clone(),
             step: fetch.step.clone(),
@@ -329,44 +338,47 @@ impl State {
             }),
             ..self.manifest(&fetch.name, How::Cold)
         };
+
         if let Some(data) = archived.filter(|_| fetch.form == Form::Database) {
-            self.keep_database(data, fetch.sha256.clone());
+            self.save_database_as_snapshot(data, fetch.sha256.clone());
         }
         self.archives.extend(archived.map(|data| (fetch.sha256.clone(), data)));
-        self.keep(manifest);
+        self.store_backup(manifest);
         Ok(())
     }
 }
 
 impl State {
-    /// The present content, in a separate file.
+    /// Archives the current content of a data directory into a file.
     pub(super) fn archive_data_dir(&mut self, host: usize, data_dir: &str, to: &str) -> Result<(), HostError> {
         if self.hosts[host].process.is_some() {
             return Err((Fault::Refused, "etcd runs: a copy of it would be torn".to_owned()));
         }
-        self.hosts[host].space_for(to)?;
+        self.hosts[host].check_disk_space(to)?;
+
         let found = self.hosts[host].files.get(data_dir).and_then(|entry| entry.data);
         let Some(data) = found else {
             return Err((Fault::Missing, format!("{data_dir} is not there")));
         };
+
         let data = self.data_dirs[data].clone();
         let text = format!("{:x}:{}", data.member, data.applied.describe_keys());
         self.data_dirs.push(data);
         let mut file = FileEntry::file(&text, "root:root");
         file.data = Some(self.data_dirs.len() - 1);
         file.modified = Some(self.host_time(host).as_second());
-        self.place(host, to, file);
+        self.put_file(host, to, file);
         Ok(())
     }
 }
 
-/// As `etcdctl backup` gives them: others than any that a cluster had.
+/// Simulates the IDs from `etcdctl backup`, which differ from those of every cluster.
 pub(super) fn forced_ids(data: &super::data::MemberData) -> Forced {
     Forced { member_id: Id(data.member ^ 0x5a5a), cluster_id: Id(data.cluster ^ 0x5a5a) }
 }
 
 /// The content of a whole data directory.
-fn with_log(data: &super::data::MemberData) -> BackupContent {
+fn content_with_log(data: &super::data::MemberData) -> BackupContent {
     let log_end = Position { term: data.last_term(), index: data.entries.len() as u64 };
     BackupContent { log_end: Some(log_end), ..content(data) }
 }
@@ -378,7 +390,7 @@ fn content(data: &super::data::MemberData) -> BackupContent {
         applied_index: data.applied.index as u64,
         keys: data.applied.writes.len() as u64,
         entries: data.applied.writes.len() as u64,
-        database_size: SIZE - 32,
+        database_size: SNAPSHOT_SIZE - 32,
         members: data.applied.members.values().cloned().collect(),
         ..BackupContent::default()
     }

@@ -1,4 +1,4 @@
-//! Data of Kubernetes, and a revision that is raised in a database but not in its WAL.
+//! Kubernetes data, and revision bumps that change a database but not its WAL.
 
 use etcdops::op::Fault;
 
@@ -6,8 +6,8 @@ use super::World;
 use super::state::State;
 
 impl World {
-    /// Kubernetes stores its objects in this cluster.
-    pub fn hold_kubernetes_data(&self) {
+    /// Makes every database hold Kubernetes objects.
+    pub fn add_kubernetes_data(&self) {
         self.state().kubernetes = true;
     }
 

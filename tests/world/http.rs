@@ -1,4 +1,4 @@
-//! HTTP of etcd's client and peer ports.
+//! The HTTP endpoints on etcd's client and peer ports.
 
 use super::machine::refused;
 use super::state::State;
@@ -13,7 +13,7 @@ const LEVELS: [&str; 7] = ["CRITICAL", "ERROR", "WARNING", "NOTICE", "INFO", "DE
 impl State {
     pub(super) fn http(&mut self, request: &HttpRequest) -> Result<HttpResponse, CallError> {
         let what = format!("{} {}", request.method, request.url);
-        let (base, path) = split(&request.url);
+        let (base, path) = split_url(&request.url);
         let Some(host) = self.host_of(&base) else {
             return Err(refused(
                 Fault::Dns,
@@ -22,10 +22,12 @@ impl State {
                 "failed to lookup address information: Name or service not known",
             ));
         };
+
         let peer_port = self.hosts[host].process.as_ref().is_some_and(|process| process.serves_peers(&base));
         if peer_port && self.bastion_reaches(host) {
             return Ok(self.peer_port(host, &path));
         }
+
         let host = self.serving_host(&base, &what)?;
         Ok(self.client_port(host, request, &path))
     }
@@ -65,6 +67,7 @@ impl State {
         };
         let version = process.version;
         let since_35 = version >= Version::new(3, 5, 0);
+
         match (request.method.as_str(), path) {
             ("PUT", "/config/local/log") if version.log_level_needs_restart() => {
                 http_response(404, "404 page not found\n")
@@ -79,7 +82,7 @@ impl State {
                     return http_response(400, &format!("{{\"message\":\"Invalid log level {level}\"}}"));
                 }
                 process.debug = ["DEBUG", "TRACE"].contains(&level.as_str());
-                self.say(host, format!("globalLogLevel set to \"{level}\""));
+                self.log_line(host, format!("globalLogLevel set to \"{level}\""));
                 http_response(204, "")
             }
             ("GET", "/version") => {
@@ -87,8 +90,8 @@ impl State {
                 http_response(200, &version_text(version, self.data_dirs[data].version))
             }
             ("GET", "/health") => {
-                let good = process.leader.is_some() && self.alarms.is_empty();
-                match (good, since_35) {
+                let is_healthy = process.leader.is_some() && self.alarms.is_empty();
+                match (is_healthy, since_35) {
                     (true, true) => http_response(200, "{\"health\":\"true\",\"reason\":\"\"}"),
                     (true, false) => http_response(200, "{\"health\":\"true\"}"),
                     (false, true) => http_response(503, "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"),
@@ -111,7 +114,7 @@ impl State {
     }
 }
 
-fn split(url: &str) -> (String, String) {
+fn split_url(url: &str) -> (String, String) {
     let start = url.find("://").map_or(0, |at| at + 3);
     let end = url[start..].find('/').map_or(url.len(), |at| start + at);
     let path = url[end..].split('?').next().unwrap_or_default();
